@@ -24,8 +24,13 @@ export const ENCRYPTION_LEVEL = 3;
  * the history that are too low, and they keep young changes longer (docs/protocol.md section 9).
  */
 export const ETCD_LEVEL = 4;
+/**
+ * This level changes no result. It makes replicas faster: they hash each request only once, store several small changes in one entry, and
+ * keep large values in files (docs/protocol.md section 9).
+ */
+export const SPEED_LEVEL = 5;
 /** The newest level that this release can execute. */
-export const LEVEL_NEWEST: number = ETCD_LEVEL;
+export const LEVEL_NEWEST: number = SPEED_LEVEL;
 
 /** The name of the entry with the level in force. It is part of the replicated state. At level 0 there is no such entry. */
 export const LEVEL_ENTRY = "mlevel";
