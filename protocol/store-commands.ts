@@ -16,6 +16,7 @@ import {
   TXN_PARTS_MAX,
   WATCH_RANGES_MAX,
 } from "./limits.ts";
+import { decodePut, decodeWritten, encodePut } from "./put-codec.ts";
 
 /** The id of a lease: eight bytes that are not all zero. A client may choose it. */
 const leaseId = bytes({ min: 8, max: 8 });
@@ -145,12 +146,15 @@ const RESULT_ITEMS_MAX = 8 * REVISION_CHANGES_MAX;
 export type StoreResult = Infer<typeof storeResultSchema>;
 export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, { type: T }>;
 
-export const encodeStoreCommand = (command: StoreCommand): Uint8Array => encode(storeCommandSchema, command);
+export const encodeStoreCommand = (command: StoreCommand): Uint8Array =>
+  command.type === "put" ? encodePut(command) : encode(storeCommandSchema, command);
 /** Decodes a command of `STORE_LEVEL` or of an earlier level. @throws Malformed */
-export const decodeStoreCommand = (input: Uint8Array): StoreCommand => decode(storeCommandSchema, input);
+export const decodeStoreCommand = (input: Uint8Array): StoreCommand =>
+  decodePut(input) ?? decode(storeCommandSchema, input);
 export const encodeStoreResult = (result: StoreResult): Uint8Array => encode(storeResultSchema, result);
 /** Decodes a result of `STORE_LEVEL` or of an earlier level. @throws Malformed */
-export const decodeStoreResult = (input: Uint8Array): StoreResult => decode(storeResultSchema, input, RESULT_ITEMS_MAX);
+export const decodeStoreResult = (input: Uint8Array): StoreResult =>
+  decodeWritten(input) ?? decode(storeResultSchema, input, RESULT_ITEMS_MAX);
 
 /** The commands that a transaction may contain. */
 const OPERATIONS: ReadonlySet<StoreCommand["type"]> = new Set([

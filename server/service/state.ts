@@ -80,6 +80,7 @@ export class ReplicatedState {
   groupDurable(): void {
     const group = this.#inFlight.shift();
     assert(group, "a group became durable that was not taken");
+    if (this.#cache.isEmpty) return;
     for (const [key, value] of group) {
       // Only values of the service are cached, because only the service reads single keys. The client table is completely in memory.
       if (!key.startsWith(SERVICE_SPACE) && !isStoreEntry(key)) continue;

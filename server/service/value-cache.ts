@@ -53,6 +53,10 @@ export class ValueCache {
     this.#generationBytesMax = bytesMax / 2;
   }
 
+  get isEmpty(): boolean {
+    return this.#young.size === 0 && this.#old.size === 0;
+  }
+
   get(key: string): Uint8Array | undefined {
     const young = this.#young.get(key);
     if (young) return young;
@@ -83,6 +87,7 @@ export class ValueCache {
   }
 
   delete(key: string): void {
+    if (this.isEmpty) return;
     this.#young.delete(key);
     this.#old.delete(key);
   }

@@ -4,9 +4,9 @@
  * second link (a *jump*) to an older change of this key. This change is often much older. With these jumps, a search finds a version in
  * logarithmic time, even if the key has a million versions.
  *
- * This log contains only numbers, 27 bytes for each change. Keys and values are in the entries of the replicated state.
+ * This log contains only numbers, at most 26 bytes for each change. Keys and values are in the entries of the replicated state.
  */
-import { Column, float64, uint8, uint16, uint32 } from "./column.ts";
+import { Column, uint16, uint32 } from "./column.ts";
 
 export interface Change {
   /** The slot (number) of the changed key (key-table.ts). */
@@ -16,40 +16,37 @@ export interface Change {
   readonly index: number;
   /** The position of the previous change of the same key, or 0 if there is none. */
   readonly previous: number;
-  /** The length of the change's entry in bytes. */
+  /** The length of the change's entry in bytes, below 16 MiB. */
   readonly bytes: number;
   readonly deletes: boolean;
 }
 
-const DELETES = 0x80;
+/** The fields of a change. A revision needs up to 53 bits, so it has two fields. */
+const REVISION_LOW = 0;
+const REVISION_HIGH = 1;
+const SLOT = 2;
+/** The distance to the previous change of the same key, or 0 if there was none. */
+const PREVIOUS = 3;
+/**
+ * A change may have a second link, its *jump*, to an older change of the same key. With jumps, a search skips many changes. This field
+ * contains the distance to that older change, or 0 if the change has no jump.
+ */
+const JUMP = 4;
+/**
+ * From the lowest bit on: the rank of the change's jump (7 bits), whether the change deletes its key (1 bit), and the length of its entry.
+ * A jump of rank r goes back by 2^r - 1 changes of the key.
+ */
+const KIND = 5;
+const FIELDS = 6;
+
 const RANK = 0x7f;
+const DELETES = 0x80;
+const BYTES_SHIFT = 8;
 
 export class ChangeLog {
-  readonly #revisions = new Column(float64);
+  readonly #changes = new Column(uint32, FIELDS);
+  /** Most indexes are 0, so they take no memory in a column of their own. */
   readonly #indexes = new Column(uint16);
-  readonly #slots = new Column(uint32);
-  readonly #bytes = new Column(uint32);
-  /** The distance to the previous change of the same key, or 0 if there was none. */
-  readonly #previous = new Column(uint32);
-  /**
-   * A change may have a second link, its *jump*, to an older change of the same key. With jumps, a search skips many changes. This column
-   * contains the distance to that older change, or 0 if the change has no jump.
-   */
-  readonly #jumps = new Column(uint32);
-  /**
-   * One byte per change. The highest bit says whether the change deletes its key. The other bits are the rank of the change's jump. A jump
-   * of rank r goes back by 2^r - 1 changes of the key.
-   */
-  readonly #kinds = new Column(uint8);
-  readonly #columns = [
-    this.#revisions,
-    this.#indexes,
-    this.#slots,
-    this.#bytes,
-    this.#previous,
-    this.#jumps,
-    this.#kinds,
-  ];
   #start = 1;
   #end = 1;
   #bytesSum = 0;
@@ -75,24 +72,27 @@ export class ChangeLog {
 
   append({ slot, revision, index, previous, bytes, deletes }: Change): number {
     const at = this.#end++;
-    this.#revisions.set(at, revision);
+    const changes = this.#changes;
+    changes.set(at, revision >>> 0, REVISION_LOW);
+    changes.set(at, Math.floor(revision / 0x1_0000_0000), REVISION_HIGH);
+    changes.set(at, slot, SLOT);
     this.#indexes.set(at, index);
-    this.#slots.set(at, slot);
-    this.#bytes.set(at, bytes);
     this.#bytesSum += bytes;
     let rank = 0;
     if (previous !== 0) {
       const { target, rank: ranked } = this.#jumpFrom(previous);
       rank = ranked;
-      this.#previous.set(at, at - previous);
-      this.#jumps.set(at, at - target);
+      changes.set(at, at - previous, PREVIOUS);
+      changes.set(at, at - target, JUMP);
     }
-    this.#kinds.set(at, rank | (deletes ? DELETES : 0));
+    changes.set(at, (bytes << BYTES_SHIFT) | (deletes ? DELETES : 0) | rank, KIND);
     return at;
   }
 
   revision(at: number): number {
-    return this.#revisions.get(at);
+    const low = this.#changes.get(at, REVISION_LOW);
+    const high = this.#changes.get(at, REVISION_HIGH);
+    return high === 0 ? low : high * 0x1_0000_0000 + low;
   }
 
   index(at: number): number {
@@ -100,16 +100,16 @@ export class ChangeLog {
   }
 
   slot(at: number): number {
-    return this.#slots.get(at);
+    return this.#changes.get(at, SLOT);
   }
 
   deletes(at: number): boolean {
-    return this.#kinds.get(at) >= DELETES;
+    return (this.#changes.get(at, KIND) & DELETES) !== 0;
   }
 
   /** Returns the position of the previous change of the same key, or 0 if it is not in the log. */
   previous(at: number): number {
-    return this.#back(at, this.#previous.get(at));
+    return this.#back(at, this.#changes.get(at, PREVIOUS));
   }
 
   /**
@@ -139,9 +139,10 @@ export class ChangeLog {
 
   /** Removes the oldest change. */
   drop(): void {
-    this.#bytesSum -= this.#bytes.get(this.#start);
+    this.#bytesSum -= this.#changes.get(this.#start, KIND) >>> BYTES_SHIFT;
     this.#start += 1;
-    for (const column of this.#columns) column.dropBelow(this.#start);
+    this.#changes.dropBelow(this.#start);
+    this.#indexes.dropBelow(this.#start);
   }
 
   /**
@@ -151,9 +152,9 @@ export class ChangeLog {
    * changes of a key go back by 1, 1, 3, 1, 1, 3 and 7 changes. So some jumps are very long, and a search needs few steps.
    */
   #jumpFrom(previous: number): { readonly target: number; readonly rank: number } {
-    const rank = this.#kinds.get(previous) & RANK;
+    const rank = this.#changes.get(previous, KIND) & RANK;
     const next = this.#jump(previous);
-    if (next !== 0 && (this.#kinds.get(next) & RANK) === rank) {
+    if (next !== 0 && (this.#changes.get(next, KIND) & RANK) === rank) {
       const target = this.#jump(next);
       if (target !== 0) return { target, rank: rank + 1 };
     }
@@ -161,7 +162,7 @@ export class ChangeLog {
   }
 
   #jump(at: number): number {
-    return this.#back(at, this.#jumps.get(at));
+    return this.#back(at, this.#changes.get(at, JUMP));
   }
 
   #back(at: number, distance: number): number {

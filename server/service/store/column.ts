@@ -1,9 +1,10 @@
 /**
- * A growing array of numbers that is stored outside of the JavaScript heap, in pages. A place that was never set contains 0. A page takes
- * memory only after a number other than 0 was set in it.
+ * A growing table of numbers that is stored outside of the JavaScript heap, in pages. Each place of the table has one or more fields. The
+ * fields of a place are next to each other in memory, so the processor loads them together. A field that was never set contains 0. A page
+ * takes memory only after a number other than 0 was set in it.
  */
 
-type Page = Float64Array | Uint32Array | Uint16Array | Uint8Array;
+type Page = Float64Array | Uint32Array | Uint16Array;
 
 const PAGE = 1_024;
 const PAGE_BITS = 10;
@@ -15,29 +16,31 @@ function pageOf(place: number): number {
 
 export class Column {
   readonly #newPage: (length: number) => Page;
+  readonly #fields: number;
   readonly #pages: (Page | undefined)[] = [];
   /** The number of the first page that is still in `#pages`. */
   #first = 0;
 
-  constructor(newPage: (length: number) => Page) {
+  constructor(newPage: (length: number) => Page, fields = 1) {
     this.#newPage = newPage;
+    this.#fields = fields;
   }
 
-  get(place: number): number {
+  get(place: number, field = 0): number {
     const page = pageOf(place);
-    return this.#pages[page - this.#first]?.[place - page * PAGE] ?? 0;
+    return this.#pages[page - this.#first]?.[(place - page * PAGE) * this.#fields + field] ?? 0;
   }
 
-  set(place: number, value: number): void {
+  set(place: number, value: number, field = 0): void {
     const number = pageOf(place);
     let page = this.#pages[number - this.#first];
     if (page === undefined) {
       if (value === 0) return;
-      page = this.#newPage(PAGE);
+      page = this.#newPage(PAGE * this.#fields);
       while (this.#pages.length < number - this.#first) this.#pages.push(undefined);
       this.#pages[number - this.#first] = page;
     }
-    page[place - number * PAGE] = value;
+    page[(place - number * PAGE) * this.#fields + field] = value;
   }
 
   /** Frees all pages that contain only places below `place`. After this call, the caller must not use any place below `place`. */
@@ -49,7 +52,25 @@ export class Column {
   }
 }
 
+/** One field of a `Column`. */
+export class Field {
+  readonly #column: Column;
+  readonly #field: number;
+
+  constructor(column: Column, field: number) {
+    this.#column = column;
+    this.#field = field;
+  }
+
+  get(place: number): number {
+    return this.#column.get(place, this.#field);
+  }
+
+  set(place: number, value: number): void {
+    this.#column.set(place, value, this.#field);
+  }
+}
+
 export const float64 = (length: number): Page => new Float64Array(length);
 export const uint32 = (length: number): Page => new Uint32Array(length);
 export const uint16 = (length: number): Page => new Uint16Array(length);
-export const uint8 = (length: number): Page => new Uint8Array(length);

@@ -8,7 +8,7 @@
  */
 import { assert } from "../../../protocol/errors.ts";
 import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
-import { Column, float64, uint16 } from "./column.ts";
+import { Column, Field, float64, uint16 } from "./column.ts";
 import type { Scan } from "./contract.ts";
 
 /**
@@ -38,17 +38,18 @@ export class KeyTable {
    */
   #lastKey = "";
   #lastSlot: number | undefined = undefined;
+  readonly #numbers = new Column(float64, 4);
   /** The createRevision and the version number of each key's newest version. */
-  readonly createRevisions = new Column(float64);
-  readonly versions = new Column(float64);
+  readonly createRevisions = new Field(this.#numbers, 0);
+  readonly versions = new Field(this.#numbers, 1);
   /**
    * The log of changes does not contain the oldest versions. For each key, these columns contain the revision of the newest version that is
    * not in the log, and the index of this version within its revision. The revision is 0 if there is no such version.
    */
-  readonly baseRevisions = new Column(float64);
+  readonly baseRevisions = new Field(this.#numbers, 2);
   readonly baseIndexes = new Column(uint16);
   /** The position of the key's newest change in the log, or 0 if the log has none. */
-  readonly changes = new Column(float64);
+  readonly changes = new Field(this.#numbers, 3);
   /** The ids of leases by slot, for keys that have a lease. */
   readonly leases = new Map<number, string>();
 
