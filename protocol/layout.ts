@@ -167,6 +167,10 @@ export class Reader {
     return this.#bytes.subarray(at, at + count);
   }
 
+  skip(count: number): void {
+    this.#take(count);
+  }
+
   rawLatin1(count: number): string {
     const at = this.#take(count);
     return latin1Slice(this.#bytes, at, at + count);

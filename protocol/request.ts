@@ -87,7 +87,7 @@ export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest |
   for (let index = 0; index < count; index++) commands.push(reader.bytes(REQUEST_BYTES_MAX));
   reader.end();
   const digest = known ?? crypto.sha256(bytes);
-  const key = latin1Slice(bufferOver(bytes), CLIENT_AT, NAME_AT + NAME_BYTES);
+  const key = requestKey(bytes);
   return { cluster, client, session, sequence, ackedBelow, kind, deadlineMs, commands, bytes, digest, key };
 }
 
@@ -96,6 +96,11 @@ const CLIENT_AT = 4 + 32;
 const NAME_AT = CLIENT_AT + 32;
 const NAME_BYTES = 2 * 8;
 const KIND_AT = NAME_AT + 3 * 8;
+
+/** Returns `Request.key` without decoding the request. The bytes must be at least as long as a request without commands. */
+export function requestKey(bytes: Uint8Array): string {
+  return latin1Slice(bufferOver(bytes), CLIENT_AT, NAME_AT + NAME_BYTES);
+}
 
 /** The fields that `glance` reads from a request that is not checked yet. */
 export interface Glance {

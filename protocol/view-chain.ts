@@ -5,7 +5,7 @@
  * later regencies must continue with that batch. Programs believe a new view only if they have its view link, and not because a replica
  * says so.
  */
-import { decodeBatch, historyDigest } from "./batch.ts";
+import { batchDigestOf, decodeBatch, historyDigest } from "./batch.ts";
 import type { Digest } from "./bytes.ts";
 import { isVerified, type SignatureCheck } from "./certificate.ts";
 import type { Crypto } from "./crypto/contract.ts";
@@ -69,7 +69,7 @@ export function decodeLink(bytes: Uint8Array): Link | Rejection {
 
 /** Returns h(instance), the history digest that the members accepted with the votes of this view link. */
 export function decidedBy(crypto: Crypto, cluster: Digest, { instance, previous, batch }: Link): Digest {
-  return historyDigest(crypto, { cluster, instance, previous, batchDigest: crypto.sha256(batch) });
+  return historyDigest(crypto, { cluster, instance, previous, batchDigest: batchDigestOf(crypto, batch) });
 }
 
 /**

@@ -3,6 +3,7 @@
  * over key and content. The batch of an instance is not part of this checksum, so that the batch is hashed only once. The content has the
  * digest of the batch (`batchDigest`) instead.
  */
+import { batchDigestOf } from "../protocol/batch.ts";
 import { type Digest, latin1, writeLatin1 } from "../protocol/bytes.ts";
 import { decode, encode } from "../protocol/codec.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
@@ -272,7 +273,7 @@ export function decodeInstance(crypto: Crypto, key: Uint8Array, value: Uint8Arra
   unseal(crypto, key, value, reader.at);
   const batch = reader.raw(batchBytes);
   reader.end();
-  if (crypto.sha256(batch) !== batchDigest) throw new Malformed("BATCH_DIGEST");
+  if (batchDigestOf(crypto, batch) !== batchDigest) throw new Malformed("BATCH_DIGEST");
   return { write, withControl, view, instance: numberOf(key), regency, digest, batchDigest, batch, certificateBytes };
 }
 

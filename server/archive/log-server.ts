@@ -3,6 +3,7 @@
  * single batch with a given digest. While an answer for a replica is being prepared, further requests from that replica are dropped. That
  * replica sends them again later.
  */
+import { holdsUpgrade, isOutlined } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/limits.ts";
 import type { Certificate, HistoryProof, Message, MessageOf } from "../../protocol/messages.ts";
@@ -30,6 +31,16 @@ export interface LogServerPort {
   holds(certificate: Certificate): Promise<boolean>;
   /** Called if the journal cannot be read: then this replica's storage is damaged. */
   failed(error: unknown): void;
+}
+
+/**
+ * Returns how many of these batches may be in one answer. An answer with an UPGRADE ends before the first "QBT3" batch after it. A release
+ * that does not know level 5 cannot compute the digest of such a batch. It would take the whole answer for a lie, and would never learn of
+ * the UPGRADE (docs/protocol.md section 9, rule 5).
+ */
+function sendableCount(batches: readonly Uint8Array[]): number {
+  const outlined = batches.findIndex(isOutlined);
+  return outlined > 0 && batches.slice(0, outlined).some(holdsUpgrade) ? outlined : batches.length;
 }
 
 export class LogServer {
@@ -66,9 +77,12 @@ export class LogServer {
    */
   async segment(from: number, upTo: number): Promise<MessageOf<"HISTORY">> {
     const recent = this.recent.segment(from, upTo);
-    if (recent) return { type: "HISTORY", ...this.#port.place(), from, ...recent };
+    if (recent && sendableCount(recent.batches) === recent.batches.length) {
+      return { type: "HISTORY", ...this.#port.place(), from, ...recent };
+    }
     const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: HISTORY_BYTES_MAX };
-    const records = await this.#journal.range({ from, to: upTo, ...limits });
+    const found = await this.#journal.range({ from, to: upTo, ...limits });
+    const records = found.slice(0, sendableCount(found.map((record) => record.batch)));
     const previous = await this.#journal.digestAt(from - 1);
     const place = this.#port.place();
     if (records.length === 0 || previous === null) {

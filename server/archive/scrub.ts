@@ -5,7 +5,7 @@
  * is in progress.
  */
 
-import { historyDigest } from "../../protocol/batch.ts";
+import { batchDigestOf, historyDigest } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { QuorateError } from "../../protocol/errors.ts";
@@ -164,7 +164,8 @@ export class Scrub {
   #checked(record: InstanceRecord, before: { instance: number; digest: Digest }): { instance: number; digest: Digest } {
     const { instance, digest, batch, batchDigest } = record;
     if (instance !== before.instance + 1) throw damagedJournal(before.instance + 1, "an instance is missing");
-    if (this.#crypto.sha256(batch) !== batchDigest) throw damagedJournal(instance, "a batch is not the one it was");
+    if (batchDigestOf(this.#crypto, batch) !== batchDigest)
+      throw damagedJournal(instance, "a batch is not the one it was");
     const link = { cluster: this.#cluster, instance, previous: before.digest, batchDigest };
     if (historyDigest(this.#crypto, link) !== digest) throw damagedJournal(instance, "the history does not continue");
     return { instance, digest };

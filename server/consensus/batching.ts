@@ -8,9 +8,11 @@
  *
  * The request queue takes requests from all clients in turn.
  */
-import { upgradeIn } from "../../protocol/administration.ts";
+
+import { reconfigures, upgradeIn } from "../../protocol/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, encodeBatch } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
+import { FOUNDING_LEVEL, SPEED_LEVEL } from "../../protocol/levels.ts";
 import type { Request } from "../../protocol/request.ts";
 import type { ConsensusOptions } from "./contract.ts";
 import { Founding, type Taken } from "./founding.ts";
@@ -110,8 +112,8 @@ export class Batching {
     return waiting >= share(this.#returning) && clients >= share(this.#returningClients);
   }
 
-  /** Returns the batch for this instance and timestamp, its requests, and their envelopes in the same order. */
-  take(at: { readonly instance: number; readonly timestampMs: number }, nowUs: number): Taken {
+  /** Returns the batch for this instance and timestamp, its requests, and their envelopes in the same order. `level` is that of the instance. */
+  take(at: { readonly instance: number; readonly timestampMs: number }, nowUs: number, level = FOUNDING_LEVEL): Taken {
     this.#emptyWanted = false;
     this.#proposedUs = nowUs;
     const waitInstances = this.#waitInstances + (this.#full ? WAIT_STEP : -WAIT_STEP);
@@ -129,6 +131,7 @@ export class Batching {
     const batch = encodeBatch({
       requests: requests.map((request) => request.bytes),
       upgrades: requests.some((request) => upgradeIn(request) !== null),
+      outlined: level >= SPEED_LEVEL && !requests.some(reconfigures),
       ...at,
     });
     return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };

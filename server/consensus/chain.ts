@@ -10,7 +10,7 @@
  *  4. Once an UPGRADE is decided, nothing more is decided before it is executed. An UPGRADE to a level that this release does not know is
  *     not decided at all.
  */
-import { decodeBatch } from "../../protocol/batch.ts";
+import { type BatchDigests, decodeBatch } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../protocol/errors.ts";
 import { FOUNDING_LEVEL, levelUnknown } from "../../protocol/levels.ts";
@@ -23,7 +23,7 @@ import type { CoreContext } from "./context.ts";
 import type { InputOf } from "./contract.ts";
 import { LastBatch } from "./last-batch.ts";
 import type { Milestones } from "./milestones.ts";
-import { candidateOf, viewAfter } from "./proposal.ts";
+import { candidateOf, type Known, viewAfter } from "./proposal.ts";
 import { certifiedBatch, decidedRecord, learnedRecord } from "./records.ts";
 import type { Regency } from "./regency.ts";
 import type { RequestQueue } from "./request-queue.ts";
@@ -43,6 +43,8 @@ export interface LearnedBatch {
   readonly instance: number;
   readonly digest: Digest;
   readonly bytes: Uint8Array;
+  /** The digests that this replica has computed from `bytes`. */
+  readonly digests?: BatchDigests;
 }
 
 export interface ChainPort {
@@ -185,13 +187,13 @@ export class Chain {
   // ---- batches
 
   /** Checks only whether these bytes are a well-formed batch for the running instance. It does not store the batch. */
-  candidateOf(bytes: Uint8Array, own?: readonly Request[]): Candidate | Rejection {
-    return candidateOf(this.#context, this.#queue, this.#milestones.lastDecided, bytes, own);
+  candidateOf(bytes: Uint8Array, known?: Known): Candidate | Rejection {
+    return candidateOf(this.#context, this.#queue, this.#milestones.lastDecided, bytes, known);
   }
 
   /** Stores a batch if it is well formed and continues this replica's history. The running instance may decide this batch. */
-  hold(bytes: Uint8Array, own?: readonly Request[]): Candidate | Rejection {
-    const candidate = this.candidateOf(bytes, own);
+  hold(bytes: Uint8Array, own: readonly Request[]): Candidate | Rejection {
+    const candidate = this.candidateOf(bytes, { own });
     if (!isRejection(candidate)) this.#running.candidates.set(candidate.digest, candidate);
     return candidate;
   }
@@ -300,10 +302,10 @@ export class Chain {
    * record replaces the lost ones, because it is newer than all of them.
    */
   learn(batches: readonly LearnedBatch[], certificate: Certificate | null = null): void {
-    for (const { instance, digest, bytes } of batches) {
+    for (const { instance, digest, bytes, digests } of batches) {
       if (this.#viewEnd.ended || this.upgrading) return;
       if (instance <= this.#milestones.lastDecided.instance) continue;
-      const candidate = this.#running.candidates.get(digest) ?? this.candidateOf(bytes);
+      const candidate = this.#running.candidates.get(digest) ?? this.candidateOf(bytes, { digests });
       if (isRejection(candidate) || candidate.digest !== digest) break;
       this.#running.candidates.set(digest, candidate);
       const fits = certificate?.instance === instance && certificate.digest === digest;

@@ -264,7 +264,8 @@ export class Ordering {
    */
   freeBatch(): Taken {
     const { instance } = this.#running;
-    return this.#batching.take({ instance, timestampMs: this.chain.agreedTime.next() }, this.#context.nowUs);
+    const { nowUs, level } = this.#context;
+    return this.#batching.take({ instance, timestampMs: this.chain.agreedTime.next() }, nowUs, level());
   }
 
   /**

@@ -5,14 +5,15 @@
  */
 
 import { administratorsOf, isAdministered, reconfigures, upgradeIn } from "../../protocol/administration.ts";
-import { type Batch, decodeBatch, historyDigest } from "../../protocol/batch.ts";
+import { type Batch, type BatchDigests, batchDigestOf, decodeBatch, historyDigest } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decoded, isRejection, type Rejection, reject } from "../../protocol/errors.ts";
+import { SPEED_LEVEL } from "../../protocol/levels.ts";
 import type { MessageOf } from "../../protocol/messages.ts";
 import { nextView } from "../../protocol/next-view.ts";
 import type { Position } from "../../protocol/position.ts";
-import { decodeRequest, type Request } from "../../protocol/request.ts";
+import { decodeRequest, type Request, requestKey } from "../../protocol/request.ts";
 import type { View } from "../../protocol/view.ts";
 import type { CoreContext } from "./context.ts";
 import type { SignatureCheck } from "./contract.ts";
@@ -20,33 +21,39 @@ import { isSigned, type RequestQueue } from "./request-queue.ts";
 import type { Candidate, Proposal } from "./running-instance.ts";
 
 const COMPARED_BYTES_MIN = 16 * 1024;
-/** With this in the place of its digest, a request is decoded without being hashed. */
-const NO_DIGEST: Digest = "";
+
+/** What a replica already knows about the bytes of a batch, and need not compute again. */
+export interface Known {
+  /** The requests, if this replica has just made the batch itself. */
+  readonly own?: readonly Request[];
+  /** The digests, if this replica has computed them to check the log of another member. */
+  readonly digests?: BatchDigests | undefined;
+}
 
 /**
  * Decodes a batch, and computes the history digest h(i) that the history would have with this batch. `position` is the instance before the
- * batch. Requests that this replica already has are not parsed again. If this replica has just made the batch itself, `own` contains its
- * requests, and they are not even hashed again.
+ * batch. Requests that this replica already has are not parsed again.
  */
 export function candidateOf(
   context: CoreContext,
   queue: RequestQueue,
   position: Position,
   bytes: Uint8Array,
-  own?: readonly Request[],
+  { own, digests }: Known = {},
 ): Candidate | Rejection {
   const { crypto, cluster } = context;
   const instance = position.instance + 1;
   const parse = (request: Uint8Array, index: number): Request => {
-    const known = own?.[index] ?? pendingCopy(crypto, queue, request);
+    const known = own?.[index] ?? pendingCopy(queue, request);
     if (known) return known;
-    const digest = crypto.sha256(request);
+    const digest = digests?.requests.get(index) ?? crypto.sha256(request);
     return queue.authentic(digest)?.request ?? decodeRequest(crypto, request, digest);
   };
   const batch = decoded(() => decodeBatch(crypto, bytes, parse));
   if (isRejection(batch)) return batch;
   if (batch.instance !== instance) return reject("ignore", "BATCH_INSTANCE");
-  const batchDigest = crypto.sha256(bytes);
+  const batchDigest =
+    digests?.batch ?? batchDigestOf(crypto, bytes, (_, index) => (batch.requests[index] as Request).digest);
   const digest = historyDigest(crypto, { cluster, instance, previous: position.digest, batchDigest });
   const votable =
     batch.upgrade === undefined || (batch.upgrade <= context.levelNewest && isSignedUpgrade(context, batch));
@@ -54,10 +61,9 @@ export function candidateOf(
 }
 
 /** Returns the pending request with exactly these bytes, if it is large. To compare the bytes is much faster than to hash them again. */
-function pendingCopy(crypto: Crypto, queue: RequestQueue, bytes: Uint8Array): Request | undefined {
+function pendingCopy(queue: RequestQueue, bytes: Uint8Array): Request | undefined {
   if (bytes.length < COMPARED_BYTES_MIN) return undefined;
-  const { key } = decodeRequest(crypto, bytes, NO_DIGEST);
-  const pending = queue.find(key)?.request;
+  const pending = queue.find(requestKey(bytes))?.request;
   return pending && Buffer.compare(pending.bytes, bytes) === 0 ? pending : undefined;
 }
 
@@ -75,7 +81,10 @@ export function viewAfter(crypto: Crypto, view: View, batch: Batch): View | null
   return "view" in next ? next.view : null;
 }
 
-/** Returns the reason why the batch is invalid, or null. Every correct replica comes to the same result. */
+/**
+ * Returns the reason why the batch is invalid, or null. Every correct replica comes to the same result. Do not call this while an UPGRADE
+ * waits for its execution (`Chain.upgrading`), because the level of the batch is not known then.
+ */
 export function invalidity(
   context: CoreContext,
   position: Position,
@@ -87,6 +96,7 @@ export function invalidity(
   if (batch.timestampMs < position.timestampMs) return reject("ignore", "PROPOSE_TIMESTAMP");
   if (batch.requests.some((request) => request.cluster !== context.cluster)) return reject("ignore", "PROPOSE_CLUSTER");
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
+  if (batch.outlined && context.level() < SPEED_LEVEL) return reject("ignore", "PROPOSE_LEVEL");
   return null;
 }
 

@@ -12,6 +12,7 @@
  *  4. After a restart without a clean stop, a replica sends no SYNC for the regency in which it stopped, because it may have sent another
  *     SYNC there. After a clean stop, it sends no SYNC before the clean-stop record is erased.
  */
+import { batchDigestOf } from "../../protocol/batch.ts";
 import { type Digest, EMPTY } from "../../protocol/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../protocol/errors.ts";
 import { STOP_CLIENTS_MAX } from "../../protocol/limits.ts";
@@ -348,7 +349,7 @@ export class Synchronization {
     const { selection } = sync;
     if (selection) {
       const { instance, digest } = selection;
-      const batchDigest = this.#context.crypto.sha256(sync.batch);
+      const batchDigest = batchDigestOf(this.#context.crypto, sync.batch);
       this.#history.anchor({ instance, digest, batchDigest });
       this.#history.historyAt(instance, [synchronizerOf(this.#context.view, sync.regency)]);
     }

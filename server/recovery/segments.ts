@@ -5,7 +5,7 @@
  * digest is a hash that also includes the digest before it. So the certificate proves the whole segment, including the digest that the
  * sender named.
  */
-import { historyDigest } from "../../protocol/batch.ts";
+import { type BatchDigests, hashBatch, historyDigest } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import type { SignatureCheck } from "../../protocol/certificate.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -21,6 +21,8 @@ export interface ProvenBatch {
   readonly instance: number;
   readonly digest: Digest;
   readonly bytes: Uint8Array;
+  /** The digests of the batch and of its large requests. With them, the batch is not hashed again when it is decided. */
+  readonly digests?: BatchDigests;
 }
 
 /** A range of instances. Both ends are included. */
@@ -47,9 +49,9 @@ export function segmentOf(crypto: Crypto, view: View, message: MessageOf<"HISTOR
   let { previous } = message;
   const batches = message.batches.map((bytes, index) => {
     const instance = message.from + index;
-    const batchDigest = crypto.sha256(bytes);
-    previous = historyDigest(crypto, { cluster: view.cluster, instance, previous, batchDigest });
-    return { instance, digest: previous, bytes };
+    const digests = hashBatch(crypto, bytes);
+    previous = historyDigest(crypto, { cluster: view.cluster, instance, previous, batchDigest: digests.batch });
+    return { instance, digest: previous, bytes, digests };
   });
   return { from: message.from, previous: message.previous, batches };
 }

@@ -3,6 +3,7 @@
  * history digest before its first batch. The digests of its batches continue from there. The certificate in the message proves all batches
  * before its own instance.
  */
+import { batchDigestOf } from "../../protocol/batch.ts";
 import { certificateChecksAt, isVerified } from "../../protocol/certificate.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { MessageOf } from "../../protocol/messages.ts";
@@ -32,7 +33,7 @@ export function provenPrefix(crypto: Crypto, history: MessageOf<"HISTORY">, coun
   const { from, batches, proof } = history;
   if (!proof || count === batches.length) return history;
   const { certificate, links } = proof;
-  const beyond = batches.slice(count, certificate.instance - from + 1).map((bytes) => crypto.sha256(bytes));
+  const beyond = batches.slice(count, certificate.instance - from + 1).map((bytes) => batchDigestOf(crypto, bytes));
   const last = from + batches.length - 1;
   const rest = certificate.instance > last ? links : [];
   return { ...history, batches: batches.slice(0, count), proof: { certificate, links: [...beyond, ...rest] } };

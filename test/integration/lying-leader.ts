@@ -10,7 +10,7 @@
  * In no way does it help to replace itself: it sends no STOP and no STOPDATA.
  */
 import { parseArgs } from "node:util";
-import { decodeBatch, encodeBatch, historyDigest } from "../../protocol/batch.ts";
+import { batchDigestOf, decodeBatch, encodeBatch, historyDigest } from "../../protocol/batch.ts";
 import { type Digest, fromHex, latin1 } from "../../protocol/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { isRejection } from "../../protocol/errors.ts";
@@ -59,8 +59,13 @@ function isProposal(message: Message): message is Proposal {
 
 /** Another batch of the same requests: any replica that sees only it takes it for the leader's. */
 function otherBatch(bytes: Uint8Array): Uint8Array {
-  const { instance, timestampMs, requests } = decodeBatch(nodeCrypto, Uint8Array.from(bytes));
-  return encodeBatch({ instance, timestampMs: timestampMs + 1, requests: requests.map((request) => request.bytes) });
+  const { instance, timestampMs, requests, outlined } = decodeBatch(nodeCrypto, Uint8Array.from(bytes));
+  return encodeBatch({
+    instance,
+    timestampMs: timestampMs + 1,
+    requests: requests.map((request) => request.bytes),
+    outlined,
+  });
 }
 
 /** Half of the others get the other batch and, when it votes twice, the leader's vote for that one instead of its own. */
@@ -101,7 +106,7 @@ class Equivocation implements Misconduct {
     const { instance } = decodeBatch(nodeCrypto, Uint8Array.from(batch));
     const previous = this.#previous(instance);
     if (previous !== null) {
-      const batchDigest = nodeCrypto.sha256(batch);
+      const batchDigest = batchDigestOf(nodeCrypto, batch);
       const digest = historyDigest(nodeCrypto, { cluster: this.#config.cluster.id, instance, previous, batchDigest });
       this.#otherVotes.set(instance, { view: message.view, regency: message.regency, instance, digest });
     }

@@ -2,7 +2,7 @@
  * Names for what has only a digest: a batch is called after its requests, "[a b]", and so is the history that ends with
  * it. Another batch of the same requests at the same instance is "[a b]'".
  */
-import { decodeBatch, historyDigest } from "../../protocol/batch.ts";
+import { batchDigestOf, decodeBatch, historyDigest } from "../../protocol/batch.ts";
 import { type Digest, hex, utf8 } from "../../protocol/bytes.ts";
 import { decoded, isRejection } from "../../protocol/errors.ts";
 import { CLUSTER, GENESIS } from "../simulation/core-cluster.ts";
@@ -58,7 +58,7 @@ export class Names {
     if (isRejection(batch)) return "garbage";
     const { instance } = batch;
     const content = `[${batch.requests.map((request) => this.request(request.digest)).join(" ")}]`;
-    const batchDigest = fastCrypto.sha256(bytes);
+    const batchDigest = batchDigestOf(fastCrypto, bytes);
     let name = `${content} on an unknown history`;
     for (const previous of this.#histories.get(instance - 1) ?? []) {
       const digest = historyDigest(fastCrypto, { cluster: CLUSTER, instance, previous, batchDigest });

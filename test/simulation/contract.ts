@@ -35,6 +35,7 @@ export interface SimulationObserver {
     readonly timestampMs?: number;
     /** The level that the batch's UPGRADE asks for. */
     readonly upgrade?: number | undefined;
+    readonly outlined?: boolean | undefined;
   }): void;
   /** A correct replica executed an instance; `root` is a digest of its whole replicated state after it. */
   executed?(event: {

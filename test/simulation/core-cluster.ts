@@ -291,7 +291,7 @@ export class CoreCluster {
   }
 
   #decided(replica: SimulatedReplica, { instance, digest, batch }: Decision): void {
-    const { requests, timestampMs, upgrade } = batch;
+    const { requests, timestampMs, upgrade, outlined } = batch;
     replica.toExecute.push({ instance, digest, timestampMs, requests });
     if (!this.trusted(replica.slot)) return;
     const known = this.decided.get(instance);
@@ -299,7 +299,7 @@ export class CoreCluster {
       throw new Violation("agreement", `instance ${instance} decided twice, at ${replica.id}`);
     this.decided.set(instance, digest);
     this.#observe(replica.slot, (observer) =>
-      observer.decided?.({ replica: replica.id, instance, digest, requests, timestampMs, upgrade }),
+      observer.decided?.({ replica: replica.id, instance, digest, requests, timestampMs, upgrade, outlined }),
     );
   }
 

@@ -404,7 +404,7 @@ export class World {
 
   #decided(machine: Machine, effect: Extract<Effect, { type: "decide" }>): void {
     const { instance, digest, batch } = effect.decision;
-    const { requests, timestampMs, upgrade } = batch;
+    const { requests, timestampMs, upgrade, outlined } = batch;
     this.trace.event(
       "decide",
       machine.number,
@@ -414,7 +414,7 @@ export class World {
     );
     if (!machine.trusted) return;
     this.decided = Math.max(this.decided, instance);
-    const decided = { replica: machine.self, instance, digest, requests, timestampMs, upgrade };
+    const decided = { replica: machine.self, instance, digest, requests, timestampMs, upgrade, outlined };
     this.#told((observer) => observer.decided?.(decided));
   }
 

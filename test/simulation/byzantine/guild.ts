@@ -2,7 +2,7 @@
  * What the Byzantine replicas of one run know together: whatever reached any of them or left it, and each other's signers.
  * They forge nothing but their own word; yet together they may hold a write certificate that no correct replica has seen.
  */
-import { decodeBatch, historyDigest } from "../../../protocol/batch.ts";
+import { batchDigestOf, decodeBatch, historyDigest } from "../../../protocol/batch.ts";
 import type { Digest } from "../../../protocol/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { decoded, isRejection } from "../../../protocol/errors.ts";
@@ -176,7 +176,7 @@ export class Guild {
     const { instance } = batch;
     const previous = this.#history.get(instance - 1);
     if (previous === undefined) return null;
-    const batchDigest = this.crypto.sha256(bytes);
+    const batchDigest = batchDigestOf(this.crypto, bytes);
     const digest = historyDigest(this.crypto, { cluster: this.view.cluster, instance, previous, batchDigest });
     const known: KnownBatch = { instance, digest, bytes, envelopes };
     this.#batches.set(digest, known);

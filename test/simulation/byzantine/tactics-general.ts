@@ -2,10 +2,12 @@
  * Lies that fit every message: silence, delay, repetition, small changes, another message's payload; and lies about
  * heights and history.
  */
+
 import type { Message, MessageType } from "../../../protocol/messages.ts";
 import type { Outgoing } from "../contract.ts";
 import { mutated } from "./mutate.ts";
 import { type Liar, sendTo, someOf, type Tactic } from "./tactic.ts";
+import { hashedPart } from "./variants.ts";
 
 const REMEMBERED_MAX = 64;
 const DELAY_US_MAX = 3_000_000;
@@ -137,14 +139,19 @@ export function falseStatus(liar: Liar): Tactic {
 export function falseHistory(liar: Liar): Tactic {
   const { guild, random } = liar;
   const wrong = (): Uint8Array => (guild.batches.length > 0 ? random.pick(guild.batches).bytes : new Uint8Array(4));
+  /** The outline of a batch has the SHA-256 that everybody expects of this batch. */
+  const instead = (batch: Uint8Array): Uint8Array => {
+    const outline = hashedPart(guild.crypto, batch);
+    return outline.length < batch.length ? outline : wrong();
+  };
   return {
     rewrite({ to, message }: Outgoing) {
-      if (message.type === "BATCH") return [{ to, message: { ...message, batch: wrong() } }];
+      if (message.type === "BATCH") return [{ to, message: { ...message, batch: instead(message.batch) } }];
       if (message.type !== "HISTORY") return null;
       const certificate = guild.certificates.length > 0 ? random.pick(guild.certificates) : null;
       switch (random.below(4)) {
         case 0:
-          return [{ to, message: { ...message, batches: message.batches.map(() => wrong()) } }];
+          return [{ to, message: { ...message, batches: message.batches.map(instead) } }];
         case 1:
           return [{ to, message: { ...message, proof: certificate ? { links: [], certificate } : null } }];
         case 2:

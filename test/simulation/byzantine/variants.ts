@@ -1,6 +1,8 @@
 /** Another batch for the same place: what a liar shows instead of what correct code proposed. */
-import { type Batch, decodeBatch, encodeBatch } from "../../../protocol/batch.ts";
-import { utf8 } from "../../../protocol/bytes.ts";
+
+import { type Batch, batchDigestOf, decodeBatch, encodeBatch } from "../../../protocol/batch.ts";
+import { type Digest, utf8 } from "../../../protocol/bytes.ts";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { decoded, isRejection } from "../../../protocol/errors.ts";
 import { encodeRequest, type Request } from "../../../protocol/request.ts";
 import type { KnownBatch } from "./guild.ts";
@@ -21,25 +23,30 @@ export function validVariant(liar: Liar, { batch: bytes, envelopes }: Proposed):
   const { guild, random } = liar;
   const batch = batchOf(liar, bytes);
   if (!batch) return null;
-  const { instance, timestampMs } = batch;
+  const { instance, timestampMs, outlined } = batch;
   const requests = batch.requests.map((request) => request.bytes);
   const how = random.below(3);
   const kept = how === 0 ? requests : how === 1 ? requests.slice(1) : requests.toReversed();
   const beside = how === 0 ? envelopes : how === 1 ? envelopes.slice(1) : envelopes.toReversed();
   const moved = how === 0 || random.chance(0.5) ? timestampMs + 1 : timestampMs;
-  return guild.learnBatch(encodeBatch({ instance, timestampMs: moved, requests: kept }), beside);
+  return guild.learnBatch(encodeBatch({ instance, timestampMs: moved, requests: kept, outlined }), beside);
 }
 
-/** With words in it that no client said, under an envelope that was for others. */
+/** With words in it that no client said, under an envelope that was for others; or in a format that is too new. */
 export function fabricatedVariant(liar: Liar, { batch: bytes, envelopes }: Proposed): KnownBatch | null {
   const { guild, random } = liar;
   const batch = batchOf(liar, bytes);
   if (!batch || batch.requests.length === 0) return null;
   const victim = random.below(batch.requests.length);
-  const { instance, timestampMs } = batch;
+  const { instance, timestampMs, outlined } = batch;
   const how = random.below(3);
+  if (!outlined && batch.upgrade === undefined && timestampMs % 8 === 0) {
+    // The true requests, but in the format of a level that is probably not in force.
+    const requests = batch.requests.map((request) => request.bytes);
+    return guild.learnBatch(encodeBatch({ instance, timestampMs, requests, outlined: true }), envelopes);
+  }
   const requests = batch.requests.map((request, at) => (at === victim ? fabricated(request, how) : request.bytes));
-  return guild.learnBatch(encodeBatch({ instance, timestampMs, requests }), envelopes);
+  return guild.learnBatch(encodeBatch({ instance, timestampMs, requests, outlined }), envelopes);
 }
 
 /** A batch of one request that no client made, for the next instance or the one after it. */
@@ -52,6 +59,17 @@ export function inventedBatch(liar: Liar): KnownBatch | null {
   const instance = guild.instance + random.below(2);
   const { timestampMs } = batch;
   return guild.learnBatch(encodeBatch({ instance, timestampMs, requests: [fabricated(request, random.below(3))] }), []);
+}
+
+/** What is hashed for the digest of a batch. For a "QBT3" batch with a large request, this is its outline, and otherwise the batch itself. */
+export function hashedPart(crypto: Crypto, batch: Uint8Array): Uint8Array {
+  let last = batch;
+  const sha256 = (data: Uint8Array): Digest => {
+    last = Uint8Array.from(data);
+    return crypto.sha256(data);
+  };
+  batchDigestOf({ ...crypto, sha256 }, batch);
+  return last;
 }
 
 function fabricated(request: Request, how: number): Uint8Array {

@@ -3,7 +3,7 @@
  * section 4), also across restarts. Where the start of the history is known, each digest is computed anew from the batch,
  * so that equal digests mean equal batches and an unbroken chain.
  */
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
+import { batchDigestOf, encodeBatch, historyDigest } from "../../../protocol/batch.ts";
 import { type Digest, hex } from "../../../protocol/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Request } from "../../../protocol/request.ts";
@@ -32,6 +32,7 @@ interface Decided {
   readonly requests: readonly Request[];
   readonly timestampMs?: number;
   readonly upgrade?: number | undefined;
+  readonly outlined?: boolean | undefined;
 }
 
 function contentOf({ requests, timestampMs }: Decided): string {
@@ -87,14 +88,14 @@ export class AgreementChecker implements RunObserver {
   }
 
   #checkChain(event: Decided): void {
-    const { instance, digest, requests, timestampMs, upgrade } = event;
+    const { instance, digest, requests, timestampMs, upgrade, outlined } = event;
     if (this.#chain === null || timestampMs === undefined) return;
     const { crypto, cluster, genesis } = this.#chain;
     const previous = instance === 1 ? genesis : this.digestOf(instance - 1);
     if (previous === undefined) return;
     const bytes = requests.map((request) => request.bytes);
-    const batch = encodeBatch({ instance, timestampMs, requests: bytes, upgrades: upgrade !== undefined });
-    const batchDigest = crypto.sha256(batch);
+    const batch = encodeBatch({ instance, timestampMs, requests: bytes, upgrades: upgrade !== undefined, outlined });
+    const batchDigest = batchDigestOf(crypto, batch);
     if (historyDigest(crypto, { cluster, instance, previous, batchDigest }) === digest) return;
     throw new Violation(
       "agreement",

@@ -3,8 +3,10 @@
  * came out: which request was executed where, each mutation of the store by its revision, each reply. Checkers of effects
  * listen here. A spy between executor and service sees every command that really runs, whatever the client table says.
  */
+
 import { type Digest, EMPTY, latin1 } from "../../../protocol/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { SPEED_LEVEL } from "../../../protocol/levels.ts";
 import type { Request } from "../../../protocol/request.ts";
 import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store-commands.ts";
 import type { ClientTableLimits } from "../../../server/service/client-table.ts";
@@ -43,6 +45,7 @@ export interface DecidedInstance {
   readonly timestampMs?: number;
   readonly requests: readonly Request[];
   readonly upgrade?: number | undefined;
+  readonly outlined?: boolean | undefined;
 }
 
 /** One command that the service ran. */
@@ -155,6 +158,9 @@ export class Replay {
 
   #execute(event: DecidedInstance): void {
     const { instance, digest, requests, timestampMs, upgrade } = event;
+    if (event.outlined && this.#executor.level < SPEED_LEVEL) {
+      throw new Violation("agreement", `the batch of instance ${instance} begins with QBT3 below level 5`);
+    }
     if (timestampMs === undefined) throw new Error("a decided instance without its batch's time cannot be replayed");
     this.#ran = new Map();
     const replies = this.#executor.execute({ instance, timestampMs, requests, upgrade }, digest);
