@@ -192,7 +192,7 @@ export class Chain {
   }
 
   /** Stores a batch if it is well formed and continues this replica's history. The running instance may decide this batch. */
-  hold(bytes: Uint8Array, own: readonly Request[]): Candidate | Rejection {
+  hold(bytes: Uint8Array, own?: readonly Request[]): Candidate | Rejection {
     const candidate = this.candidateOf(bytes, { own });
     if (!isRejection(candidate)) this.#running.candidates.set(candidate.digest, candidate);
     return candidate;

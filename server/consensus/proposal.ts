@@ -25,7 +25,7 @@ const COMPARED_BYTES_MIN = 16 * 1024;
 /** What a replica already knows about the bytes of a batch, and need not compute again. */
 export interface Known {
   /** The requests, if this replica has just made the batch itself. */
-  readonly own?: readonly Request[];
+  readonly own?: readonly Request[] | undefined;
   /** The digests, if this replica has computed them to check the log of another member. */
   readonly digests?: BatchDigests | undefined;
 }

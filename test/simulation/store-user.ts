@@ -33,6 +33,7 @@ const PATIENT_TIMEOUT_MS = 4_000;
 const PREFIX = "s/";
 const KEYS = ["s/a/1", "s/a/2", "s/b/1", "s/b/2", "s/c"];
 const PREFIXES = [PREFIX, "s/a/", "s/b/"];
+const LARGE_VALUE_BYTES = 400;
 const LEASE_SECONDS = [5, 6, 8, 20];
 
 type Action = (kv: Kv<string>) => Promise<unknown>;
@@ -190,8 +191,10 @@ export class StoreUser {
     return this.#random.pick(PREFIXES);
   }
 
+  /** Every third value is so long that, from level 5 on, the digest of its batch is computed from the digest of its request. */
   #value(): string {
-    return `${this.#parts.number}:${++this.#values}`;
+    const value = `${this.#parts.number}:${++this.#values}`;
+    return this.#values % 3 === 0 ? value.padEnd(LARGE_VALUE_BYTES, ".") : value;
   }
 
   #earlier(): bigint {

@@ -5,6 +5,7 @@ const LEVEL = "server/service/level.ts";
 const FOUNDING = "server/consensus/founding.ts";
 const VOTING = ["test/unit/consensus/levels.test.ts"];
 const EXECUTION = ["test/unit/service/level.test.ts"];
+const DIGESTS = ["test/unit/protocol/batch-digest.test.ts"];
 const STORAGE = ["test/unit/storage/levels.test.ts"];
 
 export const LEVEL_BUGS: readonly Mutation[] = [
@@ -242,5 +243,78 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     ],
     suite: "unit",
     tests: ["test/unit/service/kv-service.test.ts"],
+  },
+  {
+    name: "outlined-batch-below-level-5",
+    rule: "9.9: below level 5, a proposal with QBT3 is invalid for everybody",
+    changes: [
+      {
+        file: "server/consensus/proposal.ts",
+        find: "batch.outlined && context.level() < SPEED_LEVEL",
+        replace: "false",
+      },
+    ],
+    suite: "unit",
+    tests: VOTING,
+  },
+  {
+    name: "outlined-batch-proposed-early",
+    rule: "9.9: leaders propose QBT3 only from level 5 on",
+    changes: [
+      { file: "server/consensus/batching.ts", find: "level >= SPEED_LEVEL &&", replace: "level >= SPEED_LEVEL - 1 &&" },
+    ],
+    suite: "unit",
+    tests: VOTING,
+  },
+  {
+    name: "outlined-reconfigure-proposed",
+    rule: "9.9: leaders propose a RECONFIGURE with QBT1",
+    changes: [{ file: "server/consensus/batching.ts", find: " && !requests.some(reconfigures)", replace: "" }],
+    suite: "unit",
+    tests: VOTING,
+  },
+  {
+    name: "outlined-reconfigure-accepted",
+    rule: "9.9: a batch with a RECONFIGURE is malformed unless it begins with QBT1",
+    changes: [
+      { file: "protocol/batch.ts", find: "magic === OUTLINED_MAGIC && reconfigures(request)", replace: "false" },
+    ],
+    suite: "unit",
+    tests: ["test/unit/protocol/next-view.test.ts"],
+  },
+  {
+    name: "answer-beyond-the-upgrade",
+    rule: "9.9: a HISTORY with an UPGRADE ends before the first QBT3 batch",
+    changes: [
+      {
+        file: "server/archive/log-server.ts",
+        find: "? outlined : batches.length",
+        replace: "? batches.length : batches.length",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/archive/log-server.test.ts"],
+  },
+  {
+    name: "outline-passes-for-its-batch",
+    rule: "1: no other bytes have the digest of a batch, not even its outline",
+    changes: [
+      {
+        file: "protocol/batch.ts",
+        find: "outline.reset().u32(BROKEN_MAGIC).rawLatin1(crypto.sha256(bytes)).view()",
+        replace: "bytes",
+      },
+    ],
+    suite: "unit",
+    tests: DIGESTS,
+  },
+  {
+    name: "outline-without-its-end",
+    rule: "1: the digest of a batch covers every byte",
+    changes: [
+      { file: "protocol/batch.ts", find: "outline.raw(bytes.subarray(copied)).view()", replace: "outline.view()" },
+    ],
+    suite: "unit",
+    tests: DIGESTS,
   },
 ];

@@ -14,6 +14,7 @@ import type { ExecutionContext, Service, ServiceState } from "../../../server/se
 import { Executor, type Founding, type OrderedReply } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { Version } from "../../../server/service/store/contract.ts";
+import { Violation } from "../contract.ts";
 import { coreView } from "../core-replica.ts";
 
 /** Groups are taken this often, so that what the executor remembers for the disk stays small. */

@@ -1,11 +1,18 @@
 /** Voting on an UPGRADE (docs/protocol.md section 9). */
+
 import { describe, expect, test } from "vitest";
-import { encodeBatch, holdsUpgrade } from "../../../protocol/batch.ts";
-import { utf8 } from "../../../protocol/bytes.ts";
+import { encodeBatch, holdsUpgrade, isOutlined } from "../../../protocol/batch.ts";
+import { latin1, utf8 } from "../../../protocol/bytes.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { SPEED_LEVEL } from "../../../protocol/levels.ts";
 import type { Message } from "../../../protocol/messages.ts";
-import type { Request } from "../../../protocol/request.ts";
+import { decodeRequest, type Request } from "../../../protocol/request.ts";
+import { Batching } from "../../../server/consensus/batching.ts";
+import type { ConsensusOptions } from "../../../server/consensus/contract.ts";
+import { RequestQueue } from "../../../server/consensus/request-queue.ts";
 import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 import { ADMINISTRATOR, upgradeTo } from "../../simulation/upgrades.ts";
+import { Reconfigured } from "../protocol/view-fixture.ts";
 
 const MODES = [
   { mode: "bft", n: 4 },
@@ -137,6 +144,36 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     cluster.input(replica(cluster, 1), { type: "message", from: 0, message });
     expect(cluster.suspicions).toEqual([{ at: 1, reason: "PROPOSE_UPGRADE" }]);
   });
+
+  test.each([
+    { level: SPEED_LEVEL - 1, outlined: false },
+    { level: SPEED_LEVEL, outlined: true },
+  ])(
+    "9.9: at level $level, batches begin with QBT3: $outlined; also after a change of the leader",
+    ({ level, outlined }) => {
+      const cluster = clusterOf({ mode, n, level });
+      cluster.request();
+      cluster.settle();
+      cluster.crash(0);
+      cluster.request();
+      cluster.settle(200);
+      const { disk, executedKeys } = replica(cluster, 1);
+      expect(executedKeys.size).toBe(2);
+      expect(new Set([...disk.instances.values()].map(({ batch }) => isOutlined(batch)))).toEqual(new Set([outlined]));
+    },
+  );
+
+  test.each([
+    { level: SPEED_LEVEL - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_LEVEL" }] },
+    { level: SPEED_LEVEL, outlined: true, suspicions: [] },
+    { level: SPEED_LEVEL, outlined: false, suspicions: [] },
+  ])("9.9: only QBT3 below level 5 is invalid (level $level, QBT3: $outlined)", ({ level, outlined, suspicions }) => {
+    const cluster = clusterOf({ mode, n, level });
+    const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
+    const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
+    cluster.input(replica(cluster, 1), { type: "message", from: 0, message });
+    expect(cluster.suspicions).toEqual(suspicions);
+  });
 });
 
 describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
@@ -174,6 +211,21 @@ describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
     expect(replica(cluster, 1).executedKeys.size).toBe(2);
     expect(journaled(replica(cluster, 1))).toMatch(/^\.+$/);
   });
+});
+
+test("9.9: at level 5, a leader proposes a RECONFIGURE in a batch that begins with QBT1", () => {
+  const world = new Reconfigured();
+  const queue = new RequestQueue();
+  queue.add(
+    decodeRequest(nodeCrypto, world.request(world.command(world.genesis, { type: "setF", f: 0 }))),
+    ENVELOPE,
+    0,
+    0,
+  );
+  const batching = new Batching(queue, { batchRequestsMax: 10, batchBytesMax: 10_000 } as ConsensusOptions, 0);
+  const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, SPEED_LEVEL);
+  expect(requests).toHaveLength(1);
+  expect(latin1(batch.subarray(0, 4))).toBe("QBT1");
 });
 
 test("9.6: a clean stop leaves no UPGRADE to be sent again: an earlier release may be started next", () => {

@@ -1,6 +1,6 @@
 /** How a replica decodes a proposed batch (docs/protocol.md section 4.2). */
 import { expect, test } from "vitest";
-import { encodeBatch } from "../../../protocol/batch.ts";
+import { encodeBatch, hashBatch } from "../../../protocol/batch.ts";
 import { isRejection } from "../../../protocol/errors.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../../protocol/request.ts";
 import type { CoreContext } from "../../../server/consensus/context.ts";
@@ -31,4 +31,22 @@ test("a large request in a batch is taken for a pending request only if all byte
   };
   expect(proposed(largeRequest(1))).toBe(pending);
   expect(proposed(largeRequest(2))?.digest).toBe(largeRequest(2).digest);
+});
+
+test("in a QBT3 batch, a large request is hashed once, and not at all if the check of the log has hashed it", () => {
+  const request = largeRequest(1);
+  const batch = encodeBatch({ instance: 1, timestampMs: 1, requests: [request.bytes], outlined: true });
+  const digests = hashBatch(fastCrypto, batch);
+  for (const known of [{}, { digests }]) {
+    let largeHashes = 0;
+    const sha256 = (data: Uint8Array) => {
+      if (data.length >= request.bytes.length) largeHashes++;
+      return fastCrypto.sha256(data);
+    };
+    const context = { crypto: { ...fastCrypto, sha256 }, cluster: CLUSTER } as CoreContext;
+    const position = { instance: 0, digest: GENESIS, timestampMs: 0 };
+    const candidate = candidateOf(context, new RequestQueue(), position, batch, known);
+    expect(candidate).toMatchObject({ batchDigest: digests.batch, batch: { requests: [{ digest: request.digest }] } });
+    expect(largeHashes).toBe(known.digests ? 0 : 1);
+  }
 });

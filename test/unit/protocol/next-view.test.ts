@@ -328,6 +328,13 @@ describe("what else goes with it", () => {
     expect(decodeBatch(crypto, encodeBatch({ ...place, requests: [put] })).requests).toHaveLength(1);
   });
 
+  it("9.9: a batch with a RECONFIGURE is malformed if it begins with QBT3, which earlier clients cannot read", () => {
+    const world = new Reconfigured();
+    const requests = [world.request(world.command(world.genesis, setF))];
+    const batch = encodeBatch({ instance: 100, timestampMs: 1_000, requests, outlined: true });
+    expect(() => decodeBatch(crypto, batch)).toThrow("BATCH_RECONFIGURE");
+  });
+
   it("who asked for it is told what became of it", () => {
     expect(reconfigurationResult({ view: new Reconfigured().genesis })).toEqual({ type: "executed" });
     const refused = reconfigurationResult({ refused: "SIZES" });
