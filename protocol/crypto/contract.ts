@@ -72,9 +72,14 @@ export interface Crypto {
   sealParts(used: SealedWith, parts: readonly Uint8Array[]): SealedParts;
   /**
    * Decrypts what `seal` made, or the joined parts that `sealParts` made with this `tag`. Returns null if anything was changed. The result
-   * is in new memory.
+   * is in new memory. A caller that does not need `sealed` any more passes `overwrite`. Then the result may take the place of `sealed`.
    */
-  unseal(used: SealedWith, sealed: Uint8Array, tag?: Uint8Array): Uint8Array | null;
+  unseal(
+    used: SealedWith,
+    sealed: Uint8Array,
+    tag?: Uint8Array,
+    options?: { readonly overwrite: boolean },
+  ): Uint8Array | null;
   hkdf(secret: Uint8Array, salt: Uint8Array, info: Uint8Array, lengthBytes: number): Uint8Array;
   random(lengthBytes: number): Uint8Array;
 }

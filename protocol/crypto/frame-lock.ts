@@ -2,9 +2,11 @@
  * Encrypts the frames of a client's connection after its handshake (docs/protocol.md section 2, "Encryption"). Guarantees: the other end
  * opens a frame only if it is the next one and nobody changed it. `open` never throws.
  */
+
 import { allocate } from "../bytes.ts";
 import type { Crypto } from "./contract.ts";
 import { type FrameKeys, frameKeys, GCM_BYTES_MIN, GCM_MARK, gcmInput, type NoiseKeys } from "./noise.ts";
+import { PIECE_BYTES, piecesOf } from "./pieces.ts";
 
 const MAC_BYTES = 16;
 const COUNTER_BYTES = 8;
@@ -50,9 +52,9 @@ export class FrameLock {
     this.#gcmBytesMin = GCM_BYTES_MIN;
     sealed[MAC_BYTES] = GCM_MARK;
     const used = gcmInput(this.#send.gcm, sealed.subarray(MAC_BYTES, HEADER_BYTES));
-    const { parts, tag } = this.#crypto.sealParts(used, [frame]);
+    const { parts, tag } = this.#crypto.sealParts(used, piecesOf(frame));
     sealed.set(tag);
-    sealed.set(parts[0] as Uint8Array, HEADER_BYTES);
+    for (const [index, part] of parts.entries()) sealed.set(part, HEADER_BYTES + index * PIECE_BYTES);
     return sealed;
   }
 

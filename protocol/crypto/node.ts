@@ -3,12 +3,14 @@
  * modules of Node. HMAC needs two blocks that depend only on the key. `macKey` prepares them once, so the MAC of a short message
  * takes only two hashes. This needs a third of the time of `createHmac`.
  */
+
 import {
   createCipheriv,
   createDecipheriv,
   createHmac,
   createPrivateKey,
   createPublicKey,
+  type DecipherGCM,
   diffieHellman,
   hash,
   hkdfSync,
@@ -21,6 +23,7 @@ import { type Digest, latin1, writeLatin1 } from "../bytes.ts";
 import { QuorateError } from "../errors.ts";
 import type { Crypto, MacKey, SealedParts, SealedWith, Signer } from "./contract.ts";
 import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
+import { PIECE_BYTES, piecesOf } from "./pieces.ts";
 import { stocked } from "./stocked-stream.ts";
 
 const BLOCK_BYTES = 64;
@@ -130,6 +133,13 @@ function sealParts({ key, nonce, covers }: SealedWith, data: readonly Uint8Array
   return { parts, tag: cipher.getAuthTag() };
 }
 
+function decrypt(cipher: DecipherGCM, encrypted: Uint8Array, overwrite: boolean): Uint8Array {
+  if (encrypted.length <= PIECE_BYTES) return cipher.update(encrypted);
+  const data = overwrite ? encrypted : Buffer.allocUnsafe(encrypted.length);
+  for (const [index, piece] of piecesOf(encrypted).entries()) data.set(cipher.update(piece), index * PIECE_BYTES);
+  return data;
+}
+
 export const nodeCrypto: Crypto = {
   sha256: (data) => hash("sha256", data, LATIN1),
 
@@ -200,12 +210,13 @@ export const nodeCrypto: Crypto = {
 
   sealParts,
 
-  unseal({ key, nonce, covers }, sealed, apart) {
+  unseal({ key, nonce, covers }, sealed, apart, options) {
     const tag = apart ?? sealed.subarray(-TAG_BYTES);
     if (tag.length !== TAG_BYTES) return null;
     const cipher = createDecipheriv("aes-256-gcm", key, nonce, { authTagLength: TAG_BYTES });
     if (covers.length > 0) cipher.setAAD(covers);
-    const data = cipher.setAuthTag(tag).update(apart ? sealed : sealed.subarray(0, -TAG_BYTES));
+    const encrypted = apart ? sealed : sealed.subarray(0, -TAG_BYTES);
+    const data = decrypt(cipher.setAuthTag(tag), encrypted, options?.overwrite ?? false);
     try {
       cipher.final();
       return data;

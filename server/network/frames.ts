@@ -5,9 +5,11 @@
  * encrypted link the payload is encrypted, and the MAC covers the encrypted bytes. A long frame uses AES-GCM, whose tag takes the place of
  * the MAC. Every length is checked before memory is allocated for it. A bad frame gives a fault code and never throws.
  */
+
 import { type Digest, writeLatin1 } from "../../protocol/bytes.ts";
 import type { Crypto, KeyStream, MacKey } from "../../protocol/crypto/contract.ts";
 import { GCM_BYTES_MIN, GCM_MARK, gcmInput } from "../../protocol/crypto/noise.ts";
+import { piecesOf } from "../../protocol/crypto/pieces.ts";
 import { Writer } from "../../protocol/layout.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/limits.ts";
 
@@ -176,7 +178,7 @@ export class FrameSealer {
   }
 
   /**
-   * Returns one frame with these messages. If the frame ends with a large message, the frame consists of two parts, so that the large
+   * Returns one frame with these messages. If the frame ends with a large message, the frame consists of several parts, so that the large
    * message need not be copied.
    */
   #frame(messages: readonly Uint8Array[], payloadBytes: number, large: Uint8Array | null): Uint8Array[] {
@@ -206,7 +208,7 @@ export class FrameSealer {
     frame[MACED_AT] = GCM_MARK;
     const small = frame.subarray(PAYLOAD_AT);
     const used = gcmInput(key, frame.subarray(MACED_AT, PAYLOAD_AT));
-    const { parts, tag } = this.#crypto.sealParts(used, large ? [small, large] : [small]);
+    const { parts, tag } = this.#crypto.sealParts(used, large ? [small, ...piecesOf(large)] : [small]);
     frame.set(tag, LENGTH_BYTES);
     frame.set(parts[0] as Uint8Array, PAYLOAD_AT);
     return [frame, ...parts.slice(1)];
@@ -229,7 +231,7 @@ export class FrameOpener {
 
   /**
    * Checks the body of one frame, and passes its messages to `deliver`. The messages are parts of one buffer, not copies. `deliver` returns
-   * false if the link was closed. Then the remaining messages are dropped.
+   * false if the link was closed. Then the remaining messages are dropped. This function may overwrite `body`.
    * @returns LINK_COUNTER, LINK_MAC, LINK_LENGTH or null.
    */
   open(body: Uint8Array, deliver: (message: Uint8Array) => boolean): LinkFaultCode | null {
@@ -260,7 +262,9 @@ export class FrameOpener {
 
   #withGcm(key: Uint8Array, body: Uint8Array): Uint8Array | null {
     const used = gcmInput(key, body.subarray(MAC_BYTES, BODY_HEADER_BYTES));
-    return this.#crypto.unseal(used, body.subarray(BODY_HEADER_BYTES), body.subarray(0, MAC_BYTES));
+    return this.#crypto.unseal(used, body.subarray(BODY_HEADER_BYTES), body.subarray(0, MAC_BYTES), {
+      overwrite: true,
+    });
   }
 }
 

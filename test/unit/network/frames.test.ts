@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { GCM_MARK } from "../../../protocol/crypto/noise.ts";
+import { PIECE_BYTES } from "../../../protocol/crypto/pieces.ts";
 import { FRAME_BYTES_MAX } from "../../../protocol/limits.ts";
 import {
   FRAME_MESSAGES_MAX,
@@ -80,6 +81,17 @@ describe("frames (section 2)", () => {
       expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBe("LINK_COUNTER");
     }
     expect(got).toEqual(turns.flat());
+  });
+
+  test("a message of several pieces arrives whole with AES-GCM", () => {
+    const cipher = () => ({ stream: nodeCrypto.keyStream(new Uint8Array(32)), gcm: new Uint8Array(32).fill(4) });
+    const messages = [Buffer.from("one"), Buffer.alloc(2 * PIECE_BYTES + 1, "seven b")];
+    const stream = Buffer.concat(new FrameSealer(nodeCrypto, key, cipher()).seal(messages));
+    const opener = new FrameOpener(nodeCrypto, key, cipher());
+    const got: Uint8Array[] = [];
+    const open = (body: Uint8Array) => opener.open(body, (message) => got.push(message) > 0);
+    expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
+    expect(messages.map((message, index) => message.equals(got[index] as Uint8Array))).toEqual([true, true]);
   });
 
   test("one byte at a time", () => {

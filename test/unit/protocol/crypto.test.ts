@@ -4,9 +4,10 @@ import { dirname, join } from "node:path";
 import fc from "fast-check";
 import nacl from "tweetnacl";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { bytesOf, fromHex, hex, latin1, prefixEnd } from "../../../protocol/bytes.ts";
+import { bytesOf, fromHex, hex, latin1, prefixEnd, sameBytes } from "../../../protocol/bytes.ts";
 import { type Crypto, equalMacs } from "../../../protocol/crypto/contract.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { PIECE_BYTES, piecesOf } from "../../../protocol/crypto/pieces.ts";
 import { portableCrypto } from "../../../protocol/crypto/portable.ts";
 import { QuorateError } from "../../../protocol/errors.ts";
 import { identityFrom, keyFileText, newIdentity, parseKeyFile, sharedMacKey } from "../../../protocol/identity.ts";
@@ -98,6 +99,24 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       const high = new Uint8Array(32).fill(0xff);
       expect(hex(crypto.agree(high, high))).toBe(hex(oracle.agree(high, high)));
     });
+
+    it.each([PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES])(
+      "encrypts and decrypts %i bytes in pieces like the oracle",
+      (length) => {
+        const used = { key: new Uint8Array(32).fill(1), nonce: new Uint8Array(12), covers: new Uint8Array(0) };
+        const input = Uint8Array.from({ length }, (_, index) => index % 251);
+        const sealed = oracle.seal(used, input);
+        const before = latin1(sealed);
+        const { parts, tag } = crypto.sealParts(used, piecesOf(input));
+        expect(latin1(Buffer.concat([...parts, tag])) === before).toBe(true);
+        expect(sameBytes(crypto.unseal(used, sealed) ?? tag, input)).toBe(true);
+        expect(latin1(sealed) === before).toBe(true);
+        const overwrite = { overwrite: true };
+        expect(sameBytes(crypto.unseal(used, Buffer.concat(parts), tag, overwrite) ?? tag, input)).toBe(true);
+        const changed = Buffer.concat(parts).map((byte, index) => (index === length - 1 ? byte ^ 1 : byte));
+        expect(crypto.unseal(used, changed, tag, overwrite)).toBeNull();
+      },
+    );
 
     it("encrypts with AES-GCM like the oracle, and decrypts only what was not changed", () => {
       fc.assert(

@@ -1,10 +1,12 @@
 /** The frames of a client's connection after its handshake (docs/protocol.md section 2, "Encryption", rule 2). */
+
 import { expect, test } from "vitest";
 import { hex } from "../../../protocol/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { FrameLock } from "../../../protocol/crypto/frame-lock.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { GCM_BYTES_MIN, GCM_MARK } from "../../../protocol/crypto/noise.ts";
+import { PIECE_BYTES } from "../../../protocol/crypto/pieces.ts";
 import { portableCrypto } from "../../../protocol/crypto/portable.ts";
 
 const SHORT = new Uint8Array(GCM_BYTES_MIN - 1).fill(1);
@@ -39,6 +41,13 @@ test.each([
   expect(passed(client, gateway, [LONG])).toEqual([false]);
   expect(passed(gateway, client, [SHORT, SHORT, LONG, SHORT])).toEqual([true, false, true, false]);
   expect(passed(client, gateway, [SHORT, LONG, SHORT, LONG])).toEqual([false, true, false, true]);
+});
+
+test("a frame of several pieces arrives whole", () => {
+  const { client, gateway } = ends();
+  gateway.acceptGcm();
+  const frame = Uint8Array.from({ length: 2 * PIECE_BYTES + 1 }, (_, index) => index % 251);
+  expect(passed(gateway, client, [frame, LONG])).toEqual([true, true]);
 });
 
 test("no two frames with AES-GCM use the same nonce", () => {
