@@ -3,12 +3,14 @@
  * counts as a vote. `verdict.ts` decides from the votes what happens to the request. This module then answers the callers or causes the
  * client to send the request again.
  */
+
 import { type CollectedReply, REPLY_STATUSES, type Reply } from "../protocol/client-frames.ts";
 import { decodeResults, type Resolution } from "../protocol/commands.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import { assertNever, decoded, isRejection, type QuorateError } from "../protocol/errors.ts";
 import { type Call, type InFlight, isUnordered } from "./call.ts";
 import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";
+import { RepeatedResult } from "./repeated-result.ts";
 import { heardIn } from "./replica-reply.ts";
 import type { Requests, RequestsOptions } from "./requests.ts";
 import { allowanceMs } from "./retry-policy.ts";
@@ -22,10 +24,12 @@ export interface RepliesOptions extends RequestsOptions {
 export class Replies {
   readonly #options: RepliesOptions;
   readonly #requests: Requests;
+  readonly #results: RepeatedResult;
 
   constructor(options: RepliesOptions) {
     this.#options = options;
     this.#requests = options.requests;
+    this.#results = new RepeatedResult(options.crypto);
   }
 
   /**
@@ -91,9 +95,9 @@ export class Replies {
   }
 
   #judge(entry: InFlight, reply: Reply): Verdict {
-    const { crypto, replicas } = this.#options;
+    const { replicas } = this.#options;
     const { votes, lane } = entry;
-    const judge = { crypto, view: replicas.view, votes };
+    const judge = { crypto: this.#results, view: replicas.view, votes };
     if (lane === "local") return judgeLocal(judge, reply);
     return lane === "query" ? judgeUnordered(judge, reply, replicas.unanswered(votes)) : judgeOrdered(judge, reply);
   }

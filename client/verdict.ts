@@ -52,7 +52,7 @@ export const ADVICE: ReadonlySet<ReplyStatus> = new Set([
 ] as const);
 
 export interface Judge {
-  readonly crypto: Crypto;
+  readonly crypto: Pick<Crypto, "sha256">;
   readonly view: View;
   readonly votes: Votes;
 }

@@ -139,12 +139,16 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
   return joined;
 }
 
+/** In Node, native code compares byte strings that are longer than this. */
+const LOOPED_BYTES_MAX = 256;
+
 /**
  * Compares two byte strings. Use it only for public data, because the time of the comparison depends on the content. For MACs use
  * `equalMacs`.
  */
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
+  if (node && a.length > LOOPED_BYTES_MAX) return node.compare(a, b) === 0;
   for (let index = 0; index < a.length; index++) if (a[index] !== b[index]) return false;
   return true;
 }

@@ -239,6 +239,9 @@ function writeHeader(out: Writer, reply: ReplyFields): void {
 const REPLICA_BYTES = 4;
 const HEADER_BYTES = REPLICA_BYTES + 4 + 8 + 8 + 1 + 32 + 1 + 8 + 32;
 
+/** The size of a REPLY without its result. */
+const REPLY_BYTES_MIN = 1 + HEADER_BYTES + AUTHENTICATOR_BYTES + 1;
+
 const macInput = new Writer(256);
 
 /** Begins the bytes over which the MAC of a reply is computed. The header of the reply must follow. */
@@ -262,7 +265,8 @@ export function encodeReply(
   writeHeader(headerWriter.reset(), reply);
   const header = headerWriter.view();
   const mac = replyMac(crypto, key, macInputFor(ids).raw(header));
-  writer.reset().u8(REPLY).raw(header).rawLatin1(mac).u8(REPLY_BODIES.indexOf(reply.body));
+  writer.reset(reply.body === "full" ? REPLY_BYTES_MIN + reply.result.length : 0);
+  writer.u8(REPLY).raw(header).rawLatin1(mac).u8(REPLY_BODIES.indexOf(reply.body));
   if (reply.body === "full") writer.raw(reply.result);
   return writer.finish();
 }

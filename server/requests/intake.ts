@@ -6,6 +6,7 @@
  * 3. The intake checks in the state of this replica whether the client has rights, and whether the request was executed before.
  * 4. The consensus core gets the request together with its original bytes, so that nobody has to encode it again.
  */
+
 import { type Digest, EMPTY, utf8 } from "../../protocol/bytes.ts";
 import { CLOSE_CODES, type ReplyStatus } from "../../protocol/client-frames.ts";
 import type { Cluster } from "../../protocol/cluster.ts";
@@ -29,6 +30,7 @@ import { FairTasks } from "./fair-tasks.ts";
 import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-stage/contract.ts";
 import { Replies } from "./replies.ts";
 import type { RequestHooks } from "./request-hooks.ts";
+import { ResultDigests } from "./result-digests.ts";
 import type { Room } from "./room.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
@@ -115,6 +117,7 @@ export class Intake {
   readonly #replica: ServingReplica;
   readonly #stage: IntakeStage;
   readonly #emptyDigest: Digest;
+  readonly #resultDigests: ResultDigests;
   /** For each connection: how many requests were answered since its client lost its rights. */
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
@@ -130,6 +133,7 @@ export class Intake {
     const { crypto, cluster, verifier } = parts;
     const { authenticity } = replica;
     this.#emptyDigest = crypto.sha256(EMPTY);
+    this.#resultDigests = new ResultDigests(crypto);
     this.#stage = parts.openIntakeStage({
       crypto,
       cluster: cluster.id,
@@ -365,7 +369,7 @@ export class Intake {
     this.replies.send(connection, request, {
       status: "OK",
       position: revision,
-      resultDigest: this.#parts.crypto.sha256(result),
+      resultDigest: this.#resultDigests.of(result),
       result,
       replier: envelope.replier,
     });
