@@ -13,7 +13,7 @@ import { isUnreadable } from "./level-errors.ts";
 import { manifestIn } from "./manifest.ts";
 import { tableIntact, tableName } from "./tables.ts";
 
-const HOLDS_DATA = /\.(ldb|log)$/;
+const HOLDS_DATA = /\.(ldb|log|values)$/;
 
 class Damage extends Error {}
 

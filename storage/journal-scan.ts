@@ -20,7 +20,7 @@ import {
   FOUNDING_KEY,
   instanceKey,
   JOURNAL_END_KEY,
-  JOURNAL_FORMAT_LEVELS,
+  JOURNAL_FORMAT_FILES,
   KIND,
 } from "./records.ts";
 
@@ -30,6 +30,8 @@ const WRITES_MAX = 2 ** 33;
 /** The result of `scanJournal`. A `StoredJournal` is created from this data. */
 export interface Scan {
   readonly summary: JournalSummary;
+  /** The format number in the founding record. */
+  readonly format: number;
   /** The number of the newest write to the journal. */
   readonly write: number;
   /**
@@ -83,8 +85,8 @@ class WriteSet {
   }
 }
 
-/** Reads the founding record (`Founding`) and compares it with the configuration. Returns null if the store is empty. */
-export async function readFounding(store: ByteStore, crypto: Crypto, expected: Founding): Promise<Founding | null> {
+/** Reads the founding record (`Founding`) and compares it with the configuration. Returns the format, or null if the store is empty. */
+async function readFounding(store: ByteStore, crypto: Crypto, expected: Founding): Promise<number | null> {
   const value = store.get(FOUNDING_KEY);
   if (!value) {
     for await (const _ of store.chunks({ from: FOUNDING_KEY, to: JOURNAL_END_KEY, entriesMax: 1 })) {
@@ -96,8 +98,8 @@ export async function readFounding(store: ByteStore, crypto: Crypto, expected: F
   if (!founding) {
     throw new QuorateError(
       "STORAGE_FORMAT",
-      `the journal has format ${format}, this version reads up to ${JOURNAL_FORMAT_LEVELS}; run the version that wrote it`,
-      { store: "journal", found: format, expected: JOURNAL_FORMAT_LEVELS },
+      `the journal has format ${format}, this version reads up to ${JOURNAL_FORMAT_FILES}; run the version that wrote it`,
+      { store: "journal", found: format, expected: JOURNAL_FORMAT_FILES },
     );
   }
   for (const field of ["cluster", "replica", "genesis"] as const) {
@@ -108,15 +110,20 @@ export async function readFounding(store: ByteStore, crypto: Crypto, expected: F
       { field },
     );
   }
-  return founding;
+  return format;
 }
 
-/** Reads and checks the whole journal. @throws QuorateError STORAGE_DAMAGED, with `instance` if the damage is at a known instance */
-export async function scanJournal(store: ByteStore, crypto: Crypto, founding: Founding): Promise<Scan> {
+/**
+ * Reads and checks the whole journal. Returns null if the store is empty.
+ * @throws QuorateError STORAGE_FORMAT, CLUSTER_MISMATCH; STORAGE_DAMAGED, with `instance` if the damage is at a known instance
+ */
+export async function scanJournal(store: ByteStore, crypto: Crypto, founding: Founding): Promise<Scan | null> {
+  const format = await readFounding(store, crypto, founding);
+  if (format === null) return null;
   const pass = new Pass(crypto, founding);
   const range = { from: FOUNDING_KEY, to: JOURNAL_END_KEY, entriesMax: Number.POSITIVE_INFINITY };
   for await (const chunk of store.chunks(range)) for (const entry of chunk) pass.take(entry);
-  return pass.end(store);
+  return pass.end(store, format);
 }
 
 class Pass {
@@ -175,7 +182,7 @@ class Pass {
     return this.#instances;
   }
 
-  async end(store: ByteStore): Promise<Scan> {
+  async end(store: ByteStore, format: number): Promise<Scan> {
     const instances = this.#instancePass();
     const control = this.#control as ControlRecord;
     const { held, accepted } = instances;
@@ -195,7 +202,7 @@ class Pass {
       // that are not among these messages.
       cleanStop: this.#controls.has(write) ? control.cleanStop : null,
     };
-    return { summary, write, control, controls: this.#controls, stop: this.#stop, held };
+    return { summary, format, write, control, controls: this.#controls, stop: this.#stop, held };
   }
 }
 

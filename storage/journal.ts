@@ -9,14 +9,14 @@
  *    stores the lowest number that must still exist. So the next open notices if a write between two others is lost.
  * 3. A clean-stop record is valid only while it is the newest write.
  * 4. The write with the first UPGRADE also raises the format number. Releases without levels then refuse the journal. Otherwise these
- *    releases would report the batch with the UPGRADE as damage.
+ *    releases would report the batch with the UPGRADE as damage. In the same way, the write with the UPGRADE to level 5, or with the first
+ *    batch of this level, raises the format again. No earlier write puts a record into a value file. The format never falls.
  */
-import { holdsUpgrade } from "../protocol/batch.ts";
 import type { Digest } from "../protocol/bytes.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import { assert, assertNever } from "../protocol/errors.ts";
 import type { Certificate } from "../protocol/messages.ts";
-import { type ByteStore, type Change, damaged, WHOLE_STORE } from "./byte-store.ts";
+import { type ByteStore, type Change, damaged, isLarge, WHOLE_STORE } from "./byte-store.ts";
 import type {
   Founding,
   InstanceRecord,
@@ -36,9 +36,11 @@ import {
   encodeControl,
   encodeFounding,
   encodeInstance,
+  encodeLargeInstance,
   FOUNDING_KEY,
+  formatFor,
   instanceKey,
-  JOURNAL_FORMAT_LEVELS,
+  JOURNAL_FORMAT_FILES,
   newerCertificate,
 } from "./records.ts";
 import { WriteQueue } from "./write-queue.ts";
@@ -47,6 +49,11 @@ import { WriteQueue } from "./write-queue.ts";
 const GROUP_BYTES_MAX = 8 * 1024 * 1024;
 /** Records of at least this size are encoded in a buffer that is used again for later records, because a new large buffer takes time. */
 const LARGE_BYTES = 64 * 1024;
+/**
+ * The record of a batch of at least this size is kept in a value file. This saves CPU time, but the write needs a second sync
+ * (docs/decisions/073).
+ */
+export const FILED_BATCH_BYTES_MIN = 256 * 1024;
 /** The approximate size of a record without its batch. */
 const RECORD_BYTES = 1024;
 
@@ -73,13 +80,14 @@ export interface Beginning {
   readonly base: JournalBase;
   readonly keptCertificate: Certificate | null;
   readonly forgotten: JournalSummary["forgotten"];
+  readonly format: number;
 }
 
 /**
  * Creates a journal in an empty store. Then moves its first records into a table, where damage to LevelDB's own log cannot destroy them.
  */
 export async function foundJournal(store: ByteStore, crypto: Crypto, beginning: Beginning): Promise<Scan> {
-  const { founding, base, keptCertificate, forgotten } = beginning;
+  const { founding, base, keptCertificate, forgotten, format } = beginning;
   // Normally a replica with a new journal has not voted yet. So the journal begins with an empty clean-stop record, and the replica does
   // not abstain. But if the new journal replaces a lost one (`forgotten`), the replica may have voted, so there is no clean-stop record.
   const cleanStop = forgotten ? null : [];
@@ -96,14 +104,18 @@ export async function foundJournal(store: ByteStore, crypto: Crypto, beginning: 
   };
   const key = controlKey(0);
   await store.write([
-    [FOUNDING_KEY, encodeFounding(crypto, founding)],
+    [FOUNDING_KEY, encodeFounding(crypto, founding, format)],
     [key, encodeControl(crypto, key, control)],
   ]);
   await store.compact(WHOLE_STORE);
-  return emptyScan(founding, control, 0);
+  return emptyScan(founding, control, { write: 0, format });
 }
 
-function emptyScan(founding: Founding, control: ControlRecord, write: number): Scan {
+function emptyScan(
+  founding: Founding,
+  control: ControlRecord,
+  { write, format }: Pick<Scan, "write" | "format">,
+): Scan {
   const { base, keptCertificate, forgotten, view, regency, wanted, cleanStop } = control;
   const summary: JournalSummary = {
     founding,
@@ -118,17 +130,17 @@ function emptyScan(founding: Founding, control: ControlRecord, write: number): S
   };
   const controls = new Map([[write, control]]);
   const stop = cleanStop ? write : null;
-  return { summary, write, control, controls, stop, held: new HeldRecords(base.instance) };
+  return { summary, format, write, control, controls, stop, held: new HeldRecords(base.instance) };
 }
 
 /**
  * Deletes all instance records in one synced write. After this, the journal begins with the instance after `base`. It keeps the regency,
- * the newest certificate and the restrictions of a `forgotten` record.
+ * the newest certificate and the restrictions of a `forgotten` record. The same write raises the format to `format`, if it is lower.
  */
 export async function rebaseJournal(
   store: ByteStore,
   crypto: Crypto,
-  options: { scan: Scan; base: JournalBase; certificate: Certificate | null },
+  options: { scan: Scan; base: JournalBase; certificate: Certificate | null; format: number },
 ): Promise<Scan> {
   const { scan, base, certificate } = options;
   const { summary, held, controls } = scan;
@@ -146,8 +158,13 @@ export async function rebaseJournal(
   };
   const key = controlKey(write);
   const kept: Change = [key, encodeControl(crypto, key, control)];
-  await store.write(dropping({ first: held.first, below: held.last + 1, controls: [...controls.keys()], kept }));
-  return emptyScan(summary.founding, control, write);
+  const format = Math.max(scan.format, options.format);
+  function* changes(): Iterable<Change> {
+    yield* dropping({ first: held.first, below: held.last + 1, controls: [...controls.keys()], kept });
+    if (format > scan.format) yield [FOUNDING_KEY, encodeFounding(crypto, summary.founding, format)];
+  }
+  await store.write(changes());
+  return emptyScan(summary.founding, control, { write, format });
 }
 
 /**
@@ -184,6 +201,7 @@ export class StoredJournal implements Journal {
   #queuedFirst: number;
   #queuedLast: number;
   #write: number;
+  #format: number;
   /** The newest control record, with all changes, even those that are not on disk yet. */
   #control: ControlRecord;
   /** The control records on disk. The keys are the numbers of their writes. */
@@ -206,6 +224,7 @@ export class StoredJournal implements Journal {
     this.#queuedFirst = held.first;
     this.#queuedLast = held.last;
     this.#write = scan.write;
+    this.#format = scan.format;
     this.#control = control;
     this.#controls = new Map(scan.controls);
     this.#stop = scan.stop;
@@ -312,14 +331,14 @@ export class StoredJournal implements Journal {
       return this.#spare.subarray(0, bytes);
     };
     for (const [key, record] of group.instances) {
-      const value = encodeInstance(this.#crypto, key, record, by, allocate);
+      this.#raiseFormat(group, formatFor(this.#crypto, record.batch));
+      const filed = this.#format >= JOURNAL_FORMAT_FILES && record.batch.length >= FILED_BATCH_BYTES_MIN;
+      const value = filed
+        ? encodeLargeInstance(this.#crypto, key, record, by)
+        : encodeInstance(this.#crypto, key, record, by, allocate);
       changes.push([key, value]);
-      const size = { write, bytes: key.length + value.length, accepted: record.certificate !== null };
-      this.#held.set(record.instance, size);
-    }
-    if (group.upgrades) {
-      const founding = encodeFounding(this.#crypto, this.summary.founding, JOURNAL_FORMAT_LEVELS);
-      changes.push([FOUNDING_KEY, founding]);
+      const bytes = key.length + (isLarge(value) ? value.head.length + value.body.length : value.length);
+      this.#held.set(record.instance, { write, bytes, accepted: record.certificate !== null });
     }
     if (group.needsControl) {
       this.#control = { ...this.#control, ...this.#accountedBy(group), cleanStop: group.cleanStop };
@@ -333,6 +352,12 @@ export class StoredJournal implements Journal {
     await this.#store.write(changes);
     this.#write = write;
     this.#last = this.#held.last;
+  }
+
+  #raiseFormat(group: Group, format: number): void {
+    if (format <= this.#format) return;
+    this.#format = format;
+    group.changes.push([FOUNDING_KEY, encodeFounding(this.#crypto, this.summary.founding, format)]);
   }
 
   /**
@@ -441,8 +466,6 @@ class Group {
   readonly bared: number[] = [];
   cleanStop: readonly Uint8Array[] | null = null;
   needsControl = false;
-  /** True if the write has a batch with an UPGRADE. */
-  upgrades = false;
   #stop: { readonly write: number; readonly control: ControlRecord | undefined } | null;
 
   /** `stop` is the control record that still has messages of a clean stop, or null. */
@@ -469,7 +492,6 @@ class Group {
 
   instance(key: Uint8Array, record: InstanceRecord): void {
     this.cleanStop = null;
-    this.upgrades ||= holdsUpgrade(record.batch);
     this.instances.push([key, record]);
   }
 }

@@ -1,17 +1,17 @@
-/** Implements the interface `BareStore` (storage/byte-store.ts) with a LevelDB directory. */
+/** A LevelDB directory with the methods of a `BareStore` (storage/byte-store.ts). `SplitStore` adds the large values. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
 import type { ClassicLevel } from "classic-level";
 import { Level } from "level";
-import type { QuorateError } from "../protocol/errors.ts";
+import { QuorateError } from "../protocol/errors.ts";
 import {
   type BareStore,
   type ByteSnapshot,
-  type Change,
   type Entry,
   failed,
   type KeyRange,
+  type PlainChange,
   type ReadLimits,
   type StoreName,
 } from "./byte-store.ts";
@@ -54,8 +54,8 @@ const DELETION = 1 / 4;
 
 const SYNCED = { sync: true } as const;
 
-/** The subdirectory of the store for copies of its tables. LevelDB ignores it. */
-const COPIES = "copies";
+/** The subdirectory of the store for copies of its files. LevelDB ignores it. */
+export const COPIES = "copies";
 const BEYOND_KEYS = Buffer.from([0xff, 0xff]);
 
 /** Deletes copies of tables that are left after a crash or that a reader has not closed. */
@@ -63,7 +63,22 @@ async function removeCopies(path: string): Promise<void> {
   await rm(join(path, COPIES), { recursive: true, force: true });
 }
 
-export class LevelStore implements BareStore {
+async function addTo(
+  batch: { put(key: Buffer, value: Buffer): unknown; del(key: Buffer): unknown },
+  changes: Iterable<PlainChange>,
+): Promise<void> {
+  let slice = 0;
+  for (const [key, value] of changes) {
+    if (value === null) batch.del(key as Buffer);
+    else batch.put(key as Buffer, value as Buffer);
+    slice += value === null ? DELETION : 1;
+    if (slice < SLICE_CHANGES) continue;
+    slice = 0;
+    await turn();
+  }
+}
+
+export class LevelStore implements Omit<BareStore, "write"> {
   readonly #name: StoreName;
   readonly #path: string;
   readonly #level: ClassicLevel<Buffer, Buffer>;
@@ -145,27 +160,20 @@ export class LevelStore implements BareStore {
 
   /**
    * Writes a single change with `put`, and several changes with a chained write batch of LevelDB. A chained write batch takes a fifth of
-   * the CPU time of an array of operations.
+   * the CPU time of an array of operations. After all `changes` are taken, this method waits for `last`, and adds its changes to the write.
    */
-  async write(changes: Iterable<Change>): Promise<void> {
+  async write(changes: Iterable<PlainChange>, last?: () => Promise<readonly PlainChange[]>): Promise<void> {
     try {
-      if (Array.isArray(changes) && changes.length === 1) {
-        const [key, value] = changes[0] as Change;
+      if (!last && Array.isArray(changes) && changes.length === 1) {
+        const [key, value] = changes[0] as PlainChange;
         if (value) return await this.#level.put(key as Buffer, value as Buffer, SYNCED);
       }
       const batch = this.#level.batch();
-      let slice = 0;
-      for (const [key, value] of changes) {
-        if (value === null) batch.del(key as Buffer);
-        else batch.put(key as Buffer, value as Buffer);
-        slice += value === null ? DELETION : 1;
-        if (slice < SLICE_CHANGES) continue;
-        slice = 0;
-        await turn();
-      }
+      await addTo(batch, changes);
+      if (last) await addTo(batch, await last());
       await batch.write(SYNCED);
     } catch (cause) {
-      throw this.#error("could not be written", cause);
+      throw cause instanceof QuorateError ? cause : this.#error("could not be written", cause);
     }
   }
 

@@ -28,6 +28,7 @@ import { misplacedVersions, noteOrder } from "./older-versions.ts";
 import { openDirectory } from "./open.ts";
 import { QuietStore } from "./quiet-store.ts";
 import { recoveredIn } from "./recovered.ts";
+import { SplitStore } from "./split-store.ts";
 
 /**
  * The marker file that `kv init` writes into a new data directory. It means that the replica has never voted. The server deletes this file
@@ -131,16 +132,16 @@ class DataDirectory implements Directory {
     // In the state and the staged state, LevelDB can find an older version of a key first (older-versions.ts). The journal does not need
     // this check: its instances are read as ranges, which always return the newest version of a key.
     const misplaced = place === "journal" ? null : await this.#try("read", () => misplacedVersions(path));
-    const opened = new QuietStore(await LevelStore.open(place, path, this.#memtableBytes));
+    const opened = await LevelStore.open(place, path, this.#memtableBytes);
     try {
       await this.#try("written", () => syncPath(this.#path));
       if (misplaced && misplaced.length > 0) await opened.write(misplaced);
       if (misplaced) await this.#try("written", () => noteOrder(path));
+      return new QuietStore(await SplitStore.open(place, path, opened));
     } catch (error) {
       await opened.close();
       throw error;
     }
-    return opened;
   }
 
   /**

@@ -9,7 +9,7 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { latin1 } from "../protocol/bytes.ts";
-import type { Change } from "./byte-store.ts";
+import type { PlainChange } from "./byte-store.ts";
 import { currentOf, keysInLogs, type Manifest, manifestIn } from "./manifest.ts";
 import { type Runs, Versions } from "./table-merge.ts";
 import type { Table } from "./table-run.ts";
@@ -22,7 +22,7 @@ const LOWEST = new Uint8Array(0);
  * Returns the newest versions of all keys for which LevelDB would find an older version first. Call this while the store is closed. After
  * opening the store, write these versions again before you read from it.
  */
-export async function misplacedVersions(directory: string): Promise<readonly Change[]> {
+export async function misplacedVersions(directory: string): Promise<readonly PlainChange[]> {
   if (await isNoted(directory)) return [];
   const current = await currentOf(directory).catch(() => null);
   if (current === null) return [];
@@ -83,8 +83,8 @@ function compareMarked(a: Buffer, b: Buffer): number {
  * key order) one after the other. It finds an older version first if that version is in an earlier run, or in another table of the same
  * run.
  */
-async function misplacedIn(tables: Runs): Promise<Change[]> {
-  const found: Change[] = [];
+async function misplacedIn(tables: Runs): Promise<PlainChange[]> {
+  const found: PlainChange[] = [];
   const versions = new Versions(tables, { from: LOWEST, to: null });
   try {
     await versions.begin();

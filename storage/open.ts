@@ -11,10 +11,12 @@ import type { ByteStore } from "./byte-store.ts";
 import type { Founding, JournalBase, Repair, Storage } from "./contract.ts";
 import { type Directory, isDamage, resumeInstall } from "./directory.ts";
 import { foundJournal, rebaseJournal, StoredJournal } from "./journal.ts";
-import { readFounding, readRecord, type Scan, scanJournal } from "./journal-scan.ts";
+import { readRecord, type Scan, scanJournal } from "./journal-scan.ts";
 import { OpenedStorage } from "./opened-storage.ts";
+import { JOURNAL_FORMAT, JOURNAL_FORMAT_FILES } from "./records.ts";
 import type { Recovered } from "./recovered.ts";
 import { StoredState } from "./state.ts";
+import { STATE_FORMAT_FILES } from "./state-records.ts";
 
 export interface OpenOptions {
   readonly founding: Founding;
@@ -35,6 +37,11 @@ export async function openDirectory(directory: Directory, options: OpenOptions):
     // The error lists the repairs. The next open cannot report them, because it only finds that a store is missing.
     throw new QuorateError(error.code, error.message, { ...error.detail, repairs }, error.cause);
   }
+}
+
+/** Returns the lowest format of a journal that begins after this state. */
+function journalFormatAfter(state: StoredState): number {
+  return state.format >= STATE_FORMAT_FILES ? JOURNAL_FORMAT_FILES : JOURNAL_FORMAT;
 }
 
 class Opening {
@@ -106,7 +113,7 @@ class Opening {
     try {
       const store = await this.#directory.open("journal");
       this.#journal = store;
-      return (await readFounding(store, crypto, founding)) && (await scanJournal(store, crypto, founding));
+      return await scanJournal(store, crypto, founding);
     } catch (error) {
       if (!isDamage(error)) throw error;
       await this.#journalAnew(error.message);
@@ -170,7 +177,12 @@ class Opening {
     const note = state.installNote;
     if (!note || !(await this.#endsBefore(scan, note.applied))) return scan;
     const { instance, digest } = note.applied;
-    const options = { scan, base: { instance, digest }, certificate: note.certificate };
+    const options = {
+      scan,
+      base: { instance, digest },
+      certificate: note.certificate,
+      format: journalFormatAfter(state),
+    };
     return rebaseJournal(this.#journalStore, this.#options.crypto, options);
   }
 
@@ -221,6 +233,7 @@ class Opening {
     const base: JournalBase = { instance, digest };
     const forgotten = unused ? null : { until: null, regency: 0 };
     const keptCertificate = state.installNote?.certificate ?? null;
-    return foundJournal(this.#journalStore, crypto, { founding, base, keptCertificate, forgotten });
+    const format = journalFormatAfter(state);
+    return foundJournal(this.#journalStore, crypto, { founding, base, keptCertificate, forgotten, format });
   }
 }

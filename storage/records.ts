@@ -3,23 +3,30 @@
  * over key and content. The batch of an instance is not part of this checksum, so that the batch is hashed only once. The content has the
  * digest of the batch (`batchDigest`) instead.
  */
+import { decodeBatch, holdsUpgrade } from "../protocol/batch.ts";
 import { type Digest, latin1, writeLatin1 } from "../protocol/bytes.ts";
 import { decode, encode } from "../protocol/codec.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
-import { Malformed } from "../protocol/errors.ts";
+import { decoded, isRejection, Malformed } from "../protocol/errors.ts";
 import { Reader, Writer } from "../protocol/layout.ts";
+import { SPEED_LEVEL } from "../protocol/levels.ts";
 import { BATCH_BYTES_MAX, FRAME_BYTES_MAX } from "../protocol/limits.ts";
 import { type Certificate, certificateSchema } from "../protocol/messages.ts";
-import { numberedKey, numberOf } from "./byte-store.ts";
+import { type LargeValue, numberedKey, numberOf } from "./byte-store.ts";
 import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "./contract.ts";
 
-/** The number of the journal's format. If you change the format, use the next free number: `JOURNAL_FORMAT_LEVELS` + 1. */
+/** The number of the journal's format. If you change the format, use the next free number: `JOURNAL_FORMAT_FILES` + 1. */
 export const JOURNAL_FORMAT = 2;
 /**
  * The number for a journal that has, or had, a batch with an UPGRADE. The format is the same as that of `JOURNAL_FORMAT`, but releases
  * without levels would report such a batch as damage. The other number prevents them from opening the journal.
  */
 export const JOURNAL_FORMAT_LEVELS = 3;
+/**
+ * The number for a journal that has, or had, a batch of level 5 or the UPGRADE to this level, or that began after a state of this level.
+ * Only such a journal keeps large records in value files.
+ */
+export const JOURNAL_FORMAT_FILES = 4;
 
 const CHECKSUM_BYTES = 16;
 export const CERTIFICATE_BYTES_MAX = 64 * 1024;
@@ -65,6 +72,20 @@ export interface RawInstance extends Omit<InstanceRecord, "certificate"> {
 
 export const FOUNDING_KEY: Uint8Array = Buffer.from([KIND.founding]);
 export const JOURNAL_END_KEY: Uint8Array = Buffer.from([0xff]);
+
+/** Returns true if these bytes begin with "QBT3", like a batch of level 5. */
+function isSpeedBatch(batch: Uint8Array): boolean {
+  return batch.length >= 4 && new Reader(batch).u32() === 0x5142_5433;
+}
+
+/** Returns the lowest format of a journal that may hold this batch. */
+export function formatFor(crypto: Crypto, batch: Uint8Array): number {
+  if (isSpeedBatch(batch)) return JOURNAL_FORMAT_FILES;
+  if (!holdsUpgrade(batch)) return JOURNAL_FORMAT;
+  const read = decoded(() => decodeBatch(crypto, batch));
+  const level = isRejection(read) ? 0 : (read.upgrade ?? 0);
+  return level >= SPEED_LEVEL ? JOURNAL_FORMAT_FILES : JOURNAL_FORMAT_LEVELS;
+}
 
 export function controlKey(write: number): Uint8Array {
   return numberedKey(KIND.control, write);
@@ -132,7 +153,7 @@ export function decodeFounding(crypto: Crypto, value: Uint8Array): { format: num
   unseal(crypto, FOUNDING_KEY, value);
   const reader = new Reader(value.subarray(CHECKSUM_BYTES));
   const format = reader.u32();
-  if (format !== JOURNAL_FORMAT && format !== JOURNAL_FORMAT_LEVELS) return { format, founding: null };
+  if (format < JOURNAL_FORMAT || format > JOURNAL_FORMAT_FILES) return { format, founding: null };
   const cluster: Digest = reader.rawLatin1(32);
   const replica = reader.u32();
   const genesis: Digest = reader.rawLatin1(32);
@@ -235,21 +256,32 @@ export function encodeInstance(
   by: { write: number; withControl: boolean },
   allocate?: Allocate,
 ): Uint8Array {
+  return seal(crypto, key, instanceContent(record, by), record.batch, allocate);
+}
+
+/** Encodes an instance record like `encodeInstance`, but for a value file, and without a copy of the batch. */
+export function encodeLargeInstance(
+  crypto: Crypto,
+  key: Uint8Array,
+  record: InstanceRecord,
+  by: { write: number; withControl: boolean },
+): LargeValue {
+  return { head: seal(crypto, key, instanceContent(record, by)), body: record.batch };
+}
+
+function instanceContent(
+  record: InstanceRecord,
+  by: { write: number; withControl: boolean },
+): (writer: Writer) => void {
   const certificate = encodeCertificate(record.certificate);
-  return seal(
-    crypto,
-    key,
-    (writer) => {
-      writer
-        .u53(by.write)
-        .u8(by.withControl ? 1 : 0)
-        .u32(record.view)
-        .u32(record.regency);
-      writer.rawLatin1(record.digest).rawLatin1(record.batchDigest).bytes(certificate).u32(record.batch.length);
-    },
-    record.batch,
-    allocate,
-  );
+  return (writer) => {
+    writer
+      .u53(by.write)
+      .u8(by.withControl ? 1 : 0)
+      .u32(record.view)
+      .u32(record.regency);
+    writer.rawLatin1(record.digest).rawLatin1(record.batchDigest).bytes(certificate).u32(record.batch.length);
+  };
 }
 
 /**

@@ -1,27 +1,36 @@
 /**
  * Encodes and decodes the records of the state store (docs/data-format.md, "State store"). Every value is stored with a digest over key and
- * value. The staged state has the same kinds of records.
+ * value, or with a CRC-32 of them. The staged state has the same kinds of records.
  */
+import { crc32 } from "node:zlib";
 import { bufferOver, latin1Slice, writeLatin1 } from "../protocol/bytes.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import { Malformed, QuorateError } from "../protocol/errors.ts";
 import { Reader, Writer } from "../protocol/layout.ts";
+import { LEVEL_ENTRY, SPEED_LEVEL } from "../protocol/levels.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../protocol/limits.ts";
 import type { Certificate } from "../protocol/messages.ts";
 import type { Position } from "../protocol/position.ts";
-import { type ByteStore, damaged, type KeyRange, numberedKey, type StoreName } from "./byte-store.ts";
+import { type ByteStore, damaged, type KeyRange, type LargeValue, numberedKey, type StoreName } from "./byte-store.ts";
 import { CERTIFICATE_BYTES_MAX, decodeCertificate, encodeCertificate } from "./records.ts";
 
-/** The number of the state store's format. If you change the format, use the next free number: `STATE_FORMAT_LEVELS` + 1. */
+/** The number of the state store's format. If you change the format, use the next free number: `STATE_FORMAT_FILES` + 1. */
 export const STATE_FORMAT = 1;
 /**
  * The number for a state store at level 1 or higher. The format is the same as that of `STATE_FORMAT`, but releases without levels would
  * execute by the rules of level 0. The other number prevents them from opening the store.
  */
 export const STATE_FORMAT_LEVELS = 2;
+/** The number for a state store at level 5 or higher. Only such a store has entries with a CRC-32, and entries in value files. */
+export const STATE_FORMAT_FILES = 3;
+
+/** An entry of at least this size is kept in a value file (docs/decisions/073). */
+export const FILED_ENTRY_BYTES_MIN = 16 * 1024;
 
 const KIND = { group: 0, entry: 1, note: 2, install: 3 } as const;
 const DIGEST_BYTES = 8;
+/** These four bytes and a CRC-32 can take the place of the digest of an entry. */
+const CRC_MARK = 0x4352_4331; // "CRC1"
 
 /** The key ranges of the kinds of records that can occur more than once. */
 export const RANGE = {
@@ -109,10 +118,37 @@ export function sealed(crypto: Crypto, key: Uint8Array, value: Uint8Array): Uint
   return bytes.subarray(from, from + DIGEST_BYTES + value.length);
 }
 
-/** Checks the digest and returns the value that follows it, without copying it. @throws Malformed if the digest is wrong */
+function crcOf(key: Uint8Array, value: Uint8Array): number {
+  // For some empty buffers, zlib returns 0 instead of the CRC so far.
+  return value.length === 0 ? crc32(key) : crc32(value, crc32(key));
+}
+
+/**
+ * Returns an entry as a store of `STATE_FORMAT_FILES` keeps it: the mark, the CRC-32 of key and value, and the value. A large value is not
+ * copied. For any other value, the result is valid as long as that of `sealed`.
+ */
+export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | LargeValue {
+  const large = value.length >= FILED_ENTRY_BYTES_MIN;
+  const head = large ? Buffer.allocUnsafe(DIGEST_BYTES) : scratch;
+  head.writeUInt32BE(CRC_MARK, 0);
+  head.writeUInt32BE(crcOf(key, value), 4);
+  if (large) return { head, body: value };
+  scratch.set(value, DIGEST_BYTES);
+  return scratch.subarray(0, DIGEST_BYTES + value.length);
+}
+
+function u32At(bytes: Uint8Array, at: number): number {
+  let number = 0;
+  for (let each = at; each < at + 4; each++) number = number * 256 + (bytes[each] ?? 0);
+  return number;
+}
+
+/** Checks the digest or the CRC, and returns the value that follows it, without copying it. @throws Malformed if both are wrong */
 export function unseal(crypto: Crypto, key: Uint8Array, stored: Uint8Array): Uint8Array {
   if (stored.length < DIGEST_BYTES) throw new Malformed("TRUNCATED");
   const value = stored.subarray(DIGEST_BYTES);
+  // A digest can begin like the mark by chance. So if the CRC is wrong, the eight bytes may still be the right digest.
+  if (u32At(stored, 0) === CRC_MARK && u32At(stored, 4) === crcOf(key, value)) return value;
   const digest = digestIn(scratchFor(key, value), crypto, key, value);
   for (let at = 0; at < DIGEST_BYTES; at++) if (stored[at] !== digest.charCodeAt(at)) throw new Malformed("CHECKSUM");
   return value;
@@ -147,6 +183,18 @@ export async function readNamed(
   return found;
 }
 
+/** Returns the format of a state whose entry `mlevel` has this value. */
+export function formatAt(level: Uint8Array): number {
+  return level.length === 4 && u32At(level, 0) >= SPEED_LEVEL ? STATE_FORMAT_FILES : STATE_FORMAT_LEVELS;
+}
+
+/** Returns the format of the state in a store. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+export function formatOf(store: ByteStore, crypto: Crypto, name: StoreName): number {
+  const key = entryKey(LEVEL_ENTRY);
+  const stored = store.get(key);
+  return stored ? formatAt(orDamagedState(name, "the level", () => unseal(crypto, key, stored))) : STATE_FORMAT;
+}
+
 export function encodeApplied(applied: Position, format: number): Uint8Array {
   const writer = new Writer(64).u32(format).u53(applied.instance).rawLatin1(applied.digest);
   return writer.u53(applied.timestampMs).finish();
@@ -162,11 +210,11 @@ export function decodeApplied(bytes: Uint8Array): Position {
 
 function readApplied(reader: Reader): Position {
   const format = reader.u32();
-  if (format !== STATE_FORMAT && format !== STATE_FORMAT_LEVELS) {
+  if (format < STATE_FORMAT || format > STATE_FORMAT_FILES) {
     throw new QuorateError(
       "STORAGE_FORMAT",
-      `the state store has format ${format}, this version reads up to ${STATE_FORMAT_LEVELS}; run the version that wrote it`,
-      { store: "state", found: format, expected: STATE_FORMAT_LEVELS },
+      `the state store has format ${format}, this version reads up to ${STATE_FORMAT_FILES}; run the version that wrote it`,
+      { store: "state", found: format, expected: STATE_FORMAT_FILES },
     );
   }
   return { instance: reader.u53(), digest: reader.rawLatin1(32), timestampMs: reader.u53() };

@@ -11,6 +11,8 @@
  * 3. Every value is stored with a digest over key and value. The digest is checked whenever the value is read.
  * 4. The write with the first level above 0 also raises the format number. Releases without levels then refuse the store. Otherwise these
  *    releases would execute by the rules of level 0.
+ * 5. The write with level 5 raises the format number again. From this write on, a CRC-32 takes the place of the digest of an entry, and
+ *    large entries are kept in value files. The group record always has a digest, so that every release can read the format number.
  */
 import type { Digest } from "../protocol/bytes.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
@@ -34,6 +36,8 @@ import {
   encodeApplied,
   encodeInstallNote,
   entryKey,
+  formatAt,
+  formatOf,
   groupKey,
   INSTALL_KEY,
   type InstallNote,
@@ -43,18 +47,13 @@ import {
   RANGE,
   readInstallNote,
   readNamed,
-  STATE_FORMAT,
-  STATE_FORMAT_LEVELS,
+  STATE_FORMAT_FILES,
   seal,
   sealed,
+  sealedWithCrc,
   unseal,
 } from "./state-records.ts";
 import { WriteQueue } from "./write-queue.ts";
-
-/** Returns the format number of the store. A state at level 1 or higher has the format `STATE_FORMAT_LEVELS`. */
-function formatOf(store: ByteStore): number {
-  return store.get(entryKey(LEVEL_ENTRY)) ? STATE_FORMAT_LEVELS : STATE_FORMAT;
-}
 
 interface Group {
   readonly changes: ReadonlyMap<string, Uint8Array | null>;
@@ -161,7 +160,7 @@ export class StoredState implements StateStore {
     if (at) {
       const notes = await readNamed(parts, RANGE.notes);
       const installNote = readInstallNote(store, crypto, "state");
-      return new StoredState({ ...parts, ...at, notes, installNote, format: formatOf(store) });
+      return new StoredState({ ...parts, ...at, notes, installNote, format: formatOf(store, crypto, "state") });
     }
     for await (const _ of store.chunks({ ...RANGE.contents, entriesMax: 1 })) {
       throw damaged("state", "it holds entries but not where they stand");
@@ -175,7 +174,7 @@ export class StoredState implements StateStore {
     { applied, changes }: { applied: Position; changes: readonly Change[] },
   ): Promise<StoredState> {
     const key = groupKey(0);
-    const format = formatOf(parts.store);
+    const format = formatOf(parts.store, parts.crypto, parts.name);
     await parts.store.write([...changes, [key, seal(parts.crypto, key, encodeApplied(applied, format))]]);
     await parts.store.compact(RANGE.groups);
     return new StoredState({ ...parts, group: 0, applied, notes: new Map(), installNote: null, format });
@@ -183,6 +182,10 @@ export class StoredState implements StateStore {
 
   get applied(): Position {
     return this.#applied;
+  }
+
+  get format(): number {
+    return this.#format;
   }
 
   /**
@@ -312,11 +315,13 @@ export class StoredState implements StateStore {
    * written, and delete the previous group record.
    */
   *#batch({ changes, applied }: Group): Iterable<Change> {
+    const level = changes.get(LEVEL_ENTRY);
+    if (level) this.#format = formatAt(level);
+    const withCrc = this.#format >= STATE_FORMAT_FILES;
     for (const [name, value] of changes) {
       const key = entryKey(name);
-      yield [key, value && sealed(this.#crypto, key, value)];
+      yield [key, value && (withCrc ? sealedWithCrc(key, value) : sealed(this.#crypto, key, value))];
     }
-    if (changes.has(LEVEL_ENTRY)) this.#format = STATE_FORMAT_LEVELS;
     const next = groupKey(this.#group + 1);
     yield [next, seal(this.#crypto, next, encodeApplied(applied, this.#format))];
     yield [groupKey(this.#group), null];

@@ -94,7 +94,7 @@ async function linkAll({ from, to, list }: CopiedStore): Promise<string[][]> {
 }
 
 /** Makes a hard link to a file, or copies the file if the file system does not support hard links. */
-async function linkOrCopy(from: string, to: string): Promise<void> {
+export async function linkOrCopy(from: string, to: string): Promise<void> {
   try {
     await link(from, to);
   } catch (cause) {

@@ -11,7 +11,7 @@ export type Runs = readonly (readonly Table[])[];
 
 const NO_KEY: Buffer = Buffer.alloc(0);
 /** The largest size of one chunk. The replica can serve requests between two chunks. */
-const CHUNK = { entries: 512, bytes: 256 * 1024 } as const;
+export const CHUNK = { entries: 512, bytes: 256 * 1024 } as const;
 
 /**
  * Reads LevelDB's tables and returns the entries with from <= key < to in key order, each with its newest value.

@@ -13,7 +13,9 @@ import {
   type Change,
   type Entry,
   failed,
+  isLarge,
   type KeyRange,
+  type PlainChange,
   type StoreName,
 } from "../../storage/byte-store.ts";
 import type { Founding, Storage } from "../../storage/contract.ts";
@@ -55,7 +57,7 @@ class Medium {
   }
 
   /** `readDuring`: entries were read while this was being written. */
-  apply(changes: readonly Change[], { readDuring }: { readDuring: boolean }): void {
+  apply(changes: readonly PlainChange[], { readDuring }: { readDuring: boolean }): void {
     const gone: string[] = [];
     const put = new Set<string>();
     for (const [bytes, value] of changes) {
@@ -101,6 +103,11 @@ class Medium {
     }
     return low;
   }
+}
+
+/** This disk has no value files: it keeps a large value like any other. */
+function copyOf([key, value]: Change): PlainChange {
+  return [Buffer.from(key), isLarge(value) ? Buffer.concat([value.head, value.body]) : value && Buffer.from(value)];
 }
 
 type FaultCode = "ENOSPC" | "EIO";
@@ -377,7 +384,7 @@ export class SimulatedDisk {
         // A crashed replica hears nothing any more, not even an error.
         if (generation !== this.#generation) return new Promise(() => {});
         assertAlive();
-        const all = Array.from(changes, ([key, value]) => [Buffer.from(key), value && Buffer.from(value)] as const);
+        const all = Array.from(changes, copyOf);
         const write = { readDuring: false };
         medium.underWay.add(write);
         const written = this.#write(store, () => medium.apply(all, write), { needsRoom: true });

@@ -173,7 +173,13 @@ export const LEVEL_BUGS: readonly Mutation[] = [
   {
     name: "journal-format-without-levels",
     rule: "9.6: the write that brings an UPGRADE into the journal raises its format",
-    changes: [{ file: "storage/journal.ts", find: "    this.upgrades ||= holdsUpgrade(record.batch);", replace: "" }],
+    changes: [
+      {
+        file: "storage/journal.ts",
+        find: "      this.#raiseFormat(group, formatFor(this.#crypto, record.batch));",
+        replace: "",
+      },
+    ],
     suite: "unit",
     tests: STORAGE,
   },
@@ -183,7 +189,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "storage/state.ts",
-        find: "    if (changes.has(LEVEL_ENTRY)) this.#format = STATE_FORMAT_LEVELS;",
+        find: "    if (level) this.#format = formatAt(level);",
         replace: "",
       },
     ],

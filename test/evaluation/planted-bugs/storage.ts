@@ -3,6 +3,8 @@ import type { Mutation } from "./mutation.ts";
 
 const LEVEL_STORE = "storage/level-store.ts";
 const VERSIONS_TEST = ["test/unit/storage/older-versions.test.ts"];
+const SPLIT_TEST = ["test/unit/storage/split-store.test.ts"];
+const LARGE_TEST = ["test/unit/storage/large-values.test.ts"];
 const DAMAGE_TEST = ["test/unit/storage/damage.test.ts"];
 
 export const STORAGE_BUGS: readonly Mutation[] = [
@@ -105,5 +107,60 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     ],
     suite: "unit",
     tests: DAMAGE_TEST,
+  },
+  {
+    name: "pointer-before-the-value-is-synced",
+    rule: "6: a large value is synced before LevelDB points to it",
+    changes: [{ file: "storage/value-files.ts", find: "        await syncFile(handle);", replace: "" }],
+    suite: "unit",
+    tests: SPLIT_TEST,
+  },
+  {
+    name: "pointer-before-the-name-is-synced",
+    rule: "6: the name of a value file is synced before LevelDB points to it",
+    changes: [{ file: "storage/value-files.ts", find: "    await syncPath(this.#path);", replace: "" }],
+    suite: "unit",
+    tests: SPLIT_TEST,
+  },
+  {
+    name: "value-file-deleted-too-early",
+    rule: "6: a value file is deleted only after the write that freed it is synced",
+    changes: [
+      {
+        file: "storage/split-store.ts",
+        find: "    let next = 0;",
+        replace:
+          "    let next = 0;\n    for (const [name, value] of large) if (!value) this.#point(name, null);\n    if (appended.length === 0) this.#removeUnused();",
+      },
+    ],
+    suite: "unit",
+    tests: SPLIT_TEST,
+  },
+  {
+    name: "value-files-never-rewritten",
+    rule: "6: value files need at most twice the space of their values",
+    changes: [
+      {
+        file: "storage/split-store.ts",
+        find: "    return surplus > 0 ? emptiest : null;",
+        replace: "    return null;",
+      },
+    ],
+    suite: "unit",
+    tests: SPLIT_TEST,
+  },
+  {
+    name: "journal-files-before-their-format",
+    rule: "9.6: the journal has no value files before its format allows them",
+    changes: [{ file: "storage/journal.ts", find: "this.#format >= JOURNAL_FORMAT_FILES && ", replace: "" }],
+    suite: "unit",
+    tests: LARGE_TEST,
+  },
+  {
+    name: "state-files-before-their-format",
+    rule: "9.6: the state has no value files and no CRCs before its format allows them",
+    changes: [{ file: "storage/state.ts", find: "this.#format >= STATE_FORMAT_FILES;", replace: "true;" }],
+    suite: "unit",
+    tests: LARGE_TEST,
   },
 ];

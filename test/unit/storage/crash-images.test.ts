@@ -9,7 +9,7 @@ import { QuorateError } from "../../../protocol/errors.ts";
 import type { InstanceRecord } from "../../../storage/contract.ts";
 import { openStorage, prepareDirectory } from "../../../storage/leveldb.ts";
 import { searched } from "../../long.ts";
-import { CLUSTER_ID, changesAt, expectPrefix, fill, temporary } from "./directories.ts";
+import { CLUSTER_ID, changesAt, expectPrefix, fill, generator, temporary } from "./directories.ts";
 import { asAppend, FOUNDING, historyOf } from "./history.ts";
 
 /** How many bytes are damaged; a longer run takes STORAGE_FLIPS from the environment, another one STORAGE_SEED. */
@@ -27,15 +27,6 @@ beforeEach(async () => {
 afterEach(() => rm(root, { recursive: true, force: true }));
 
 const open = (path: string) => openStorage({ directory: path, founding: FOUNDING });
-
-/** A small deterministic generator, so that a failure can be replayed. */
-function generator(seed: number): (below: number) => number {
-  let state = seed >>> 0;
-  return (below) => {
-    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-    return Math.floor((state / 2 ** 32) * below);
-  };
-}
 
 /** What opening and reading notices: the stores at fault, none for a sound prefix. */
 async function noticed(records: readonly InstanceRecord[]): Promise<string[]> {

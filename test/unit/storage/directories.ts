@@ -1,17 +1,41 @@
 /** Real data directories with known contents, for the tests of storage on LevelDB. */
-import { mkdtemp } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { hex } from "../../../protocol/bytes.ts";
 import type { InstanceRecord, Storage } from "../../../storage/contract.ts";
 import { openStorage, prepareDirectory } from "../../../storage/leveldb.ts";
+import type { StorageHarness } from "./contract.ts";
 import { asAppend, FOUNDING, historyOf, plain } from "./history.ts";
 
 export const CLUSTER_ID = hex(FOUNDING.cluster);
 
 export async function temporary(): Promise<string> {
   return mkdtemp(join(tmpdir(), "quorate-storage-"));
+}
+
+/** A new directory for the tests of the contract. */
+export async function harness(): Promise<StorageHarness> {
+  const root = await temporary();
+  const directory = join(root, "data");
+  await prepareDirectory({ directory, clusterId: CLUSTER_ID });
+  return {
+    open: (founding = FOUNDING) => openStorage({ directory, founding }),
+    lose: async () => {
+      await rm(directory, { recursive: true });
+    },
+    dispose: () => rm(root, { recursive: true, force: true }),
+  };
+}
+
+/** A small deterministic generator, so that a failure can be replayed. */
+export function generator(seed: number): (below: number) => number {
+  let state = seed >>> 0;
+  return (below) => {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+    return Math.floor((state / 2 ** 32) * below);
+  };
 }
 
 /**

@@ -11,21 +11,10 @@ import type { Storage } from "../../../storage/contract.ts";
 import { FOUNDING_MARKER, openStorage, prepareDirectory } from "../../../storage/leveldb.ts";
 import { encodeFounding, FOUNDING_KEY } from "../../../storage/records.ts";
 import { storageContract } from "./contract.ts";
-import { CLUSTER_ID, changesAt, fill, temporary } from "./directories.ts";
+import { CLUSTER_ID, changesAt, fill, harness, temporary } from "./directories.ts";
 import { asAppend, codeOf, FOUNDING, historyOf, plain } from "./history.ts";
 
-storageContract("LevelDB", async () => {
-  const root = await temporary();
-  const directory = join(root, "data");
-  await prepareDirectory({ directory, clusterId: CLUSTER_ID });
-  return {
-    open: (founding = FOUNDING) => openStorage({ directory, founding }),
-    lose: async () => {
-      await rm(directory, { recursive: true });
-    },
-    dispose: () => rm(root, { recursive: true, force: true }),
-  };
-});
+storageContract("LevelDB", harness);
 
 let root: string;
 let directory: string;
@@ -187,7 +176,7 @@ describe("opening", () => {
     value.writeUInt32BE(1, 0);
     const checksum = Buffer.from(nodeCrypto.sha256(Buffer.concat([FOUNDING_KEY, value])).slice(0, 16), "latin1");
     await withLevel("journal", (level) => level.put(FOUNDING_KEY as Buffer, Buffer.concat([checksum, value])));
-    expect(await codeOf(open())).toMatchObject({ code: "STORAGE_FORMAT", detail: { found: 1, expected: 3 } });
+    expect(await codeOf(open())).toMatchObject({ code: "STORAGE_FORMAT", detail: { found: 1, expected: 4 } });
   });
 
   it("notices any record lost from the middle of the journal", async () => {

@@ -1,0 +1,242 @@
+/**
+ * The files with the large values of one store (docs/data-format.md, "Value files"). A file contains nothing but values, one after the
+ * other. New values are appended to the newest file, and bytes that were written never change. `SplitStore` knows which of them are in use.
+ */
+import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
+import { type FileHandle, mkdir, open, readdir, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { syncFile, syncPath } from "../files/sync.ts";
+import type { QuorateError } from "../protocol/errors.ts";
+import { damaged, failed, type LargeValue, type StoreName } from "./byte-store.ts";
+import { exists, isMissing, textOf } from "./files.ts";
+import { isUnreadable, systemError } from "./level-errors.ts";
+import { linkOrCopy } from "./table-copy.ts";
+
+const NAME = /^(\d{6,15})\.values$/;
+const readAt = promisify(read);
+
+/** The place of a value: the number of its file, and its first byte and length in this file. */
+export interface Pointer {
+  readonly file: number;
+  readonly offset: number;
+  readonly length: number;
+}
+
+export function valueFileName(file: number): string {
+  return `${String(file).padStart(6, "0")}.values`;
+}
+
+/** Reads values from the files in one directory. It keeps no file open, so the number of files does not matter. */
+export class ValueReader {
+  readonly #store: StoreName;
+  readonly #path: string;
+
+  constructor(store: StoreName, path: string) {
+    this.#store = store;
+    this.#path = path;
+  }
+
+  /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+  readSync({ file, offset, length }: Pointer): Buffer {
+    const value = Buffer.allocUnsafeSlow(length);
+    const fd = this.#open(file);
+    try {
+      for (let at = 0; at < length; ) at += advance(readSync(fd, value, at, length - at, offset + at));
+      return value;
+    } catch (cause) {
+      throw this.#error(file, cause);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+  async read({ file, offset, length }: Pointer): Promise<Buffer> {
+    const value = Buffer.allocUnsafeSlow(length);
+    const fd = this.#open(file);
+    try {
+      for (let at = 0; at < length; ) at += advance((await readAt(fd, value, at, length - at, offset + at)).bytesRead);
+      return value;
+    } catch (cause) {
+      throw this.#error(file, cause);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  #open(file: number): number {
+    try {
+      return openSync(join(this.#path, valueFileName(file)), "r");
+    } catch (cause) {
+      throw this.#error(file, cause);
+    }
+  }
+
+  #error(file: number, cause: unknown): QuorateError {
+    const what = `its file ${valueFileName(file)}`;
+    if (isMissing(cause)) return damaged(this.#store, `${what} is missing`, {}, cause);
+    if (cause instanceof EndOfFile) return damaged(this.#store, `${what} is too short`);
+    if (isUnreadable(cause, this.#path)) return damaged(this.#store, `${what} cannot be read`, {}, cause);
+    return failed(this.#store, `could not be read (${textOf(cause)})`, cause);
+  }
+}
+
+class EndOfFile extends Error {}
+
+function advance(bytesRead: number): number {
+  if (bytesRead === 0) throw new EndOfFile();
+  return bytesRead;
+}
+
+export class ValueFiles {
+  readonly #store: StoreName;
+  readonly #path: string;
+  readonly #fileBytes: number;
+  readonly #sizes: Map<number, number>;
+  #newest = 0;
+  /** The newest file, while values are appended to it. Files of an earlier open are never continued. */
+  #handle: FileHandle | null = null;
+  /** Resolves when all files that were given to `remove` are deleted. */
+  #removed: Promise<void> = Promise.resolve();
+
+  private constructor(store: StoreName, path: string, fileBytes: number, sizes: Map<number, number>) {
+    this.#store = store;
+    this.#path = path;
+    this.#fileBytes = fileBytes;
+    this.#sizes = sizes;
+    for (const file of sizes.keys()) this.#newest = Math.max(this.#newest, file);
+  }
+
+  /** Finds the files in the directory of a store. A file gets no further values when it has `fileBytes` bytes. */
+  static async open(store: StoreName, path: string, fileBytes: number): Promise<ValueFiles> {
+    const sizes = new Map<number, number>();
+    try {
+      for (const name of await readdir(path)) {
+        const file = NAME.exec(name)?.[1];
+        if (file) sizes.set(Number(file), (await stat(join(path, name))).size);
+      }
+    } catch (cause) {
+      throw failed(store, "could not be looked at", cause);
+    }
+    return new ValueFiles(store, path, fileBytes, sizes);
+  }
+
+  /** The size of each file, by its number. */
+  get sizes(): ReadonlyMap<number, number> {
+    return this.#sizes;
+  }
+
+  /** The number of the file to which values are appended, or null. */
+  get growing(): number | null {
+    return this.#handle ? this.#newest : null;
+  }
+
+  /**
+   * Appends values, and returns their places in the same order. When the promise resolves, the values and the names of their files are on
+   * disk.
+   * @throws QuorateError STORAGE_FULL, STORAGE_FAILED, STORAGE_DAMAGED if the directory is gone
+   */
+  async append(values: readonly LargeValue[]): Promise<Pointer[]> {
+    const pointers: Pointer[] = [];
+    try {
+      while (pointers.length < values.length) {
+        const handle = this.#handle ?? (await this.#begin());
+        const file = this.#newest;
+        const begin = this.#sizes.get(file) ?? 0;
+        const parts: Uint8Array[] = [];
+        let end = begin;
+        for (const value of values.slice(pointers.length)) {
+          const length = value.head.length + value.body.length;
+          pointers.push({ file, offset: end, length });
+          parts.push(value.head, value.body);
+          end += length;
+          if (end >= this.#fileBytes) break;
+        }
+        this.#sizes.set(file, end);
+        await writeAll(handle, parts, { begin, end });
+        await syncFile(handle);
+        if (end >= this.#fileBytes) await this.#end();
+      }
+      return pointers;
+    } catch (cause) {
+      await this.#end().catch(() => undefined);
+      throw this.#error("could not be written", cause);
+    }
+  }
+
+  /** Deletes a file in the background, because this can take long. If it fails, the next open finds the file again. */
+  remove(file: number): void {
+    const ended = file === this.growing ? this.#end().catch(() => undefined) : null;
+    this.#sizes.delete(file);
+    this.#removed = Promise.all([this.#removed, ended])
+      .then(() => rm(join(this.#path, valueFileName(file)), { force: true }))
+      .catch(() => undefined);
+  }
+
+  /** Resolves when the files that were given to `remove` are deleted. */
+  removed(): Promise<void> {
+    return this.#removed;
+  }
+
+  /** Makes hard links to these files in a new directory. @throws QuorateError */
+  async link(files: Iterable<number>, to: string): Promise<void> {
+    let name = "";
+    try {
+      await mkdir(to, { recursive: true, mode: 0o700 });
+      for (const file of files) {
+        name = valueFileName(file);
+        await linkOrCopy(join(this.#path, name), join(to, name));
+      }
+    } catch (cause) {
+      if (name && isMissing(cause)) throw damaged(this.#store, `its file ${name} is missing`, {}, cause);
+      throw this.#error("could not be copied", cause);
+    }
+  }
+
+  /** Returns false if somebody has deleted the file to which values are appended. Writes to it would succeed, but be lost. */
+  async present(): Promise<boolean> {
+    const file = this.growing;
+    if (file === null) return true;
+    return (await exists(join(this.#path, valueFileName(file))).catch(() => true)) || !this.#sizes.has(file);
+  }
+
+  async close(): Promise<void> {
+    await this.#end();
+    await this.#removed;
+  }
+
+  async #begin(): Promise<FileHandle> {
+    const file = ++this.#newest;
+    const handle = await open(join(this.#path, valueFileName(file)), "wx", 0o600);
+    this.#handle = handle;
+    this.#sizes.set(file, 0);
+    await syncPath(this.#path);
+    return handle;
+  }
+
+  async #end(): Promise<void> {
+    const handle = this.#handle;
+    this.#handle = null;
+    await handle?.close();
+  }
+
+  #error(what: string, cause: unknown): QuorateError {
+    if (!existsSync(join(this.#path, "CURRENT"))) return damaged(this.#store, "its files are gone", {}, cause);
+    return systemError({ store: this.#store, path: this.#path, what }, cause);
+  }
+}
+
+/** Writes the parts to this range of a file. If the disk gets full, the system first writes only some bytes, and then reports the error. */
+async function writeAll(handle: FileHandle, parts: Uint8Array[], range: { begin: number; end: number }): Promise<void> {
+  let left = parts;
+  for (let at = range.begin; at < range.end; ) {
+    let { bytesWritten } = await handle.writev(left, at);
+    at += bytesWritten;
+    left = left.flatMap((part) => {
+      const written = Math.min(part.length, bytesWritten);
+      bytesWritten -= written;
+      return written === part.length ? [] : [part.subarray(written)];
+    });
+  }
+}
