@@ -60,6 +60,7 @@ export class SplitStore implements BareStore {
   /** For each file that a pointer leads to: the number and the total size of its values in use. */
   readonly #used = new Map<number, { values: number; bytes: number }>();
   #written = false;
+  #closed = false;
   #copies = 0;
   /**
    * How many entries the next `read` takes from LevelDB at most. LevelDB does not know the size of large values, so without this limit, it
@@ -79,7 +80,7 @@ export class SplitStore implements BareStore {
     this.#level = parts.level;
     this.#files = parts.files;
     this.#fileBytes = parts.fileBytes;
-    this.#reader = new ValueReader(parts.name, parts.path);
+    this.#reader = new ValueReader(parts.name, parts.path, () => this.#closed);
   }
 
   /**
@@ -124,7 +125,9 @@ export class SplitStore implements BareStore {
   async snapshot(): Promise<ByteSnapshot> {
     const tables = await this.#level.snapshot();
     const to = join(this.#path, COPIES, `values-${++this.#copies}`);
+    let closed = false;
     const close = async (): Promise<void> => {
+      closed = true;
       await tables.close();
       await rm(to, { recursive: true, force: true });
     };
@@ -134,7 +137,7 @@ export class SplitStore implements BareStore {
       await close().catch(() => undefined);
       throw error;
     }
-    const reader = new ValueReader(this.#name, to);
+    const reader = new ValueReader(this.#name, to, () => closed || this.#closed);
     return { chunks: (range) => this.#chunksOf(tables, reader, withoutPointers(range)), close };
   }
 
@@ -167,6 +170,7 @@ export class SplitStore implements BareStore {
   }
 
   async close(): Promise<void> {
+    this.#closed = true;
     try {
       await this.#files.close();
     } finally {
@@ -347,10 +351,10 @@ function* piecesOf<Key>(places: readonly Place<Key>[], bytes: number): Iterable<
   }
 }
 
-function entriesAt<Key>(places: readonly Place<Key>[], reader: ValueReader): Promise<(readonly [Key, Uint8Array])[]> {
-  return Promise.all(
-    places.map(async ([key, value]) => [key, "file" in value ? await reader.read(value) : value] as const),
-  );
+async function entriesAt<Key>(places: readonly Place<Key>[], reader: ValueReader): Promise<[Key, Uint8Array][]> {
+  const values = await reader.read(places.flatMap(([, value]) => ("file" in value ? [value] : [])));
+  let next = 0;
+  return places.map(([key, value]) => [key, "file" in value ? (values[next++] as Buffer) : value]);
 }
 
 async function* eachOf(snapshot: ByteSnapshot, range: KeyRange): AsyncGenerator<Entry, void> {

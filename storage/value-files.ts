@@ -31,8 +31,11 @@ export function valueFileName(file: number): string {
 export class ValueReader {
   readonly #store: StoreName;
   readonly #path: string;
+  readonly #closed: () => boolean;
 
-  constructor(store: StoreName, path: string) {
+  /** When `closed` returns true, the files may be gone. Then a read fails, but does not report damage. */
+  constructor(store: StoreName, path: string, closed: () => boolean) {
+    this.#closed = closed;
     this.#store = store;
     this.#path = path;
   }
@@ -51,21 +54,32 @@ export class ValueReader {
     }
   }
 
-  /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
-  async read({ file, offset, length }: Pointer): Promise<Buffer> {
+  /** Reads several values at the same time. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+  async read(pointers: readonly Pointer[]): Promise<Buffer[]> {
+    const fds = new Map<number, number>();
+    const values = pointers.map(async (pointer) => {
+      const fd = fds.get(pointer.file) ?? this.#open(pointer.file);
+      fds.set(pointer.file, fd);
+      return this.#readFrom(fd, pointer);
+    });
+    // A file may be closed only when no read uses it, even if another read has failed.
+    await Promise.allSettled(values);
+    for (const fd of fds.values()) closeSync(fd);
+    return Promise.all(values);
+  }
+
+  async #readFrom(fd: number, { file, offset, length }: Pointer): Promise<Buffer> {
     const value = Buffer.allocUnsafeSlow(length);
-    const fd = this.#open(file);
     try {
       for (let at = 0; at < length; ) at += advance((await readAt(fd, value, at, length - at, offset + at)).bytesRead);
       return value;
     } catch (cause) {
       throw this.#error(file, cause);
-    } finally {
-      closeSync(fd);
     }
   }
 
   #open(file: number): number {
+    if (this.#closed()) throw failed(this.#store, "is closed");
     try {
       return openSync(join(this.#path, valueFileName(file)), "r");
     } catch (cause) {

@@ -181,6 +181,15 @@ describe("a store with value files", () => {
     expect(await readdir(join(path, "copies"))).toEqual([]);
   });
 
+  it("reports no damage if a snapshot is closed while it is read", async () => {
+    await store.write(keys(4).map((key) => large(key, "first", 200_000)));
+    const snapshot = await store.snapshot();
+    const chunks = snapshot.chunks(WHOLE_STORE)[Symbol.asyncIterator]();
+    await chunks.next();
+    await snapshot.close();
+    expect((await codeOf(chunks.next())).code).toBe("STORAGE_FAILED");
+  });
+
   it("needs at most twice the space of its values, plus two files", { timeout: 60_000 }, async () => {
     const random = generator(5);
     const limit = (values: number) => 2 * values * VALUE_BYTES + 2 * FILE_BYTES;
