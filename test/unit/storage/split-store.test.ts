@@ -2,7 +2,9 @@
 import { fstatSync, readdirSync } from "node:fs";
 import { cp, type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
+import { setImmediate as turn } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import * as sync from "../../../files/sync.ts";
 import { latin1 } from "../../../protocol/bytes.ts";
 import { type ByteStore, type Change, type Entry, WHOLE_STORE } from "../../../storage/byte-store.ts";
 import { LevelStore } from "../../../storage/level-store.ts";
@@ -14,16 +16,21 @@ import { generator, temporary } from "./directories.ts";
 import { codeOf } from "./history.ts";
 
 /** What a power cut leaves: the names that a sync of the directory has seen, and of each inode the bytes that were synced. */
-const synced = vi.hoisted(() => ({ names: new Set<string>(), bytes: new Map<number, number>() }));
-vi.mock("../../../files/sync.ts", () => ({
-  async syncFile({ fd }: FileHandle) {
+let synced: { names: Set<string>; bytes: Map<number, number> };
+
+/** Notes every sync in `synced`, and does not wait for the disk. */
+function watchSyncs(): void {
+  synced = { names: new Set(), bytes: new Map() };
+  vi.spyOn(sync, "syncFile").mockImplementation(async ({ fd }) => {
+    await turn();
     const { ino, size } = fstatSync(fd);
     synced.bytes.set(ino, size);
-  },
-  async syncPath(path: string) {
-    synced.names = new Set(readdirSync(path));
-  },
-}));
+  });
+  vi.spyOn(sync, "syncPath").mockImplementation(async (directory) => {
+    await turn();
+    synced.names = new Set(readdirSync(directory));
+  });
+}
 
 const FILE_BYTES = 10_000;
 const VALUE_BYTES = 1_000;
@@ -35,8 +42,7 @@ let store: ByteStore;
 beforeEach(async () => {
   root = await temporary();
   path = join(root, "state");
-  synced.names.clear();
-  synced.bytes.clear();
+  watchSyncs();
   store = await openAt(path);
 });
 afterEach(async () => {
