@@ -52,7 +52,8 @@ export function memtableBytes(replica: number): number {
 const SLICE_CHANGES = 256;
 const DELETION = 1 / 4;
 
-const SYNCED = { sync: true } as const;
+/** With the encodings in the options, `level` does not make a copy of them for each write. */
+const SYNCED = { sync: true, keyEncoding: "buffer", valueEncoding: "buffer" } as const;
 
 /** The subdirectory of the store for copies of its files. LevelDB ignores it. */
 export const COPIES = "copies";
@@ -63,14 +64,32 @@ async function removeCopies(path: string): Promise<void> {
   await rm(join(path, COPIES), { recursive: true, force: true });
 }
 
-async function addTo(
-  batch: { put(key: Buffer, value: Buffer): unknown; del(key: Buffer): unknown },
-  changes: Iterable<PlainChange>,
-): Promise<void> {
+/**
+ * A chained write batch of `level`. `_put` and `_del` are the methods that every backend of `level` implements. `put` and `del` first
+ * apply options, hooks and encodings. These stores need none of them, and they take longer than the work of LevelDB.
+ */
+interface WriteBatch {
+  readonly length: number;
+  put(key: Uint8Array, value: Uint8Array): unknown;
+  del(key: Uint8Array): unknown;
+  _put(key: Uint8Array, value: Uint8Array): void;
+  _del(key: Uint8Array): void;
+  write(options: typeof SYNCED): Promise<void>;
+}
+
+function add(batch: WriteBatch, key: Uint8Array, value: Uint8Array | null): void {
+  // Only `put` and `del` count changes, and `level` does not write a batch that it takes for empty.
+  if (batch.length === 0) {
+    if (value === null) batch.del(key);
+    else batch.put(key, value);
+  } else if (value === null) batch._del(key);
+  else batch._put(key, value);
+}
+
+async function addTo(batch: WriteBatch, changes: Iterable<PlainChange>): Promise<void> {
   let slice = 0;
   for (const [key, value] of changes) {
-    if (value === null) batch.del(key as Buffer);
-    else batch.put(key as Buffer, value as Buffer);
+    add(batch, key, value);
     slice += value === null ? DELETION : 1;
     if (slice < SLICE_CHANGES) continue;
     slice = 0;
@@ -168,7 +187,7 @@ export class LevelStore implements Omit<BareStore, "write"> {
         const [key, value] = changes[0] as PlainChange;
         if (value) return await this.#level.put(key as Buffer, value as Buffer, SYNCED);
       }
-      const batch = this.#level.batch();
+      const batch = this.#level.batch() as unknown as WriteBatch;
       await addTo(batch, changes);
       if (last) await addTo(batch, await last());
       await batch.write(SYNCED);

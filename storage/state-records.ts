@@ -58,6 +58,17 @@ export function entryKey(key: string): Uint8Array {
   return namedKey(KIND.entry, key);
 }
 
+/** One buffer for each short length of a key. */
+const keyBuffers: readonly Buffer[] = Array.from({ length: 64 }, (_, length) => Buffer.alloc(1 + length, KIND.entry));
+
+/** Like `entryKey`, but faster. The result is valid only until the next call. */
+export function reusedEntryKey(key: string): Uint8Array {
+  if (key.length >= keyBuffers.length) return entryKey(key);
+  const bytes = keyBuffers[key.length] as Buffer;
+  writeLatin1(bytes, 1, key);
+  return bytes;
+}
+
 export function noteKey(name: string): Uint8Array {
   return namedKey(KIND.note, name);
 }
@@ -77,9 +88,24 @@ export function nameIn(key: Uint8Array): string {
  * because the operating system provides only the part that is used.
  */
 const scratch = Buffer.allocUnsafeSlow(VALUE_BYTES_MAX + 4 * KEY_BYTES_MAX);
+const scratchNumbers = new DataView(scratch.buffer, scratch.byteOffset, scratch.length);
 
-/** The bytes for the last digest. The next digest uses the same object if the length is the same, because a new Buffer takes longer. */
-let hashed = scratch.subarray(0, 0);
+/** Gives parts of `scratch`. Most records are as long as the previous one. Then the same object is used again, because a new one takes time. */
+class ScratchPart {
+  #from = 0;
+  #part = scratch.subarray(0, 0);
+
+  of(from: number, to: number): Buffer {
+    if (from !== this.#from || to - from !== this.#part.length) {
+      this.#from = from;
+      this.#part = scratch.subarray(from, to);
+    }
+    return this.#part;
+  }
+}
+
+const checked = new ScratchPart();
+const result = new ScratchPart();
 
 /** Returns a buffer with space for a digest and everything from which it is computed. */
 function scratchFor(key: Uint8Array, value: Uint8Array): Buffer {
@@ -96,8 +122,7 @@ function digestIn(bytes: Buffer, crypto: Crypto, key: Uint8Array, value: Uint8Ar
   bytes.writeUInt32BE(key.length, DIGEST_BYTES);
   bytes.set(key, DIGEST_BYTES + 4);
   bytes.set(value, end - value.length);
-  if (bytes !== scratch) return crypto.sha256(bytes.subarray(DIGEST_BYTES, end)).slice(0, DIGEST_BYTES);
-  if (hashed.length !== end - DIGEST_BYTES) hashed = scratch.subarray(DIGEST_BYTES, end);
+  const hashed = bytes === scratch ? checked.of(DIGEST_BYTES, end) : bytes.subarray(DIGEST_BYTES, end);
   return crypto.sha256(hashed).slice(0, DIGEST_BYTES);
 }
 
@@ -128,13 +153,16 @@ function crcOf(key: Uint8Array, value: Uint8Array): number {
  * copied. For any other value, the result is valid as long as that of `sealed`.
  */
 export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | LargeValue {
-  const large = value.length >= FILED_ENTRY_BYTES_MIN;
-  const head = large ? Buffer.allocUnsafe(DIGEST_BYTES) : scratch;
-  head.writeUInt32BE(CRC_MARK, 0);
-  head.writeUInt32BE(crcOf(key, value), 4);
-  if (large) return { head, body: value };
-  scratch.set(value, DIGEST_BYTES);
-  return scratch.subarray(0, DIGEST_BYTES + value.length);
+  const end = DIGEST_BYTES + key.length + value.length;
+  if (value.length >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
+    return { head: new Writer(DIGEST_BYTES).u32(CRC_MARK).u32(crcOf(key, value)).view(), body: value };
+  }
+  // One call of zlib for key and value together is faster than two. The mark and the CRC then replace the bytes before the value.
+  scratch.set(key, DIGEST_BYTES);
+  scratch.set(value, DIGEST_BYTES + key.length);
+  scratchNumbers.setUint32(key.length + 4, crc32(checked.of(DIGEST_BYTES, end)));
+  scratchNumbers.setUint32(key.length, CRC_MARK);
+  return result.of(key.length, end);
 }
 
 function u32At(bytes: Uint8Array, at: number): number {

@@ -47,6 +47,7 @@ import {
   RANGE,
   readInstallNote,
   readNamed,
+  reusedEntryKey,
   STATE_FORMAT_FILES,
   seal,
   sealed,
@@ -319,7 +320,7 @@ export class StoredState implements StateStore {
     if (level) this.#format = formatAt(level);
     const withCrc = this.#format >= STATE_FORMAT_FILES;
     for (const [name, value] of changes) {
-      const key = entryKey(name);
+      const key = reusedEntryKey(name);
       yield [key, value && (withCrc ? sealedWithCrc(key, value) : sealed(this.#crypto, key, value))];
     }
     const next = groupKey(this.#group + 1);
