@@ -25,7 +25,7 @@ export const ENCRYPTION_LEVEL = 3;
  */
 export const ETCD_LEVEL = 4;
 /**
- * This level changes no result. It makes replicas faster: they hash each request only once, store several small changes in one entry, and
+ * This level changes no result. It makes replicas faster: they hash each large request only once, use a cheaper checksum on disk, and
  * keep large values in files (docs/protocol.md section 9).
  */
 export const SPEED_LEVEL = 5;

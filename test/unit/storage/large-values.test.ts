@@ -19,7 +19,7 @@ import { upgradeAfter } from "./upgrades.ts";
 storageContract("LevelDB, with every value in a file", async () => {
   const { write } = SplitStore.prototype;
   const filed = ([key, value]: Change): Change => {
-    return [key, value && !isLarge(value) ? { head: Buffer.alloc(0), body: Buffer.from(value) } : value];
+    return [Buffer.from(key), value && !isLarge(value) ? { head: Buffer.alloc(0), body: Buffer.from(value) } : value];
   };
   const spy = vi.spyOn(SplitStore.prototype, "write").mockImplementation(function (this: SplitStore, changes) {
     return write.call(this, Array.from(changes, filed));
