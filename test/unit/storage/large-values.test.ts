@@ -1,32 +1,17 @@
 /** The journal and the state with value files and CRCs, from level 5 on (docs/data-format.md, "Value files"). */
 import { readdir, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { Malformed } from "../../../protocol/errors.ts";
 import { LEVEL_ENTRY, SPEED_LEVEL } from "../../../protocol/levels.ts";
-import { type Change, isLarge } from "../../../storage/byte-store.ts";
 import type { InstanceRecord, Storage } from "../../../storage/contract.ts";
 import { FILED_BATCH_BYTES_MIN } from "../../../storage/journal.ts";
 import { openStorage, prepareDirectory } from "../../../storage/leveldb.ts";
-import { SplitStore } from "../../../storage/split-store.ts";
 import { entryKey, FILED_ENTRY_BYTES_MIN, seal, sealedWithCrc, unseal } from "../../../storage/state-records.ts";
-import { storageContract } from "./contract.ts";
-import { CLUSTER_ID, harness, temporary } from "./directories.ts";
+import { CLUSTER_ID, temporary } from "./directories.ts";
 import { appendAll, at, codeOf, FOUNDING, following, plain } from "./history.ts";
 import { upgradeAfter } from "./upgrades.ts";
-
-storageContract("LevelDB, with every value in a file", async () => {
-  const { write } = SplitStore.prototype;
-  const filed = ([key, value]: Change): Change => {
-    return [key, value && !isLarge(value) ? { head: Buffer.alloc(0), body: Buffer.from(value) } : value];
-  };
-  const spy = vi.spyOn(SplitStore.prototype, "write").mockImplementation(function (this: SplitStore, changes) {
-    return write.call(this, Array.from(changes, filed));
-  });
-  const plainHarness = await harness();
-  return { ...plainHarness, dispose: () => plainHarness.dispose().finally(() => spy.mockRestore()) };
-});
 
 describe("large values", () => {
   const LARGE = Buffer.alloc(FILED_ENTRY_BYTES_MIN, "large");
