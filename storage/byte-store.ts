@@ -24,7 +24,7 @@ export type PlainChange = readonly [key: Uint8Array, value: Uint8Array | null];
 export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 
 export function isLarge(value: Change[1]): value is LargeValue {
-  return value !== null && "body" in value;
+  return value !== null && !ArrayBuffer.isView(value);
 }
 
 export interface KeyRange {

@@ -9,7 +9,8 @@
  * 2. A key has an empty value in LevelDB exactly if it has a pointer. Both change in the same write.
  * 3. A file is deleted only if no pointer on disk leads to it: after the write that removed its last pointer is synced.
  * 4. Bytes in a file never change. So a snapshot needs only hard links to the files.
- * 5. After each write, the files need at most twice the space of the values in use, plus the space of two files.
+ * 5. After each write, the files need at most twice the space of the values in use, plus the space of two files. This does not hold while
+ *    the disk is nearly full: a rewrite needs space first, and a snapshot can keep the old file, so rewrites could fill the disk.
  * 6. Opening the store changes no value file. So a store that is refused or set aside keeps all of them.
  */
 import { rm } from "node:fs/promises";
@@ -57,8 +58,10 @@ export class SplitStore implements BareStore {
   readonly #pointers = new Map<string, Pointer>();
   /** The pointers of the write that is running. LevelDB shows the changes of a write a moment before it reports the end of the write. */
   #coming = new Map<string, Pointer | null>();
-  /** For each file that a pointer leads to: the number and the total size of its values in use. */
-  readonly #used = new Map<number, { values: number; bytes: number }>();
+  /** For each file that a pointer leads to: the keys and the total size of its values in use. */
+  readonly #used = new Map<number, { readonly names: Set<string>; bytes: number }>();
+  /** True if a file was rewritten since the last snapshot. */
+  #rewritten = false;
   #written = false;
   #closed = false;
   #copies = 0;
@@ -132,6 +135,9 @@ export class SplitStore implements BareStore {
       await rm(to, { recursive: true, force: true });
     };
     try {
+      // If LevelDB could not move a rewrite into a table, the tables point to a deleted file. LevelDB reports this only at the next write.
+      if (this.#rewritten) await this.#level.write([[POINTERS.from, null]]);
+      this.#rewritten = false;
       if (this.#used.size > 0) await this.#files.link(this.#used.keys(), to);
     } catch (error) {
       await close().catch(() => undefined);
@@ -152,8 +158,9 @@ export class SplitStore implements BareStore {
     if (Array.isArray(changes) && changes.every((change) => this.#isPlain(change))) return this.#level.write(changes);
     const large: LargeChanges = new Map();
     await this.#commit(this.#split(changes, large), large);
-    if (large.size === 0) return;
-    for (let file = this.#wasteful(); file !== null; file = this.#wasteful()) await this.#rewrite(file);
+    for (let file = this.#wasteful(); file !== null && (await this.#files.hasRoom()); file = this.#wasteful()) {
+      await this.#rewrite(file);
+    }
   }
 
   compact(range: KeyRange): Promise<void> {
@@ -205,7 +212,6 @@ export class SplitStore implements BareStore {
   /** Makes one write of LevelDB with `plain` and the pointers for `large`. `large` must be complete when `plain` has been read. */
   async #commit(plain: Iterable<PlainChange>, large: LargeChanges): Promise<void> {
     await this.#level.write(plain, () => this.#append(large));
-    if (large.size === 0) return;
     for (const [name, pointer] of this.#coming) this.#point(name, pointer);
     this.#coming = new Map();
     this.#removeUnused();
@@ -230,17 +236,18 @@ export class SplitStore implements BareStore {
   /** Changes or removes a pointer in memory. */
   #point(name: string, pointer: Pointer | null): void {
     const before = this.#pointers.get(name);
-    if (before) this.#count(before, -1);
-    if (pointer) this.#count(pointer, 1);
+    if (before) this.#count(name, before, -1);
+    if (pointer) this.#count(name, pointer, 1);
     if (pointer) this.#pointers.set(name, pointer);
     else this.#pointers.delete(name);
   }
 
-  #count({ file, length }: Pointer, sign: 1 | -1): void {
-    const used = this.#used.get(file) ?? { values: 0, bytes: 0 };
-    used.values += sign;
+  #count(name: string, { file, length }: Pointer, sign: 1 | -1): void {
+    const used = this.#used.get(file) ?? { names: new Set(), bytes: 0 };
+    if (sign === 1) used.names.add(name);
+    else used.names.delete(name);
     used.bytes += sign * length;
-    if (used.values > 0) this.#used.set(file, used);
+    if (used.names.size > 0) this.#used.set(file, used);
     else this.#used.delete(file);
   }
 
@@ -266,11 +273,12 @@ export class SplitStore implements BareStore {
   /** Moves the values in use from a file to the newest file, in a write of its own. Then the old file has no pointer, and is deleted. */
   async #rewrite(file: number): Promise<void> {
     const moved: LargeChanges = new Map();
-    const places: [string, Pointer][] = [];
-    for (const place of this.#pointers) if (place[1].file === file) places.push(place);
+    const names = [...(this.#used.get(file)?.names ?? [])];
+    const places = names.map((name): Place<string> => [name, this.#found(this.#pointers.get(name))]);
     for (const piece of piecesOf(places, MOVED_BYTES_PER_READ)) {
       for (const [name, body] of await entriesAt(piece, this.#reader)) moved.set(name, { head: IN_A_FILE, body });
     }
+    this.#rewritten = true;
     await this.#commit([], moved);
   }
 

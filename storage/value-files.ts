@@ -3,7 +3,7 @@
  * other. New values are appended to the newest file, and bytes that were written never change. `SplitStore` knows which of them are in use.
  */
 import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
-import { type FileHandle, mkdir, open, readdir, rm, stat } from "node:fs/promises";
+import { type FileHandle, mkdir, open, readdir, rm, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { syncFile, syncPath } from "../files/sync.ts";
@@ -14,6 +14,8 @@ import { isUnreadable, systemError } from "./level-errors.ts";
 import { linkOrCopy } from "./table-copy.ts";
 
 const NAME = /^(\d{6,15})\.values$/;
+/** A file is rewritten only while the disk has this much free space. So no rewrite makes the disk count as full (level-errors.ts). */
+const REWRITE_ROOM_BYTES = 128 * 1024 * 1024;
 const readAt = promisify(read);
 
 /** The place of a value: the number of its file, and its first byte and length in this file. */
@@ -177,6 +179,12 @@ export class ValueFiles {
       await this.#end().catch(() => undefined);
       throw this.#error("could not be written", cause);
     }
+  }
+
+  /** Returns true if the disk has room for a rewrite, or if the system does not report the free space. */
+  async hasRoom(): Promise<boolean> {
+    const disk = await statfs(this.#path).catch(() => null);
+    return disk === null || disk.bavail * disk.bsize >= REWRITE_ROOM_BYTES;
   }
 
   /** Deletes a file in the background, because this can take long. If it fails, the next open finds the file again. */

@@ -6,6 +6,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import * as sync from "../../../files/sync.ts";
 import { latin1 } from "../../../protocol/bytes.ts";
+import { QuorateError } from "../../../protocol/errors.ts";
 import { type ByteStore, type Change, type Entry, WHOLE_STORE } from "../../../storage/byte-store.ts";
 import { LevelStore } from "../../../storage/level-store.ts";
 import { QuietStore } from "../../../storage/quiet-store.ts";
@@ -210,6 +211,31 @@ describe("a store with value files", () => {
     expect(await listed(store.chunks(ALL))).toHaveLength(30);
     await store.write(keys(300).map((key) => small(key, "small")));
     expect(await filedBytes()).toBe(0);
+  });
+});
+
+describe("a disk that is nearly full", () => {
+  const thinOut = () => store.write(keys(100).flatMap((key) => (key % 10 === 0 ? [] : [deleted(key)])));
+  beforeEach(() => store.write(keys(100).map((key) => large(key))));
+
+  it("gets no rewrite until it has room again", async () => {
+    const room = vi.spyOn(ValueFiles.prototype, "hasRoom").mockResolvedValue(false);
+    await thinOut();
+    expect(await valueFiles()).toHaveLength(10);
+    room.mockRestore();
+    await store.write([small(200, "one"), small(201, "two")].values());
+    await reopen();
+    expect(await filedBytes()).toBeLessThanOrEqual(2 * 10 * VALUE_BYTES + 2 * FILE_BYTES);
+    expect(await listed(store.chunks(ALL))).toHaveLength(12);
+  });
+
+  it("makes a snapshot fail with the error of LevelDB if a rewrite has not reached a table", async () => {
+    await thinOut();
+    const full = new QuorateError("STORAGE_FULL", "the disk is full");
+    vi.spyOn(LevelStore.prototype, "compact").mockResolvedValue();
+    vi.spyOn(LevelStore.prototype, "write").mockRejectedValue(full);
+    await expect(store.snapshot()).rejects.toBe(full);
+    expect(await readdir(join(path, "copies"))).toEqual([]);
   });
 });
 
