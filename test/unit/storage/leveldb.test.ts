@@ -367,8 +367,9 @@ describe("durability", () => {
       await storage.state.write({ changes: changesAt(1), applied });
       await storage.close();
       // The founding of the state and one instance; that of the journal, an instance with a regency, and a group.
-      expect(puts.mock.calls.map((call) => (call as unknown[])[2])).toEqual([{ sync: true }, { sync: true }]);
-      expect(batches.mock.calls).toEqual([[{ sync: true }], [{ sync: true }], [{ sync: true }]]);
+      const synced = expect.objectContaining({ sync: true });
+      expect(puts.mock.calls.map((call) => (call as unknown[])[2])).toEqual([synced, synced]);
+      expect(batches.mock.calls).toEqual([[synced], [synced], [synced]]);
     } finally {
       puts.mockRestore();
       batches.mockRestore();
