@@ -12,7 +12,7 @@ import { reconfigures, upgradeIn } from "./administration.ts";
 import type { Digest } from "./bytes.ts";
 import type { Crypto } from "./crypto/contract.ts";
 import { decoded, isRejection, Malformed } from "./errors.ts";
-import { Reader, Writer } from "./layout.ts";
+import { Reader, readU32, Writer } from "./layout.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCH_STATEMENTS_MAX, REQUEST_BYTES_MAX } from "./limits.ts";
 import { decodeRequest, type Request } from "./request.ts";
 import { writeTag } from "./view.ts";
@@ -25,7 +25,7 @@ const MAGIC = 0x5142_5431; // "QBT1"
 const UPGRADE_MAGIC = 0x5142_5432;
 /** "QBT3" marks a batch whose digest is the hash of its outline (`batchDigestOf`). Such batches exist from level 5 on. */
 const OUTLINED_MAGIC = 0x5142_5433;
-/** "QBT!" begins what is hashed for bytes that begin with "QBT3" but have no outline. No batch may ever begin like this. */
+/** Malformed bytes that begin with "QBT3" have no outline. Their digest is a hash that includes the prefix "QBT!". No batch may begin with it. */
 const BROKEN_MAGIC = 0x5142_5421;
 /** The outline of a batch has the digest of each request with at least this size. To hash a shorter request again costs very little. */
 const OUTLINED_BYTES_MIN = 512;
@@ -82,7 +82,7 @@ export function isOutlined(bytes: Uint8Array): boolean {
 }
 
 function magicOf(bytes: Uint8Array): number | null {
-  return bytes.length >= 4 ? new Reader(bytes).u32() : null;
+  return bytes.length >= 4 ? readU32(bytes, 0) : null;
 }
 
 /**

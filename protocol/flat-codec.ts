@@ -47,6 +47,11 @@ export class FlatInput {
     this.at = at;
   }
 
+  /** True if all bytes were read, and all items were valid. */
+  get isComplete(): boolean {
+    return !this.ended && this.at === this.bytes.length;
+  }
+
   /** Reads the beginning of a list, and returns how many elements the list has. */
   elements(max: number): number {
     const count = this.head(LIST);
@@ -294,7 +299,7 @@ export function encodeFlat<T>(field: FlatField<T>, value: T): Uint8Array {
 export function decodeFlat<T>(field: FlatField<T>, bytes: Uint8Array): T | undefined {
   const input = new FlatInput(bytes, 0);
   const value = field.read(input);
-  return !input.ended && input.at === bytes.length ? value : undefined;
+  return input.isComplete ? value : undefined;
 }
 
 interface Variant {
@@ -337,6 +342,6 @@ export class FlatUnion {
     if (!variant || bytes[0] !== LIST + variant.fields.count + 1) return undefined;
     const input = new FlatInput(bytes, 2);
     const message = variant.fields.read(input, { type: variant.type });
-    return !input.ended && input.at === bytes.length ? message : undefined;
+    return input.isComplete ? message : undefined;
   }
 }

@@ -196,3 +196,14 @@ export class Reader {
     if (this.left !== 0) throw new Malformed("TRAILING_BYTES");
   }
 }
+
+/** Reads one u32 without a `Reader`. The caller must check that the four bytes exist. */
+export function readU32(bytes: Uint8Array, at: number): number {
+  return (
+    (((bytes[at] as number) << 24) |
+      ((bytes[at + 1] as number) << 16) |
+      ((bytes[at + 2] as number) << 8) |
+      (bytes[at + 3] as number)) >>>
+    0
+  );
+}

@@ -3,8 +3,7 @@
  * commands.ts. A schema finds each field by its name, which takes several times as long as these functions.
  */
 import { allocate } from "./bytes.ts";
-import type { FlatField } from "./flat-codec.ts";
-import { FlatInput, flatBytes, flatNullable, flatNumber } from "./flat-codec.ts";
+import { type FlatField, FlatInput, flatBytes, flatNullable, flatNumber } from "./flat-codec.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "./limits.ts";
 
 export interface Put {
@@ -45,12 +44,12 @@ export function encodePut(put: Put): Uint8Array {
   return out;
 }
 
-/** Returns undefined if the bytes are not a put with an allowed size. Then the schema decodes them, or reports what is wrong. */
+/** Decodes a put. Returns undefined for other bytes, and if the key or value is too large. The caller must then use the schema. */
 export function decodePut(bytes: Uint8Array): Put | undefined {
   if (bytes[0] !== LIST_OF_FOUR || bytes[1] !== TAG) return undefined;
   const input = new FlatInput(bytes, FIELDS_AT);
   const put: Put = { type: "put", key: key.read(input), value: value.read(input), ifRevision: condition.read(input) };
-  return !input.ended && input.at === bytes.length ? put : undefined;
+  return input.isComplete ? put : undefined;
 }
 
 export function encodeWritten({ createRevision, modRevision, version }: WrittenResult): Uint8Array {
@@ -60,7 +59,7 @@ export function encodeWritten({ createRevision, modRevision, version }: WrittenR
   return out;
 }
 
-/** Returns undefined if the bytes are not the result `written`. Then the schema decodes them, or reports what is wrong. */
+/** Decodes the result `written`. Returns undefined for other bytes. The caller must then use the schema. */
 export function decodeWritten(bytes: Uint8Array): WrittenResult | undefined {
   if (bytes[0] !== LIST_OF_FOUR || bytes[1] !== TAG) return undefined;
   const input = new FlatInput(bytes, FIELDS_AT);
@@ -70,5 +69,5 @@ export function decodeWritten(bytes: Uint8Array): WrittenResult | undefined {
     modRevision: number.read(input),
     version: number.read(input),
   };
-  return !input.ended && input.at === bytes.length ? written : undefined;
+  return input.isComplete ? written : undefined;
 }

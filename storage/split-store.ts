@@ -15,7 +15,7 @@
  */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { latin1, writeLatin1 } from "../protocol/bytes.ts";
+import { latin1, sameBytes, writeLatin1 } from "../protocol/bytes.ts";
 import { assert, type QuorateError } from "../protocol/errors.ts";
 import {
   type BareStore,
@@ -287,7 +287,7 @@ export class SplitStore implements BareStore {
     const pointers = eachOf(tables, { from: pointerKey(latin1(range.from)), to: pointerKey(latin1(range.to)) });
     const pointerOf = async (key: Uint8Array): Promise<Pointer> => {
       const { value: next } = await pointers.next();
-      return this.#found(next && Buffer.compare(next[0].subarray(1), key) === 0 ? this.#decode(next[1]) : null);
+      return this.#found(next && sameBytes(next[0].subarray(1), key) ? this.#decode(next[1]) : null);
     };
     try {
       for await (const chunk of tables.chunks(range)) {

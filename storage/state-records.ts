@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 import { bufferOver, latin1Slice, writeLatin1 } from "../protocol/bytes.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import { Malformed, QuorateError } from "../protocol/errors.ts";
-import { Reader, Writer } from "../protocol/layout.ts";
+import { Reader, readU32, Writer } from "../protocol/layout.ts";
 import { LEVEL_ENTRY, SPEED_LEVEL } from "../protocol/levels.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../protocol/limits.ts";
 import type { Certificate } from "../protocol/messages.ts";
@@ -165,18 +165,12 @@ export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | 
   return result.of(key.length, end);
 }
 
-function u32At(bytes: Uint8Array, at: number): number {
-  let number = 0;
-  for (let each = at; each < at + 4; each++) number = number * 256 + (bytes[each] ?? 0);
-  return number;
-}
-
 /** Checks the digest or the CRC, and returns the value that follows it, without copying it. @throws Malformed if both are wrong */
 export function unseal(crypto: Crypto, key: Uint8Array, stored: Uint8Array): Uint8Array {
   if (stored.length < DIGEST_BYTES) throw new Malformed("TRUNCATED");
   const value = stored.subarray(DIGEST_BYTES);
   // A digest can begin like the mark by chance. So if the CRC is wrong, the eight bytes may still be the right digest.
-  if (u32At(stored, 0) === CRC_MARK && u32At(stored, 4) === crcOf(key, value)) return value;
+  if (readU32(stored, 0) === CRC_MARK && readU32(stored, 4) === crcOf(key, value)) return value;
   const digest = digestIn(scratchFor(key, value), crypto, key, value);
   for (let at = 0; at < DIGEST_BYTES; at++) if (stored[at] !== digest.charCodeAt(at)) throw new Malformed("CHECKSUM");
   return value;
@@ -213,7 +207,7 @@ export async function readNamed(
 
 /** Returns the format of a state whose entry `mlevel` has this value. */
 export function formatAt(level: Uint8Array): number {
-  return level.length === 4 && u32At(level, 0) >= SPEED_LEVEL ? STATE_FORMAT_FILES : STATE_FORMAT_LEVELS;
+  return level.length === 4 && readU32(level, 0) >= SPEED_LEVEL ? STATE_FORMAT_FILES : STATE_FORMAT_LEVELS;
 }
 
 /** Returns the format of the state in a store. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */

@@ -6,7 +6,7 @@
 
 import { administratorsOf, isAdministered, reconfigures, upgradeIn } from "../../protocol/administration.ts";
 import { type Batch, type BatchDigests, batchDigestOf, decodeBatch, historyDigest } from "../../protocol/batch.ts";
-import type { Digest } from "../../protocol/bytes.ts";
+import { type Digest, sameBytes } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decoded, isRejection, type Rejection, reject } from "../../protocol/errors.ts";
 import { SPEED_LEVEL } from "../../protocol/levels.ts";
@@ -64,7 +64,7 @@ export function candidateOf(
 function pendingCopy(queue: RequestQueue, bytes: Uint8Array): Request | undefined {
   if (bytes.length < COMPARED_BYTES_MIN) return undefined;
   const pending = queue.find(requestKey(bytes))?.request;
-  return pending && Buffer.compare(pending.bytes, bytes) === 0 ? pending : undefined;
+  return pending && sameBytes(pending.bytes, bytes) ? pending : undefined;
 }
 
 /** Returns true if the administrators of this view signed the UPGRADE of this batch. */

@@ -10,7 +10,7 @@ import { type Digest, writeLatin1 } from "../../protocol/bytes.ts";
 import type { Crypto, KeyStream, MacKey } from "../../protocol/crypto/contract.ts";
 import { GCM_BYTES_MIN, GCM_MARK, gcmInput } from "../../protocol/crypto/noise.ts";
 import { piecesOf } from "../../protocol/crypto/pieces.ts";
-import { Writer } from "../../protocol/layout.ts";
+import { readU32, Writer } from "../../protocol/layout.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/limits.ts";
 
 /** Why a link was refused or closed. The set is small and fixed, because the codes are labels of a metric. */
@@ -273,14 +273,4 @@ function isMac(mac: Digest, body: Uint8Array): boolean {
   let difference = 0;
   for (let index = 0; index < MAC_BYTES; index++) difference |= mac.charCodeAt(index) ^ (body[index] as number);
   return difference === 0;
-}
-
-function readU32(bytes: Uint8Array, at: number): number {
-  return (
-    (((bytes[at] as number) << 24) |
-      ((bytes[at + 1] as number) << 16) |
-      ((bytes[at + 2] as number) << 8) |
-      (bytes[at + 3] as number)) >>>
-    0
-  );
 }

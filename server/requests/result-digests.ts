@@ -4,7 +4,7 @@
  *
  * Invariant: a kept digest is used only for a result with exactly the same bytes. So writes need not remove anything here.
  */
-import { type Digest, latin1 } from "../../protocol/bytes.ts";
+import { type Digest, latin1, sameBytes } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 
 const RESULT_BYTES_MIN = 8 * 1024;
@@ -27,7 +27,7 @@ export class ResultDigests {
     if (length < RESULT_BYTES_MIN || length > KEPT_BYTES_MAX) return this.#crypto.sha256(result);
     const name = latin1(result.subarray(-END_BYTES)) + length;
     const known = this.#kept.get(name);
-    if (known && Buffer.compare(known.result, result) === 0) return known.digest;
+    if (known && sameBytes(known.result, result)) return known.digest;
     const digest = this.#crypto.sha256(result);
     if (!known) this.#makeRoom(length);
     this.#kept.set(name, { result, digest });

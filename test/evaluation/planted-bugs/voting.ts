@@ -19,7 +19,7 @@ export const VOTING_BUGS: readonly Mutation[] = [
   {
     name: "proposed-request-known-by-its-sequence",
     rule: "4.2: a replica votes for the requests in the batch, not for others with the same sequences",
-    changes: [{ file: PROPOSAL, find: " && Buffer.compare(pending.bytes, bytes) === 0", replace: "" }],
+    changes: [{ file: PROPOSAL, find: " && sameBytes(pending.bytes, bytes)", replace: "" }],
     suite: "unit",
     tests: ["test/unit/consensus/proposal.test.ts"],
   },

@@ -61,7 +61,7 @@ export function inventedBatch(liar: Liar): KnownBatch | null {
   return guild.learnBatch(encodeBatch({ instance, timestampMs, requests: [fabricated(request, random.below(3))] }), []);
 }
 
-/** What is hashed for the digest of a batch. For a "QBT3" batch with a large request, this is its outline, and otherwise the batch itself. */
+/** Returns the bytes whose SHA-256 is the digest of a batch: the outline of a "QBT3" batch with a large request, otherwise the batch itself. */
 export function hashedPart(crypto: Crypto, batch: Uint8Array): Uint8Array {
   let last = batch;
   const sha256 = (data: Uint8Array): Digest => {
