@@ -1,6 +1,7 @@
 /**
  * Raises the level of a simulated world, whatever faults there are: like `kv view upgrade`, again and again until it is in force.
  */
+import { STATEMENT_AHEAD_MS_MAX } from "../../protocol/limits.ts";
 import { Administrator } from "./administration.ts";
 import { WALL_START_MS } from "./machine.ts";
 import type { World } from "./world.ts";
@@ -44,12 +45,14 @@ export class Upgrader {
 
   /**
    * The time for the next statement: agreed time, which may be hours ahead after the clocks jumped. Each statement has a later time than the
-   * one before it. Otherwise the replicas would take it for the same one.
+   * one before it. Otherwise the replicas would take it for the same one. Agreed time may also begin hours before the right time,
+   * and the replicas refuse a statement that is too far ahead of it.
    */
   #nextMs(): number {
     const times = this.#world.machines.map(({ trusted, executor }) => (trusted && executor?.applied.timestampMs) || 0);
-    this.#lastMs = Math.max(this.#lastMs, WALL_START_MS, ...times) + 1;
-    return this.#lastMs;
+    const agreedMs = Math.max(...times);
+    this.#lastMs = Math.max(this.#lastMs, WALL_START_MS, agreedMs) + 1;
+    return agreedMs === 0 ? this.#lastMs : Math.min(this.#lastMs, agreedMs + STATEMENT_AHEAD_MS_MAX);
   }
 
   #after(delayUs: number): void {

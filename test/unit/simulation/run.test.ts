@@ -48,6 +48,7 @@ const KEPT_SEEDS: readonly (readonly [number, string])[] = [
   [42001009, "an ACCEPT sent again after its instance went to another batch"],
   [80018103, "a client whose clock was ahead, set right while there are as many clients as there may be"],
   [9010718, "the last batch of a view is decided by a replica that waits to hear what it may have said"],
+  [830004630, "agreed time begins more than an hour before the time of the administrator who raises the level"],
 ];
 const FRESH_SEED_MAX = 1_000_000_000;
 
