@@ -190,7 +190,13 @@ writeDeclarations({
 });
 const built = await Promise.all([
   bundle(
-    ["client/index.ts", "server/index.ts", "server/requests/intake-stage/worker.ts", "cli/local/faulty-replica.ts"],
+    [
+      "client/index.ts",
+      "server/index.ts",
+      "server/requests/intake-stage/worker.ts",
+      "server/network/gateway-thread/worker.ts",
+      "cli/local/faulty-replica.ts",
+    ],
     ON_NODE,
   ),
   bundle(["cli/bench/echo-server.ts"], { ...ON_NODE, splitting: false }),

@@ -5,7 +5,7 @@
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { createSecureContext, type SecureContext } from "node:tls";
+import { createSecureContext } from "node:tls";
 import { refuseReadable } from "../../files/key-file-access.ts";
 import { QuorateError } from "../../protocol/errors.ts";
 import type { Alarm } from "../ports/alarm.ts";
@@ -18,10 +18,14 @@ export interface CertificateFiles {
   readonly keyFile: string;
 }
 
+/** The texts of the two files, which can be used for TLS. */
+export interface Pem {
+  readonly cert: string;
+  readonly key: string;
+}
+
 interface Loaded {
-  /** The text of both files. It shows whether a file has changed. */
-  readonly text: string;
-  readonly context: SecureContext;
+  readonly pem: Pem;
   readonly fromMs: number;
   readonly untilMs: number;
 }
@@ -37,8 +41,7 @@ const EXPIRY_SHARE = 0.1;
 export function loadCertificate({ certFile, keyFile }: CertificateFiles, known: Loaded | null = null): Loaded {
   const [cert, key] = [readPem(certFile), readPem(keyFile)];
   refuseReadable(keyFile);
-  const text = `${cert}\n${key}`;
-  if (known?.text === text) return known;
+  if (known?.pem.cert === cert && known.pem.key === key) return known;
   const own = parsed(() => new X509Certificate(cert), `${certFile} does not begin with a certificate in PEM form`);
   const secret = parsed(
     () => createPrivateKey(key),
@@ -49,8 +52,8 @@ export function loadCertificate({ certFile, keyFile }: CertificateFiles, known: 
       `${keyFile} is not the key of the first certificate in ${certFile}; name the two files of one certificate`,
     );
   }
-  const context = parsed(() => createSecureContext({ cert, key }), `${certFile} and ${keyFile} cannot be used for TLS`);
-  return { text, context, fromMs: Date.parse(own.validFrom), untilMs: Date.parse(own.validTo) };
+  parsed(() => createSecureContext({ cert, key }), `${certFile} and ${keyFile} cannot be used for TLS`);
+  return { pem: { cert, key }, fromMs: Date.parse(own.validFrom), untilMs: Date.parse(own.validTo) };
 }
 
 /**
@@ -107,9 +110,9 @@ export class Certificate {
     this.#timer.unref();
   }
 
-  /** Null while there is no usable certificate. */
-  get context(): SecureContext | null {
-    return this.#loaded?.context ?? null;
+  /** Null while there is no usable certificate. It is the same object until the certificate changes. */
+  get pem(): Pem | null {
+    return this.#loaded?.pem ?? null;
   }
 
   get alarm(): Alarm | null {

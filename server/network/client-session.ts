@@ -1,8 +1,8 @@
 /**
  * The protocol of a gateway on one client connection, independent of the WebSocket library (docs/protocol.md sections 2, 3 and 8): HELLO
  * with a fresh nonce, an AUTH with a MAC over this nonce, WELCOME, then requests. This file also applies all limits: how long a handshake
- * may take, how many connections may be open, and how many unread bytes may be queued. gateway-uws.ts and gateway-ws.ts connect this file
- * to the two WebSocket libraries. Their *carriers* only move bytes.
+ * may take, how many connections may be open, and how many unread bytes may be queued. The WebSocket servers only move bytes
+ * (carrier.ts).
  */
 import type { Digest } from "../../protocol/bytes.ts";
 import {
@@ -18,7 +18,7 @@ import {
 import { COLLECTOR_ASKED, encodeCollectorHint } from "../../protocol/collector-hint.ts";
 import { type Crypto, equalMacs } from "../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
-import { isRejection, QuorateError, reject } from "../../protocol/errors.ts";
+import { isRejection, QuorateError } from "../../protocol/errors.ts";
 import { GCM_OFFERED } from "../../protocol/gcm-offer.ts";
 import { nonceAt } from "../../protocol/hello-time.ts";
 import { clientIdOf, type Identity, publicKeysFrom, sharedMacKey } from "../../protocol/identity.ts";
@@ -33,6 +33,7 @@ import {
   IDLE_CONNECTION_MS_MAX,
   STRANGERS_MAX,
 } from "../../protocol/limits.ts";
+import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
 import type { ClientConnection, GatewayEvents } from "./contract.ts";
 import { FloodGuard } from "./flood-guard.ts";
 import { GatewayEncryption } from "./gateway-encryption.ts";
@@ -40,16 +41,12 @@ import { GatewayEncryption } from "./gateway-encryption.ts";
 export type CloseName = keyof typeof CLOSE_CODES;
 
 /** The limits of a gateway. Tests may set lower values. */
-export interface GatewayLimits {
+export interface GatewayLimits extends CarrierLimits {
   readonly connectionsMax: number;
   readonly connectionsPerClientMax: number;
   readonly strangersMax: number;
-  readonly frameBytesMax: number;
-  /** How many unread bytes may be queued for one connection. `queuesBytesMax` is the same limit for all connections together. */
-  readonly queueBytesMax: number;
+  /** How many unread bytes may be queued for all connections together. */
   readonly queuesBytesMax: number;
-  readonly handshakeMs: number;
-  readonly idleMs: number;
 }
 
 export const GATEWAY_LIMITS: GatewayLimits = {
@@ -62,21 +59,6 @@ export const GATEWAY_LIMITS: GatewayLimits = {
   handshakeMs: HANDSHAKE_MS_MAX,
   idleMs: IDLE_CONNECTION_MS_MAX,
 };
-
-/** One WebSocket of either WebSocket library. After `end`, neither `send` nor `end` is called. */
-export interface Carrier {
-  readonly remote: string;
-  /** Bytes that the client has not read yet. */
-  readonly queuedBytes: number;
-  /** Sends the frame immediately. If the unread bytes would exceed the queue limit, returns false and does not send the frame. */
-  send(frame: Uint8Array): boolean;
-  /**
-   * Calls the given function. All frames that this function sends leave together in one write afterwards. Null if the library cannot do
-   * this, so that each frame leaves immediately.
-   */
-  readonly together: ((send: () => void) => void) | null;
-  end(code: number, reason: string): void;
-}
 
 /** Returns the client's id, or the reason why it may not connect. */
 export type Authenticate = (
@@ -160,10 +142,9 @@ const LINKS_AT_ONCE_MAX = 8;
  * release show it to their user. A WebSocket can send at most 123 bytes as the reason for closing.
  */
 export const PLAIN_REASON = "this cluster accepts only encrypted connections: install a newer release of the client";
-const TEXT_FRAME = reject("punish", "TEXT_FRAME");
 
-/** One connection. gateway-uws.ts and gateway-ws.ts call `received` and `gone`. All other modules use it as a `ClientConnection`. */
-export class ClientSession implements ClientConnection {
+/** One connection. Its WebSocket server uses it as a `Receiver`, and all other modules use it as a `ClientConnection`. */
+export class ClientSession implements ClientConnection, Receiver {
   readonly id: number;
   client: Digest = "";
   session = 0;
@@ -230,6 +211,11 @@ export class ClientSession implements ClientConnection {
     return false;
   }
 
+  /** Sends the WELCOME, which completes the handshake. A carrier that can encrypt frames does so from now on. */
+  welcome(): void {
+    if (this.send(WELCOME) && this.#carrier.encryption) this.encryption?.handOver(this.#carrier.encryption);
+  }
+
   /** Bytes that the client has not read yet. */
   get queuedBytes(): number {
     return this.closed ? 0 : this.#carrier.queuedBytes;
@@ -260,15 +246,20 @@ export class ClientSession implements ClientConnection {
     this.close(CLOSE_CODES[name], name);
   }
 
-  /** Handles one message of the client. `bytes` is not a copy, so it is valid only during the call. */
   received(bytes: Uint8Array, isBinary: boolean): void {
     if (this.closed) return;
-    const frame = this.encryption && isBinary ? this.encryption.received(bytes) : bytes;
+    if (isBinary) this.decrypted(this.encryption ? this.encryption.received(bytes) : bytes);
+    else this.fail("BAD_FRAME", "TEXT_FRAME");
+  }
+
+  /** Handles a frame that is not encrypted any more. Null stands for a frame that could not be decrypted. */
+  decrypted(frame: Uint8Array | null): void {
+    if (this.closed) return;
     if (frame === null) {
       this.fail(this.authenticated ? "BAD_FRAME" : "UNAUTHENTICATED", "FRAME_MAC");
       return;
     }
-    const decoded = isBinary ? decodeClientFrame(frame) : TEXT_FRAME;
+    const decoded = decodeClientFrame(frame);
     if (isRejection(decoded)) this.fail("BAD_FRAME", decoded.code);
     else if (decoded.type === "FETCH_LINKS" && decoded.fromView === LARGE_ANSWERS_ACCEPTED)
       this.acceptsLargeAnswers = true;
@@ -279,10 +270,6 @@ export class ClientSession implements ClientConnection {
     else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
   }
 
-  /**
-   * Called when the connection was lost, or when the WebSocket library closed it because of a fault (a message that is too large, or bytes
-   * that are not a WebSocket frame).
-   */
   gone(fault: string | null): void {
     if (this.closed) return;
     this.closed = true;
@@ -292,7 +279,7 @@ export class ClientSession implements ClientConnection {
 }
 
 /** All connections of one gateway. */
-export class ClientSessions {
+export class ClientSessions implements Receivers<ClientSession> {
   readonly events: Omit<GatewayEvents, "admit" | "administers">;
   readonly limits: GatewayLimits;
   readonly floods = new FloodGuard((client) => this.#cutOff(client));
@@ -459,7 +446,7 @@ export class ClientSessions {
     const older = sessions.get(number);
     sessions.set(number, session);
     older?.close(CLOSE_CODES.SUPERSEDED, "SUPERSEDED");
-    session.send(WELCOME);
+    session.welcome();
   }
 
   /**
@@ -478,6 +465,10 @@ export class ClientSessions {
     if (most.size <= (own?.size ?? 0) + 1) return false;
     [...most.values()].at(-1)?.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
     return true;
+  }
+
+  full(): void {
+    this.events.onFull?.();
   }
 
   fault(code: string, remote: string): void {

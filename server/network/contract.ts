@@ -69,7 +69,10 @@ export interface ClientConnection {
   readonly acceptsLargeAnswers?: boolean;
   /** Bytes that the client has not read yet, as far as this is known. */
   readonly queuedBytes: number;
-  /** Sends a frame. Returns false if the connection has ended, or was closed because the client reads too slowly. */
+  /**
+   * Sends a frame. The caller must not change the frame afterwards. Returns false if the connection has ended, or was closed because the
+   * client reads too slowly.
+   */
   send(frame: Uint8Array): boolean;
   /**
    * Calls the given function. All frames that this function sends leave together in one write, with one system call. Null if the WebSocket

@@ -12,7 +12,8 @@ import {
 } from "../../protocol/client-handshake.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { FrameLock } from "../../protocol/crypto/frame-lock.ts";
-import { type BoxKeys, NOISE_NK, NoiseHandshake } from "../../protocol/crypto/noise.ts";
+import { type BoxKeys, NOISE_NK, NoiseHandshake, type NoiseKeys } from "../../protocol/crypto/noise.ts";
+import type { CarrierEncryption } from "./carrier.ts";
 
 export interface GatewayEncryptionOptions {
   readonly crypto: Crypto;
@@ -25,7 +26,10 @@ export interface GatewayEncryptionOptions {
 export class GatewayEncryption {
   readonly #options: GatewayEncryptionOptions;
   #handshake: NoiseHandshake | null = null;
+  #keys: NoiseKeys | null = null;
   #lock: FrameLock | null = null;
+  /** Not null if the carrier encrypts the frames after the handshake. */
+  #carrier: CarrierEncryption | null = null;
 
   constructor(options: GatewayEncryptionOptions) {
     this.#options = options;
@@ -38,7 +42,19 @@ export class GatewayEncryption {
 
   /** Call this when the client has said that it can open frames with AES-GCM. Before the handshake is complete, this has no effect. */
   acceptGcm(): void {
-    this.#lock?.acceptGcm();
+    (this.#lock ?? this.#carrier)?.acceptGcm();
+  }
+
+  /**
+   * Gives the keys to the carrier, if there was a handshake. Call this directly after the WELCOME was sent, so that no key is used twice
+   * with the same counter. From then on, `received` refuses all frames, because the carrier has not decrypted them.
+   */
+  handOver(carrier: CarrierEncryption): void {
+    if (!this.#keys) return;
+    carrier.begin(this.#keys);
+    this.#keys = null;
+    this.#lock = null;
+    this.#carrier = carrier;
   }
 
   /** Returns the frame that the client sent, or null if somebody changed it or the client must not send it now. */
@@ -60,9 +76,10 @@ export class GatewayEncryption {
    */
   sent(frame: Uint8Array): Uint8Array {
     if (this.#lock) return this.#lock.seal(frame);
-    if (this.#handshake === null || frameTypeOf(frame) !== "WELCOME") return frame;
+    if (this.#carrier || this.#handshake === null || frameTypeOf(frame) !== "WELCOME") return frame;
     const answer = handshakeFrame(GATEWAY_HANDSHAKE, this.#handshake.write(frame));
-    this.#lock = new FrameLock(this.#options.crypto, this.#handshake.keys());
+    this.#keys = this.#handshake.keys();
+    this.#lock = new FrameLock(this.#options.crypto, this.#keys);
     return answer;
   }
 }

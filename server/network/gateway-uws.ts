@@ -2,8 +2,7 @@
  * The client gateway on uWebSockets.js (contract.ts). It only moves bytes; the rules are in client-session.ts. The ArrayBuffer of a message
  * is detached when the handler returns. So the byte arrays that `onRequest` receives are valid only during the call.
  */
-import type { Carrier, ClientSession, ClientSessions } from "./client-session.ts";
-import type { ListenAddress } from "./listening.ts";
+import type { Carrier, GatewayServer, GatewayServerOptions, Receiver } from "./carrier.ts";
 import { boundConnections, listenUws, type Uws, type UwsSocket } from "./uws.ts";
 
 /** A close frame may exceed the limit of the queue by this many bytes. */
@@ -15,7 +14,7 @@ const ABNORMAL = 1006;
 const UWS_IDLE_SECONDS = { min: 8, max: 960 };
 
 interface Data {
-  session: ClientSession | null;
+  session: Receiver | null;
   carrier: UwsCarrier | null;
 }
 
@@ -50,21 +49,17 @@ class UwsCarrier implements Carrier {
   }
 }
 
-/** The running server that `openUwsGateway` or `openWsGateway` returns to gateway.ts. */
-export interface GatewayServer {
-  readonly port: number;
-  close(): Promise<void>;
+export interface UwsServer extends GatewayServer {
+  /** Closes the port and all connections immediately, without a close frame. */
+  cut(): void;
 }
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
-export async function openUwsGateway(
-  uws: Uws,
-  options: { sessions: ClientSessions; listen: ListenAddress; setting: string; socketsMax: number },
-): Promise<GatewayServer> {
+export async function openUwsGateway(uws: Uws, options: GatewayServerOptions): Promise<UwsServer> {
   const { sessions } = options;
   const { limits } = sessions;
   const app = uws.App();
-  const closed = boundConnections(app, options.socketsMax, () => sessions.events.onFull?.());
+  const closed = boundConnections(app, options.socketsMax, () => sessions.full());
   app.any("/*", (response) => {
     response.writeStatus("426 Upgrade Required").writeHeader("Upgrade", "websocket").end("WebSocket only\n", true);
   });
@@ -102,6 +97,10 @@ export async function openUwsGateway(
   const listener = await listenUws(uws, app, options);
   return {
     port: listener.port,
+    cut() {
+      listener.stop();
+      app.close();
+    },
     async close() {
       listener.stop();
       const anybody = sessions.size > 0;

@@ -3,11 +3,10 @@
  * the port also accepts TLS. The rules for connections are in client-session.ts.
  */
 import { createServer, type IncomingMessage } from "node:http";
-import type { SecureContext } from "node:tls";
 import { type WebSocket, WebSocketServer } from "ws";
-import type { Carrier, ClientSessions } from "./client-session.ts";
-import type { GatewayServer } from "./gateway-uws.ts";
-import { type ListenAddress, listening } from "./listening.ts";
+import type { Carrier, GatewayServer, GatewayServerOptions } from "./carrier.ts";
+import type { Pem } from "./certificate.ts";
+import { listening } from "./listening.ts";
 import { acceptTls } from "./tls-detection.ts";
 
 const SEND = { binary: true, compress: false, fin: true } as const;
@@ -44,20 +43,18 @@ class WsCarrier implements Carrier {
 }
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
-export async function openWsGateway(options: {
-  sessions: ClientSessions;
-  listen: ListenAddress;
-  setting: string;
-  socketsMax: number;
-  /** With this function, the port also accepts TLS. It returns the current certificate, or null if there is none. */
-  tls?: (() => SecureContext | null) | undefined;
-}): Promise<GatewayServer> {
+export async function openWsGateway(
+  options: GatewayServerOptions & {
+    /** With this function, the port also accepts TLS. It returns the current certificate, or null if there is none. */
+    readonly tls?: (() => Pem | null) | undefined;
+  },
+): Promise<GatewayServer> {
   const { sessions } = options;
   const { limits } = sessions;
   const carriers = new Set<WsCarrier>();
   const server = createServer({ headersTimeout: limits.handshakeMs, requestTimeout: limits.handshakeMs });
   server.maxConnections = options.socketsMax;
-  server.on("drop", () => sessions.events.onFull?.());
+  server.on("drop", () => sessions.full());
   server.on("request", (_request, response) => {
     response.writeHead(426, { Upgrade: "websocket", Connection: "close" }).end("WebSocket only\n");
   });
@@ -86,8 +83,8 @@ export async function openWsGateway(options: {
       session.gone(null);
     });
   };
-  const { tls: contextOf } = options;
-  const closeSilent = contextOf && acceptTls(server, { contextOf, firstByteMs: limits.handshakeMs });
+  const { tls: pemOf } = options;
+  const closeSilent = pemOf && acceptTls(server, { pemOf, firstByteMs: limits.handshakeMs });
   server.on("upgrade", (request, socket, head) => webSockets.handleUpgrade(request, socket, head, accept));
   const port = await listening(server, options);
   // If a connection cannot be accepted (too many open files), the server continues.

@@ -1,20 +1,23 @@
 /**
  * Opens the gateway for clients (contract.ts; docs/protocol.md sections 2, 3 and 8). The gateway uses the library uWebSockets.js. If
  * uWebSockets.js has no binary here, or if the port accepts TLS, the gateway uses the library ws. Both follow the same rules
- * (client-session.ts) and pass the same test suite.
+ * (client-session.ts) and pass the same test suite. Each of them can run on a thread of its own (gateway-thread/).
  */
-import type { SecureContext } from "node:tls";
 import type { Digest } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type Identity, publicKeysFrom } from "../../protocol/identity.ts";
+import type { GatewayServer, GatewayServerOptions } from "./carrier.ts";
+import type { Pem } from "./certificate.ts";
 import {
   type Authenticate,
   authenticator,
+  type ClientSession,
   ClientSessions,
   GATEWAY_LIMITS,
   type GatewayLimits,
 } from "./client-session.ts";
 import type { Gateway, GatewayEvents } from "./contract.ts";
+import { openThreadServer } from "./gateway-thread/thread-server.ts";
 import { openUwsGateway } from "./gateway-uws.ts";
 import { openWsGateway } from "./gateway-ws.ts";
 import type { ListenAddress } from "./listening.ts";
@@ -36,9 +39,14 @@ export interface UnauthenticatedGatewayOptions {
    * With this function, the port accepts connections with TLS (`wss:`) and without it (`ws:`), and the gateway always uses the library ws.
    * The function returns the current certificate, or null if there is none.
    */
-  readonly tls?: (() => SecureContext | null) | undefined;
+  readonly tls?: (() => Pem | null) | undefined;
   /** Greatest number of open connections, authenticated or not; by default that of `socketBudget`. */
   readonly socketsMax?: number;
+  /**
+   * With this option, a thread of its own serves the sockets and encrypts the frames. `failed` is called if the thread ends unexpectedly,
+   * which is a bug in our own code.
+   */
+  readonly thread?: { readonly failed: (error: Error) => void };
 }
 
 export interface GatewayOptions extends UnauthenticatedGatewayOptions {
@@ -71,16 +79,13 @@ async function open(
   authenticate: Authenticate,
   identity?: Identity,
 ): Promise<Gateway> {
-  const { crypto, cluster, replica, view, events, listen, tls, socketsMax = socketBudget().clients } = options;
-  const uws = tls ? null : await uwsFor(options.implementation ?? "auto");
+  const { crypto, cluster, replica, view, events, listen, socketsMax = socketBudget().clients } = options;
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const common = { crypto, cluster, replica, view, authenticate, events, limits };
   const sessions = new ClientSessions(identity ? { ...common, identity } : common);
   const setting = `clientPort of replica ${replica}`;
   try {
-    const server = uws
-      ? await openUwsGateway(uws, { sessions, listen, setting, socketsMax })
-      : await openWsGateway({ sessions, listen, setting, socketsMax, tls });
+    const server = await openServer({ sessions, listen, setting, socketsMax }, options);
     let closing: Promise<void> | null = null;
     return {
       port: server.port,
@@ -102,4 +107,13 @@ async function open(
     sessions.close();
     throw error;
   }
+}
+
+async function openServer(
+  server: GatewayServerOptions<ClientSession>,
+  { implementation = "auto", tls, thread }: UnauthenticatedGatewayOptions,
+): Promise<GatewayServer> {
+  if (thread) return await openThreadServer({ ...server, ...thread, implementation, tls });
+  const uws = tls ? null : await uwsFor(implementation);
+  return uws ? await openUwsGateway(uws, server) : await openWsGateway({ ...server, tls });
 }

@@ -4,21 +4,28 @@
  */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
-import { type SecureContext, TLSSocket } from "node:tls";
+import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
+import type { Pem } from "./certificate.ts";
 
 const TLS_HANDSHAKE = 22;
 
 /**
- * Makes `server` accept connections with and without TLS. Call this before the server listens. `contextOf` returns the certificate for a
+ * Makes `server` accept connections with and without TLS. Call this before the server listens. `pemOf` returns the certificate for a
  * new TLS connection. If it returns null, the connection is closed. A client must send its first byte within `firstByteMs`. Returns a
  * function that closes all connections on which no byte has arrived yet.
  */
 export function acceptTls(
   server: Server,
-  { contextOf, firstByteMs }: { contextOf: () => SecureContext | null; firstByteMs: number },
+  { pemOf, firstByteMs }: { pemOf: () => Pem | null; firstByteMs: number },
 ): () => void {
   const [serve] = server.listeners("connection") as [(socket: Socket) => void];
   const silent = new Set<Socket>();
+  let last: { readonly pem: Pem; readonly context: SecureContext } | null = null;
+  const contextOf = (): SecureContext | null => {
+    const pem = pemOf();
+    if (pem !== (last?.pem ?? null)) last = pem && { pem, context: createSecureContext(pem) };
+    return last?.context ?? null;
+  };
   const begin = (socket: Socket, first: number): void => {
     if (first !== TLS_HANDSHAKE) {
       serve.call(server, socket);

@@ -22,9 +22,11 @@ export function gatewayOptions(
     readonly connections: ConnectionAlarm;
     readonly plainClients: PlainClients;
     readonly certificate: Certificate | null;
+    /** Halts the replica. */
+    readonly failed: (error: Error) => void;
   },
 ): GatewayOptions {
-  const { faults, view, views, listen, keys, connections, plainClients, certificate } = at;
+  const { faults, view, views, listen, keys, connections, plainClients, certificate, failed } = at;
   const { cluster, replica: self } = config;
   const list = config.addresses?.list;
   const addresses = list ? [encodeAddressList(list)] : [];
@@ -35,7 +37,8 @@ export function gatewayOptions(
     replica: self,
     identity: keys.of(view),
     listen: { host: listen.host, port: listen.clientPort },
-    ...(certificate ? { tls: () => certificate.context } : {}),
+    ...(certificate ? { tls: () => certificate.pem } : {}),
+    ...(config.workers > 0 ? { thread: { failed } } : {}),
     events: {
       admit: (client) => replica.admits(client),
       administers: (signKey) => views.administers(signKey),

@@ -9,9 +9,9 @@ import type { CollectorHint } from "../../protocol/collector-hint.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/identity.ts";
 import type { Member, ReplicaId } from "../../protocol/view.ts";
+import type { Carrier } from "../../server/network/carrier.ts";
 import {
   authenticator,
-  type Carrier,
   type ClientSession,
   ClientSessions,
   GATEWAY_LIMITS,

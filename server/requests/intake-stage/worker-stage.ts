@@ -13,6 +13,7 @@ import { copyOf, type Digest, EMPTY } from "../../../protocol/bytes.ts";
 import { assert, decoded, InvariantViolation, isRejection, reject } from "../../../protocol/errors.ts";
 import { claimsSignature, decodeEnvelope, decodeRequest } from "../../../protocol/request.ts";
 import type { ClientConnection } from "../../network/contract.ts";
+import { workerProgram } from "../../ports/worker-program.ts";
 import { type Answer, type Answered, decodeAnswers, decodeRaw, encodeRaw, type Raw } from "./batches.ts";
 import type { IntakeStage, OpenIntakeStage, Outcome, StageOptions } from "./contract.ts";
 import { InThreadStage } from "./in-thread.ts";
@@ -116,7 +117,11 @@ class WorkerStage implements IntakeStage {
   }
 
   #start(index: number, data: WorkerData): Thread {
-    const worker = new Worker(workerProgram(), { name: `intake-${index}`, workerData: data, execArgv: [] });
+    const worker = new Worker(workerProgram(import.meta.url), {
+      name: `intake-${index}`,
+      workerData: data,
+      execArgv: [],
+    });
     const thread: Thread = { worker, batches: [] };
     const died = (why: string, cause?: unknown): void => {
       if (!this.#closed) this.#options.failed(new InvariantViolation(`intake worker ${index} ${why}`, { cause }));
@@ -196,19 +201,6 @@ class WorkerStage implements IntakeStage {
     const known = keysOf(request.client, envelope.keys) !== null;
     return { request, envelope, envelopeBytes, proof: known ? answer.type : "unproven" };
   }
-}
-
-/**
- * Returns the program for a worker thread. In the compiled package it is `worker.js` beside this file. The TypeScript source needs tsx, and
- * each thread must load tsx itself.
- */
-function workerProgram(): URL {
-  if (!import.meta.url.endsWith(".ts")) return new URL("./worker.js", import.meta.url);
-  const source = new URL("./worker.ts", import.meta.url);
-  const program = `import { register } from ${JSON.stringify(import.meta.resolve("tsx/esm/api"))};
-    register();
-    await import(${JSON.stringify(source.href)});`;
-  return new URL(`data:text/javascript,${encodeURIComponent(program)}`);
 }
 
 /** Returns a function that opens an intake stage with this number of worker threads, at least one. */

@@ -71,15 +71,15 @@ test("each fault of the files has its own message", () => {
 
 test("a new certificate replaces the old one; a bad one does not, and raises an alarm until the files are right", () => {
   const certificate = opened();
-  const before = certificate.context;
+  const before = certificate.pem;
   expect([before !== null, certificate.alarm]).toEqual([true, null]);
   put({ cert: second.cert, key: first.key });
   certificate.look();
   // The other file may just be on its way.
-  expect([certificate.context, certificate.alarm]).toEqual([before, null]);
+  expect([certificate.pem, certificate.alarm]).toEqual([before, null]);
   certificate.look();
   certificate.look();
-  expect(certificate.context).toBe(before);
+  expect(certificate.pem).toBe(before);
   expect(certificate.alarm).toMatchObject({
     code: "CERTIFICATE",
     detail: expect.stringMatching(/is not the key .*; the previous certificate stays in use$/),
@@ -87,19 +87,19 @@ test("a new certificate replaces the old one; a bad one does not, and raises an 
   expect(lines).toHaveLength(1);
   put(second);
   certificate.look();
-  expect(certificate.context).not.toBe(before);
+  expect(certificate.pem).not.toBe(before);
   expect(certificate.alarm).toBeNull();
 });
 
 test("an expired certificate does not replace one that is valid", () => {
   put(second);
   const certificate = opened();
-  const before = certificate.context;
+  const before = certificate.pem;
   nowMs += 200 * DAY_MS;
   put(first);
   certificate.look();
   certificate.look();
-  expect(certificate.context).toBe(before);
+  expect(certificate.pem).toBe(before);
   expect(certificate.alarm?.detail).toMatch(/used\.crt expired on \d{4}-\d\d-\d\d; the previous certificate/);
 });
 
@@ -119,9 +119,9 @@ test("the alarm comes before a certificate expires", () => {
 test("without a usable certificate at the start there is an alarm, and the next good one is used", () => {
   unlinkSync(files.certFile);
   const certificate = opened();
-  expect(certificate.context).toBeNull();
+  expect(certificate.pem).toBeNull();
   expect(certificate.alarm?.detail).toMatch(/used\.crt does not exist; only ws: works$/);
   put(first);
   certificate.look();
-  expect([certificate.context !== null, certificate.alarm]).toEqual([true, null]);
+  expect([certificate.pem !== null, certificate.alarm]).toEqual([true, null]);
 });

@@ -1,6 +1,5 @@
 /** The suite that every carrier of the client gateway must pass (server/network/contract.ts, client-session.ts). */
 import { connect as dialTcp, type Socket } from "node:net";
-import { createSecureContext } from "node:tls";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import WebSocket from "ws";
 import { encrypting } from "../../../client/encryption.ts";
@@ -184,19 +183,24 @@ function together(connection: ClientConnection, send: () => void): void {
 
 /**
  * `encrypted`: the clients can encrypt, as the gateway can. Otherwise they are of the first release. `certificate`: of the gateway, to
- * which the clients connect with TLS.
+ * which the clients connect with TLS. `threaded`: the sockets are on a thread of their own.
  */
 export function gatewayContract(
   implementation: "uws" | "ws",
-  { encrypted = true, certificate = null }: { encrypted?: boolean; certificate?: MadeCertificate | null } = {},
+  {
+    encrypted = true,
+    certificate = null,
+    threaded = false,
+  }: { encrypted?: boolean; threaded?: boolean; certificate?: MadeCertificate | null } = {},
 ): void {
   const clientsAre = encrypted ? "encrypted" : "clients of the first release";
   const ca = certificate?.cert ?? null;
-  const context = certificate && createSecureContext(certificate);
-  const overTls = context ? { tls: () => context } : {};
+  const overTls = certificate ? { tls: () => certificate } : {};
+  const failures: Error[] = [];
+  const onThread = threaded ? { thread: { failed: (error: Error) => failures.push(error) } } : {};
   /** Room for 4 MiB. Without TLS, the system takes the beginning at once. With TLS, everything waits until it is encrypted. */
-  const fourFrames = (context ? 5 : 4) * 1024 * 1024;
-  describe(`gateway: ${implementation}, ${clientsAre}${certificate ? ", with TLS" : ""}`, () => {
+  const fourFrames = (certificate ? 5 : 4) * 1024 * 1024;
+  describe(`gateway: ${implementation}, ${clientsAre}${certificate ? ", with TLS" : ""}${threaded ? ", on a thread" : ""}`, () => {
     const replica = newIdentity(nodeCrypto);
     const alice = newIdentity(nodeCrypto);
     const aliceId = clientIdOf(nodeCrypto, alice);
@@ -222,6 +226,7 @@ export function gatewayContract(
         limits,
         socketsMax,
         ...overTls,
+        ...onThread,
       };
       gateway = await openGateway(options);
       gateways.push(gateway);
@@ -247,6 +252,7 @@ export function gatewayContract(
     afterEach(async () => {
       for (const client of clients.splice(0)) client.socket.terminate();
       for (const one of gateways.splice(0)) await one.close();
+      expect(failures.splice(0)).toEqual([]);
     });
 
     test("HELLO names cluster, replica and view, with a fresh nonce each time", async () => {
@@ -887,7 +893,7 @@ export function gatewayContract(
       const listen = { host: "192.0.2.1", port: 0 };
       const ids = { cluster: CLUSTER, view: VIEW, replica: REPLICA };
       const options = { crypto: nodeCrypto, ...ids, identity: replica, listen, events: new Server(), implementation };
-      await expect(openGateway(options)).rejects.toMatchObject({
+      await expect(openGateway({ ...options, ...onThread })).rejects.toMatchObject({
         code: "CONFIG_INVALID",
         message: expect.stringContaining("192.0.2.1"),
       });

@@ -3,12 +3,13 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";
+import { connect as connectTls } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
 import { type Digest, latin1 } from "../../../protocol/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { newIdentity } from "../../../protocol/identity.ts";
+import type { Pem } from "../../../server/network/certificate.ts";
 import { openGateway } from "../../../server/network/gateway.ts";
 import { madeCertificate } from "./certificates.ts";
 import { gatewayContract } from "./gateway-contract.ts";
@@ -19,8 +20,9 @@ const [first, second] = [madeCertificate(folder, "first"), madeCertificate(folde
 rmSync(folder, { recursive: true });
 
 gatewayContract("ws", { certificate: first });
+gatewayContract("ws", { certificate: first, threaded: true });
 
-async function opened(contextOf: () => SecureContext | null, handshakeMs = 10_000): Promise<number> {
+async function opened(pemOf: () => Pem | null, handshakeMs = 10_000): Promise<number> {
   const gateway = await openGateway({
     crypto: nodeCrypto,
     cluster: latin1(new Uint8Array(32)) as Digest,
@@ -35,7 +37,7 @@ async function opened(contextOf: () => SecureContext | null, handshakeMs = 10_00
       onFault: () => undefined,
     },
     limits: { handshakeMs },
-    tls: contextOf,
+    tls: pemOf,
   });
   onTestFinished(() => gateway.close());
   return gateway.port;
@@ -52,14 +54,14 @@ function hello(url: string, ca = ""): Promise<number | string> {
 }
 
 test("one port accepts ws: and wss:, and a new certificate counts for new connections", async () => {
-  let context = createSecureContext(first);
-  const port = await opened(() => context);
+  let pem = first;
+  const port = await opened(() => pem);
   const [plain, secure] = [`ws://127.0.0.1:${port}/`, `wss://127.0.0.1:${port}/`];
   const length = await hello(plain);
   expect(length).toBeGreaterThan(32);
   expect(await hello(secure, first.cert)).toBe(length);
   expect(await hello(secure, second.cert)).toBe("DEPTH_ZERO_SELF_SIGNED_CERT");
-  context = createSecureContext(second);
+  pem = second;
   expect(await hello(secure, second.cert)).toBe(length);
   expect(await hello(secure, first.cert)).toBe("DEPTH_ZERO_SELF_SIGNED_CERT");
 });
@@ -71,8 +73,8 @@ test("without a usable certificate ws: works, and wss: is closed", async () => {
 });
 
 test("a request may come byte by byte; who sends nothing, or garbage after the first byte of TLS, is closed", async () => {
-  const context = createSecureContext(first);
-  const port = await opened(() => context, 1_000);
+  const pem = first;
+  const port = await opened(() => pem, 1_000);
   const dial = (): Socket & { answer: string; ended: boolean } => {
     const socket = Object.assign(connect(port, "127.0.0.1"), { answer: "", ended: false });
     onTestFinished(() => void socket.destroy());
@@ -96,8 +98,8 @@ test("a request may come byte by byte; who sends nothing, or garbage after the f
 });
 
 test("connections that are reset at any moment harm nobody", async () => {
-  const context = createSecureContext(first);
-  const port = await opened(() => context);
+  const pem = first;
+  const port = await opened(() => pem);
   const beginnings = ["", "G", "GET / HTTP/1.1\r\n", "\x16", "\x16\x03\x01\x02\x00\x01"];
   for (const beginning of [...beginnings, ...beginnings]) {
     const socket = connect(port, "127.0.0.1").on("error", () => undefined);

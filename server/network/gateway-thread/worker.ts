@@ -1,0 +1,63 @@
+/** The program of the gateway's thread (thread-server.ts). It opens the port for clients, and connects it to the event loop. */
+import { parentPort, workerData } from "node:worker_threads";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { assert, assertNever, QuorateError } from "../../../protocol/errors.ts";
+import type { GatewayServer } from "../carrier.ts";
+import { openUwsGateway, type UwsServer } from "../gateway-uws.ts";
+import { openWsGateway } from "../gateway-ws.ts";
+import { uwsFor } from "../uws.ts";
+import { Outbox } from "./outbox.ts";
+import type { FromThread, ThreadData, ToThread } from "./records.ts";
+import { Relay } from "./relay.ts";
+
+assert(parentPort, "this file runs as a worker thread");
+const port = parentPort;
+const { listen, setting, socketsMax, implementation, limits, tls, loop, ended } = workerData as ThreadData;
+const post = (message: FromThread, moved: ArrayBuffer[] = []): void => port.postMessage(message, moved);
+const outbox = new Outbox(loop, (events) => post(events, [events.records]));
+const relay = new Relay({ crypto: nodeCrypto, limits, outbox });
+let pem = tls?.pem ?? null;
+let uwsServer: UwsServer | null = null;
+
+// Node.js closes its own sockets when a thread ends, but it aborts the process if uWebSockets.js still has one.
+process.on("exit", () => {
+  uwsServer?.cut();
+  Atomics.store(ended, 0, 1);
+  Atomics.notify(ended, 0);
+});
+
+async function open(): Promise<GatewayServer> {
+  const options = { sessions: relay, listen, setting, socketsMax };
+  const uws = tls ? null : await uwsFor(implementation);
+  if (!uws) return await openWsGateway({ ...options, tls: tls ? () => pem : undefined });
+  uwsServer = await openUwsGateway(uws, options);
+  return uwsServer;
+}
+
+function obey(server: GatewayServer, message: ToThread): void {
+  switch (message.type) {
+    case "orders":
+      relay.obey(message.records);
+      return;
+    case "certificate":
+      pem = message.pem;
+      return;
+    case "close":
+      void server.close().then(() => process.exit());
+      return;
+    case "exit":
+      process.exit();
+      return;
+    default:
+      assertNever(message);
+  }
+}
+
+try {
+  const server = await open();
+  post({ type: "listening", port: server.port });
+  port.on("message", (message: ToThread) => obey(server, message));
+} catch (error) {
+  if (!(error instanceof QuorateError)) throw error;
+  post({ type: "refused", code: error.code, message: error.message, detail: error.detail });
+}
