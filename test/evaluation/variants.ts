@@ -4,7 +4,6 @@
  *   npm run bench:replicas      7 replicas beside 4 (in crash mode 5 beside 3)
  *   npm run bench:connections   1,000 clients beside 100, each with its own connections
  *   npm run bench:collector     a leader that is slow with its collected answers (`--delay-ms`) or lies in them, beside a correct one
- *   npm run bench:workers       a cluster of one replica with `workers: 1`, beside one with `workers: 0`
  *
  * All of them take --seconds, --warmup, --rounds, --clients, --connections, --value-bytes, --keys and --mode.
  */
@@ -93,15 +92,6 @@ async function collector(): Promise<void> {
   ]);
 }
 
-/** With one replica, cores are left for its threads even on a small machine. Small requests never go to a worker, so the values are large. */
-function workers(): Promise<void> {
-  const options = numbersFrom({ ...USUAL, warmup: 5, connections: 4, "value-bytes": 65_536, keys: 1_000 }, ["mode"]);
-  return compare(
-    options,
-    [0, 1].map((count) => ({ name: `workers: ${count}`, cluster: { replicas: 1, settings: { workers: count } } })),
-  );
-}
-
 async function compare(options: Options, variants: readonly Variant[]): Promise<void> {
   const { server } = programsIn("dist");
   if (!existsSync(server)) throw new Error("the compiled programs are missing; run: npm run build");
@@ -121,7 +111,7 @@ async function compare(options: Options, variants: readonly Variant[]): Promise<
   reportErrors(await comparedInTurn(cases, BENCH_FIGURES, options.rounds));
 }
 
-const COMPARISONS = new Map(Object.entries({ replicas, connections, collector, workers }));
+const COMPARISONS = new Map(Object.entries({ replicas, connections, collector }));
 
 await evaluate("variants", MINUTES_MAX, async () => {
   const [name = ""] = process.argv.splice(2, 1);
