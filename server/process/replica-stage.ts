@@ -79,7 +79,11 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
       options.peersOf(view),
     );
     gateway = await parts.openGateway(replica, view);
-    if (interruption.stopped) return { type: "stopped" };
+    if (interruption.stopped) {
+      // The host did not know this replica yet, so it could not stop it. But the links may already have given it work.
+      await replica.stop(0);
+      return { type: "stopped" };
+    }
     replica.run(links, gateway);
     options.running({ type: "replica", replica, executor, storage, links, gateway });
     if (isFormer(views.chain, view, self)) retireWhenDone(replica, view, clock);

@@ -122,6 +122,8 @@ export class Driver {
 
   /** Connects this replica to the network. Messages that the core sent before this call are lost, and the core sends them again. */
   run(links: Links, gateway: Gateway): void {
+    // Messages of other replicas arrive while the gateway opens, and they may already have ended this replica.
+    if (this.halted) return;
     this.#links = links;
     this.#gateway = gateway;
     this.#requireEncryption();

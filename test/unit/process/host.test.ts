@@ -5,6 +5,7 @@ import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { QuorateError } from "../../../protocol/errors.ts";
 import type { Gateway, Links } from "../../../server/network/contract.ts";
 import { Host } from "../../../server/process/host.ts";
+import type { Driver } from "../../../server/replica/driver.ts";
 import { kvService } from "../../../server/service/kv-service.ts";
 import type { Storage } from "../../../storage/contract.ts";
 import { SimulatedDisk } from "../../simulation/disk.ts";
@@ -64,6 +65,9 @@ class World {
   founding: "ready" | "gone" = "ready";
   /** What opening it waits for. */
   gate: Promise<void> | null = null;
+  /** What opening the gateway waits for, and the replica for which it was opened last. */
+  gatewayGate: Promise<void> | null = null;
+  driver: Driver | null = null;
   /** Why it cannot be opened. */
   refusal: QuorateError | null = null;
   /** What the disk says of itself. */
@@ -89,7 +93,11 @@ class World {
         return this.storage;
       },
       openLinks: async () => noLinks,
-      openGateway: async () => noGateway,
+      openGateway: async (replica) => {
+        this.driver = replica;
+        await this.gatewayGate;
+        return noGateway;
+      },
       service: kvService,
       options,
       checkpointPeriod: 128,
@@ -147,6 +155,20 @@ beforeEach(async () => {
   world = new World();
 });
 afterEach(() => world.stop());
+
+it("a stop while the gateway opens also ends the replica", async () => {
+  let open = (): void => undefined;
+  world.gatewayGate = new Promise((resolve) => {
+    open = resolve;
+  });
+  world.host.start().catch(() => undefined);
+  await world.clock.run();
+  expect(world.driver?.halted).toBe(false);
+  const stopped = world.stop();
+  open();
+  await stopped;
+  expect([world.driver?.halted, world.fatal]).toEqual([true, []]);
+});
 
 /** The replica meets damage. */
 async function damage(store: "journal" | "state", why: string): Promise<void> {
