@@ -1,5 +1,5 @@
 /**
- * What a WebSocket server of the gateway and the rules of client-session.ts know about each other. A server only moves bytes. There are
+ * The interfaces between a WebSocket server of the gateway and the rules in client-session.ts. A server only moves bytes. There are
  * three of them: gateway-uws.ts and gateway-ws.ts use the two WebSocket libraries, and gateway-thread/ runs one of these two on a thread.
  */
 import type { NoiseKeys } from "../../protocol/crypto/noise.ts";

@@ -18,7 +18,7 @@ export interface CertificateFiles {
   readonly keyFile: string;
 }
 
-/** The texts of the two files, which can be used for TLS. */
+/** A certificate and its key in PEM form. They were checked, and can be used for TLS. */
 export interface Pem {
   readonly cert: string;
   readonly key: string;

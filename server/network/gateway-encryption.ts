@@ -47,7 +47,7 @@ export class GatewayEncryption {
 
   /**
    * Gives the keys to the carrier, if there was a handshake. Call this directly after the WELCOME was sent, so that no key is used twice
-   * with the same counter. From then on, `received` refuses all frames, because the carrier has not decrypted them.
+   * with the same counter. From then on, only frames that the carrier has decrypted are valid, so `received` returns null.
    */
   handOver(carrier: CarrierEncryption): void {
     if (!this.#keys) return;

@@ -113,7 +113,7 @@ async function openServer(
   server: GatewayServerOptions<ClientSession>,
   { implementation = "auto", tls, thread }: UnauthenticatedGatewayOptions,
 ): Promise<GatewayServer> {
-  if (thread) return await openThreadServer({ ...server, ...thread, implementation, tls });
   const uws = tls ? null : await uwsFor(implementation);
+  if (thread) return await openThreadServer({ ...server, ...thread, implementation: uws ? "uws" : "ws", tls });
   return uws ? await openUwsGateway(uws, server) : await openWsGateway({ ...server, tls });
 }

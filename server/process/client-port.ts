@@ -22,11 +22,9 @@ export function gatewayOptions(
     readonly connections: ConnectionAlarm;
     readonly plainClients: PlainClients;
     readonly certificate: Certificate | null;
-    /** Halts the replica. */
-    readonly failed: (error: Error) => void;
   },
 ): GatewayOptions {
-  const { faults, view, views, listen, keys, connections, plainClients, certificate, failed } = at;
+  const { faults, view, views, listen, keys, connections, plainClients, certificate } = at;
   const { cluster, replica: self } = config;
   const list = config.addresses?.list;
   const addresses = list ? [encodeAddressList(list)] : [];
@@ -38,7 +36,7 @@ export function gatewayOptions(
     identity: keys.of(view),
     listen: { host: listen.host, port: listen.clientPort },
     ...(certificate ? { tls: () => certificate.pem } : {}),
-    ...(config.workers > 0 ? { thread: { failed } } : {}),
+    ...(config.workers > 0 ? { thread: { failed: (error) => replica.halt(error) } } : {}),
     events: {
       admit: (client) => replica.admits(client),
       administers: (signKey) => views.administers(signKey),

@@ -162,7 +162,7 @@ export async function startServer(
       return await waiting.until(() => network.openLinks(options));
     },
     openGateway: (replica, view) => {
-      const reports = { faults, connections, plainClients, failed: fail };
+      const reports = { faults, connections, plainClients };
       const at = { ...reports, view, views: host.views, listen: listenIn(view), keys, certificate };
       return waiting.until(() => network.openGateway(gatewayOptions(config, replica, at)));
     },

@@ -1,8 +1,8 @@
 /**
- * Replicas whose intake works on threads (`workers: 1`; docs/protocol.md section 8): load of both kinds is served, hostile requests
+ * Replicas whose gateway and intake work on threads (`workers: 1`; docs/protocol.md section 8): load of both kinds is served, hostile requests
  * end their connections as they do without threads, and SIGTERM ends everything cleanly.
  */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../client/index.ts";
 import { latin1 } from "../../protocol/bytes.ts";
 import { encodeRequestFrame } from "../../protocol/client-frames.ts";
@@ -10,6 +10,7 @@ import type { Command } from "../../protocol/commands.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { EVERYBODY, encodeEnvelope, macAt } from "../../protocol/request.ts";
 import { TestCluster } from "./cluster.ts";
+import { change } from "./joining.ts";
 import { Load } from "./load.ts";
 import { WireClient } from "./wire.ts";
 
@@ -83,3 +84,26 @@ test.each([{ signedRequests: true }, { signedRequests: false }])(
     }
   },
 );
+
+test("a process whose gateway thread has clients ends with its own exit code when it must end at once", async () => {
+  const cluster = await TestCluster.start({ settings: { workers: 1 } });
+  const client = await WireClient.open(cluster.file, { replica: 1, identity: newIdentity(), session: 1 });
+  onTestFinished(() => client.socket.terminate());
+  // Both signals wait until the process continues. The second one ends it while its sockets are open.
+  cluster.signal(1, "SIGSTOP");
+  cluster.server(1).signal("SIGINT");
+  const exit = cluster.kill(1, "SIGTERM");
+  cluster.signal(1, "SIGCONT");
+  expect(await exit).toEqual({ code: 1, signal: null });
+});
+
+test("the gateway's thread is started again in a new view", async () => {
+  const cluster = await TestCluster.start({ replicas: 5, settings: { workers: 1 } });
+  const load = new Load({ connections: [await cluster.connect()], strict: true, putTimeoutMs: 30_000, writers: 4 });
+  await load.progress(20);
+  await change(cluster, ["remove", "4"]);
+  await load.progress(20);
+  await load.stop();
+  await load.verify(await cluster.connect());
+  expect(await cluster.server(4).exited).toEqual({ code: 0, signal: null });
+});

@@ -1,7 +1,7 @@
 /**
  * Collects the events of the gateway's thread, and sends them to the event loop. The event loop gets the next message only after it has
- * handled the last one, so messages grow with the load. If too many events wait, the whole thread waits. It then reads nothing from its
- * sockets, and TCP slows the clients down. So the memory for events is bounded.
+ * handled the last one. So under high load each message contains more events. If too many events wait, the whole thread waits. It then
+ * reads nothing from its sockets, and TCP slows the clients down. So the memory for events is bounded.
  */
 import { type Events, LOOP, Records } from "./records.ts";
 
@@ -25,11 +25,14 @@ export class Outbox {
     this.#post = post;
   }
 
-  /** `bytes` must not change after this call. `counter` belongs to an `opened` record. */
-  add(kind: number, connection: number, bytes?: Uint8Array, counter?: Int32Array): void {
+  /**
+   * `bytes` must not change after this call. `counter` belongs to an `opened` record. Returns true if a limit was reached, so that the
+   * records were sent during this call.
+   */
+  add(kind: number, connection: number, bytes?: Uint8Array, counter?: Int32Array): boolean {
     this.#records.add(kind, connection, bytes);
     if (counter) this.#counters.push(counter);
-    this.#added();
+    return this.#added();
   }
 
   full(): void {
@@ -46,14 +49,15 @@ export class Outbox {
     return this.#records.count + this.#faults.length + this.#full;
   }
 
-  #added(): void {
+  #added(): boolean {
     if (this.#records.bytes >= WAITING_BYTES_MAX || this.#count >= WAITING_RECORDS_MAX) {
       while (Atomics.load(this.#loop, 0) === LOOP.busy) Atomics.wait(this.#loop, 0, LOOP.busy);
       this.#send();
-    } else if (!this.#due) {
-      this.#due = true;
-      setImmediate(this.#offer);
+      return true;
     }
+    if (!this.#due) setImmediate(this.#offer);
+    this.#due = true;
+    return false;
   }
 
   readonly #offer = (): void => {

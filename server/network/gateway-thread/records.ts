@@ -57,13 +57,13 @@ export interface Events {
 export type ToThread =
   | { readonly type: "orders"; readonly records: ArrayBuffer }
   | { readonly type: "certificate"; readonly pem: Pem | null }
-  /** `close` tells the clients first. `exit` cuts all connections at once. */
+  /** `close` sends close frames first. `exit` cuts all connections at once. */
   | { readonly type: "close" | "exit" };
 
 export interface ThreadData extends ListenOptions {
   readonly limits: CarrierLimits;
   readonly socketsMax: number;
-  readonly implementation: Implementation;
+  readonly implementation: Exclude<Implementation, "auto">;
   /** Null if the port does not accept TLS. */
   readonly tls: { readonly pem: Pem | null } | null;
   /** One number that both threads change: a value of `LOOP`. */

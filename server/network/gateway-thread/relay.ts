@@ -22,7 +22,9 @@ class Connection implements Receiver {
   lock: FrameLock | null = null;
   closed = false;
   readonly #relay: Relay;
-  /** The part of `unread` that was in the queue of the library at the last look. */
+  /** True after a message for which the event loop will end this connection. */
+  #faulty = false;
+  /** The part of `unread` that was in the queue of the library at the last call of `look`. */
   #queued = 0;
 
   constructor(relay: Relay, number: number, carrier: Carrier) {
@@ -32,15 +34,12 @@ class Connection implements Receiver {
   }
 
   received(bytes: Uint8Array, isBinary: boolean): void {
-    if (this.closed) return;
-    const { outbox } = this.#relay;
-    if (!isBinary) outbox.add(EVENT.text, this.number);
-    else if (!this.lock) outbox.add(EVENT.binary, this.number, copyOf(bytes));
-    else {
-      const frame = this.lock.open(bytes);
-      if (frame) outbox.add(EVENT.decrypted, this.number, frame);
-      else outbox.add(EVENT.forged, this.number);
-    }
+    if (this.closed || this.#faulty) return;
+    const kind = this.lock ? EVENT.decrypted : EVENT.binary;
+    const frame = isBinary ? (this.lock ? this.lock.open(bytes) : copyOf(bytes)) : null;
+    this.#faulty = frame === null;
+    if (frame) this.#relay.pass(kind, this.number, frame);
+    else this.#relay.pass(isBinary ? EVENT.forged : EVENT.text, this.number);
   }
 
   gone(fault: string | null): void {
@@ -56,7 +55,7 @@ class Connection implements Receiver {
     const send = (): void => {
       for (const frame of frames) {
         bytes += frame.length;
-        // A library may keep a frame for a long time, and a frame is a part of a large message.
+        // A library may keep a frame for a long time. Without a copy, the whole message of the event loop would stay in memory.
         if (this.closed || carrier.send(this.lock?.seal(frame) ?? keepable(frame))) continue;
         this.gone("TOO_SLOW");
         carrier.end(CLOSE_CODES.TOO_SLOW, "TOO_SLOW");
@@ -67,7 +66,7 @@ class Connection implements Receiver {
     if (this.look(bytes)) this.#relay.slow(this);
   }
 
-  /** Updates `unread`. `passed` bytes were given to the library since the last look. Returns true if the library still has some bytes. */
+  /** Updates `unread`. The library got `passed` bytes since the last call. Returns true if the library still has some bytes. */
   look(passed = 0): boolean {
     if (this.closed) return false;
     const queued = this.carrier.queuedBytes;
@@ -83,17 +82,27 @@ class Connection implements Receiver {
   }
 }
 
+export interface RelayOptions {
+  readonly crypto: Crypto;
+  readonly limits: CarrierLimits;
+  readonly outbox: Outbox;
+  /** Calls `obey` now for all orders that have arrived. */
+  readonly takeOrders: () => void;
+}
+
 export class Relay implements Receivers {
   readonly limits: CarrierLimits;
   readonly outbox: Outbox;
   readonly #crypto: Crypto;
+  readonly #takeOrders: () => void;
   readonly #connections = new Map<number, Connection>();
   /** The connections for which the library has bytes in its queue. */
   readonly #slow = new Set<Connection>();
   #nextLook: NodeJS.Timeout | undefined;
   #lastNumber = 0;
 
-  constructor({ crypto, limits, outbox }: { crypto: Crypto; limits: CarrierLimits; outbox: Outbox }) {
+  constructor({ crypto, limits, outbox, takeOrders }: RelayOptions) {
+    this.#takeOrders = takeOrders;
     this.#crypto = crypto;
     this.outbox = outbox;
     // The event loop applies the limit for unread bytes. It does not count what encryption and framing add, so the library needs more room.
@@ -111,6 +120,15 @@ export class Relay implements Receivers {
     this.#connections.set(connection.number, connection);
     this.outbox.add(EVENT.opened, connection.number, bytesOf(carrier.remote), connection.unread);
     return connection;
+  }
+
+  /**
+   * Passes a client's message to the event loop. A library reads all its sockets before the thread gets its next order, and with many
+   * messages this can take many turns of the event loop. So the relay takes the orders in between. Otherwise one client could delay all
+   * replies, and also the order to end its own connection.
+   */
+  pass(kind: number, connection: number, bytes?: Uint8Array): void {
+    if (this.outbox.add(kind, connection, bytes)) this.#takeOrders();
   }
 
   full(): void {

@@ -18,7 +18,6 @@ import { workerProgram } from "../../ports/worker-program.ts";
 import type { Carrier, CarrierEncryption, GatewayServer, GatewayServerOptions } from "../carrier.ts";
 import type { Pem } from "../certificate.ts";
 import type { ClientSession } from "../client-session.ts";
-import type { Implementation } from "../uws.ts";
 import {
   EVENT,
   type Events,
@@ -33,7 +32,7 @@ import {
 } from "./records.ts";
 
 export interface ThreadServerOptions extends GatewayServerOptions<ClientSession> {
-  readonly implementation: Implementation;
+  readonly implementation: ThreadData["implementation"];
   /** With this function, the port also accepts TLS. It returns the current certificate, or null if there is none. */
   readonly tls?: (() => Pem | null) | undefined;
   /** Called if the thread has ended unexpectedly, which is a bug in our own code. */
@@ -42,6 +41,8 @@ export interface ThreadServerOptions extends GatewayServerOptions<ClientSession>
 
 /** A new certificate reaches the thread within this time. */
 const CERTIFICATE_MS = 500;
+/** Orders go to the thread when the current task of the event loop ends, or earlier when they have this size. */
+const ORDERS_BYTES = 1024 * 1024;
 /** When the process ends, it waits at most this long until the thread has closed its sockets. */
 const EXIT_MS_MAX = 5_000;
 
@@ -141,6 +142,8 @@ class ThreadServer implements Orders {
   order(kind: number, connection: number, bytes?: Uint8Array): void {
     if (this.#state === "closed") return;
     if (kind === ORDER.end) this.#sessions.delete(connection);
+    // A message ends only before a frame. So the thread gets the keys together with the WELCOME, before the client can answer.
+    if (kind === ORDER.send && this.#orders.bytes >= ORDERS_BYTES) this.#flush();
     if (this.#orders.count === 0) queueMicrotask(this.#flush);
     this.#orders.add(kind, connection, bytes);
   }
@@ -149,7 +152,7 @@ class ThreadServer implements Orders {
     this.#flush();
     this.#state = "closed";
     clearInterval(this.#certificates);
-    // The thread tells the clients itself.
+    // The thread sends the close frames itself.
     this.#post({ type: "close" });
     this.#options.sessions.close();
     await this.#exited;

@@ -1,5 +1,5 @@
 /** The program of the gateway's thread (thread-server.ts). It opens the port for clients, and connects it to the event loop. */
-import { parentPort, workerData } from "node:worker_threads";
+import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { assert, assertNever, QuorateError } from "../../../protocol/errors.ts";
 import type { GatewayServer } from "../carrier.ts";
@@ -15,8 +15,9 @@ const port = parentPort;
 const { listen, setting, socketsMax, implementation, limits, tls, loop, ended } = workerData as ThreadData;
 const post = (message: FromThread, moved: ArrayBuffer[] = []): void => port.postMessage(message, moved);
 const outbox = new Outbox(loop, (events) => post(events, [events.records]));
-const relay = new Relay({ crypto: nodeCrypto, limits, outbox });
+const relay = new Relay({ crypto: nodeCrypto, limits, outbox, takeOrders });
 let pem = tls?.pem ?? null;
+let server: GatewayServer | null = null;
 let uwsServer: UwsServer | null = null;
 
 // Node.js closes its own sockets when a thread ends, but it aborts the process if uWebSockets.js still has one.
@@ -28,13 +29,17 @@ process.on("exit", () => {
 
 async function open(): Promise<GatewayServer> {
   const options = { sessions: relay, listen, setting, socketsMax };
-  const uws = tls ? null : await uwsFor(implementation);
+  const uws = await uwsFor(implementation);
   if (!uws) return await openWsGateway({ ...options, tls: tls ? () => pem : undefined });
   uwsServer = await openUwsGateway(uws, options);
   return uwsServer;
 }
 
-function obey(server: GatewayServer, message: ToThread): void {
+function takeOrders(): void {
+  for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port)) obey(next.message as ToThread);
+}
+
+function obey(message: ToThread): void {
   switch (message.type) {
     case "orders":
       relay.obey(message.records);
@@ -42,11 +47,12 @@ function obey(server: GatewayServer, message: ToThread): void {
     case "certificate":
       pem = message.pem;
       return;
+    // The library may be in the middle of a read now. So the server ends in the next turn.
     case "close":
-      void server.close().then(() => process.exit());
+      setImmediate(() => void server?.close().then(() => process.exit()));
       return;
     case "exit":
-      process.exit();
+      setImmediate(() => process.exit());
       return;
     default:
       assertNever(message);
@@ -54,9 +60,9 @@ function obey(server: GatewayServer, message: ToThread): void {
 }
 
 try {
-  const server = await open();
+  server = await open();
   post({ type: "listening", port: server.port });
-  port.on("message", (message: ToThread) => obey(server, message));
+  port.on("message", obey);
 } catch (error) {
   if (!(error instanceof QuorateError)) throw error;
   post({ type: "refused", code: error.code, message: error.message, detail: error.detail });
