@@ -3,6 +3,7 @@ import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
+import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
 import { LEASE_BUGS } from "./leases.ts";
 import { LEVEL_BUGS } from "./levels.ts";
 import { LIVENESS_BUGS } from "./liveness.ts";
@@ -58,4 +59,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...WATCH_BUGS,
   ...CLIENT_WATCH_BUGS,
   ...ENCRYPTION_BUGS,
+  ...GATEWAY_THREAD_BUGS,
 ];
