@@ -94,7 +94,7 @@ export const nodeFileSchema = z.strictObject({
   logLevel: z.enum(LOG_LEVELS).default("info"),
   /**
    * The number of worker threads that check signed and large requests of clients. With 0, signatures are checked on the thread pool of
-   * Node.js.
+   * Node.js. Above 0, one more thread serves the sockets of clients.
    */
   workers: z.int().min(0).max(WORKERS_MAX).default(0),
   /**
