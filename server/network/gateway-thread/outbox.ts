@@ -6,7 +6,7 @@
 import { type Events, LOOP, Records } from "./records.ts";
 
 /** When the waiting records reach one of these limits, the thread stops until the event loop can take them. */
-export const WAITING_BYTES_MAX = 4 * 1024 * 1024;
+const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 export const WAITING_RECORDS_MAX = 4_096;
 
 export class Outbox {

@@ -2,7 +2,7 @@
  * The messages between the event loop and the gateway's thread. A message costs much more than a copy of a frame. So each side collects
  * *records*, one for each frame or event of a connection, and sends many of them in one buffer.
  */
-import { bufferOver, EMPTY } from "../../../protocol/bytes.ts";
+import { EMPTY } from "../../../protocol/bytes.ts";
 import type { ErrorCode } from "../../../protocol/errors.ts";
 import { Reader } from "../../../protocol/layout.ts";
 import type { CarrierLimits } from "../carrier.ts";
@@ -130,12 +130,11 @@ export function eachRecord(
   records: ArrayBuffer,
   handle: (kind: number, connection: number, bytes: Uint8Array) => void,
 ): void {
-  const reader = new Reader(bufferOver(new Uint8Array(records)));
-  for (let left = records.byteLength; left > 0; ) {
+  const reader = new Reader(new Uint8Array(records));
+  while (reader.left > 0) {
     const kind = reader.u8();
     const connection = reader.u32();
-    const bytes = reader.bytes(left);
-    left -= HEADER_BYTES + bytes.length;
+    const bytes = reader.bytes(reader.left);
     handle(kind, connection, bytes);
   }
 }

@@ -6,7 +6,7 @@ import { bytesOf, copyOf, keepable, latin1 } from "../../../protocol/bytes.ts";
 import { CLOSE_CODES } from "../../../protocol/client-frames.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { FrameLock } from "../../../protocol/crypto/frame-lock.ts";
-import { Reader } from "../../../protocol/layout.ts";
+import { readU32 } from "../../../protocol/layout.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "../carrier.ts";
 import type { Outbox } from "./outbox.ts";
 import { EVENT, eachRecord, ORDER, sharedNumber } from "./records.ts";
@@ -35,11 +35,18 @@ class Connection implements Receiver {
 
   received(bytes: Uint8Array, isBinary: boolean): void {
     if (this.closed || this.#faulty) return;
-    const kind = this.lock ? EVENT.decrypted : EVENT.binary;
-    const frame = isBinary ? (this.lock ? this.lock.open(bytes) : copyOf(bytes)) : null;
-    this.#faulty = frame === null;
-    if (frame) this.#relay.pass(kind, this.number, frame);
-    else this.#relay.pass(isBinary ? EVENT.forged : EVENT.text, this.number);
+    if (!isBinary) this.#refuse(EVENT.text);
+    else if (!this.lock) this.#relay.pass(EVENT.binary, this.number, copyOf(bytes));
+    else {
+      const frame = this.lock.open(bytes);
+      if (frame) this.#relay.pass(EVENT.decrypted, this.number, frame);
+      else this.#refuse(EVENT.forged);
+    }
+  }
+
+  #refuse(kind: number): void {
+    this.#faulty = true;
+    this.#relay.pass(kind, this.number);
   }
 
   gone(fault: string | null): void {
@@ -166,7 +173,7 @@ export class Relay implements Receivers {
 
   #change(connection: Connection, kind: number, bytes: Uint8Array): void {
     if (kind === ORDER.acceptGcm) connection.lock?.acceptGcm();
-    else if (kind === ORDER.end) connection.end(new Reader(bytes).u32(), latin1(bytes.subarray(4)));
+    else if (kind === ORDER.end) connection.end(readU32(bytes, 0), latin1(bytes.subarray(4)));
     else {
       const half = bytes.length / 2;
       connection.lock = new FrameLock(this.#crypto, { send: bytes.subarray(0, half), receive: bytes.subarray(half) });

@@ -7,14 +7,14 @@
  * 1. The frames and events of a connection keep their order, in both directions.
  * 2. The event loop gets at most one message with events in each of its turns. So clients cannot keep it from its other work.
  * 3. The event loop never waits for the thread, except when the process ends.
- * 4. A frame counts as unread from `send` until the system has taken it. So the limits for unread bytes also limit what is on the way to
- *    the thread.
+ * 4. A frame counts as unread from the call of `send` until the operating system has taken it. So the limits for unread bytes include the
+ *    frames that the thread has not received yet.
  */
 import { Worker } from "node:worker_threads";
 import { bytesOf, concat, latin1 } from "../../../protocol/bytes.ts";
-import { assert, InvariantViolation, QuorateError } from "../../../protocol/errors.ts";
+import { assert, QuorateError } from "../../../protocol/errors.ts";
 import { Writer } from "../../../protocol/layout.ts";
-import { workerProgram } from "../../ports/worker-program.ts";
+import { watchWorker, workerProgram } from "../../ports/worker-threads.ts";
 import type { Carrier, CarrierEncryption, GatewayServer, GatewayServerOptions } from "../carrier.ts";
 import type { Pem } from "../certificate.ts";
 import type { ClientSession } from "../client-session.ts";
@@ -120,11 +120,10 @@ class ThreadServer implements Orders {
     this.#certificates = tls && setInterval(() => this.#renew(tls()), CERTIFICATE_MS);
     process.on("exit", this.#exit);
     this.listening = new Promise((resolve, reject) => {
-      const died = (why: string, cause?: unknown): void => {
-        const error = new InvariantViolation(`the gateway's thread ${why}`, { cause });
+      watchWorker(worker, "the gateway's thread", (error) => {
         if (this.#state === "open") options.failed(error);
         else reject(error);
-      };
+      });
       worker.on("message", (message: FromThread) => {
         if (message.type === "events") this.#handle(message);
         else if (message.type === "refused") reject(new QuorateError(message.code, message.message, message.detail));
@@ -133,9 +132,6 @@ class ThreadServer implements Orders {
           resolve(message.port);
         }
       });
-      worker.on("error", (error) => died(`died: ${error.message}`, error));
-      worker.on("messageerror", (error) => died(`sent a message that cannot be read: ${error.message}`, error));
-      worker.on("exit", (code) => died(`ended with code ${code}`));
     });
   }
 

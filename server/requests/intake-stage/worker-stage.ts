@@ -10,10 +10,10 @@
  */
 import { Worker } from "node:worker_threads";
 import { copyOf, type Digest, EMPTY } from "../../../protocol/bytes.ts";
-import { assert, decoded, InvariantViolation, isRejection, reject } from "../../../protocol/errors.ts";
+import { assert, decoded, isRejection, reject } from "../../../protocol/errors.ts";
 import { claimsSignature, decodeEnvelope, decodeRequest } from "../../../protocol/request.ts";
 import type { ClientConnection } from "../../network/contract.ts";
-import { workerProgram } from "../../ports/worker-program.ts";
+import { watchWorker, workerProgram } from "../../ports/worker-threads.ts";
 import { type Answer, type Answered, decodeAnswers, decodeRaw, encodeRaw, type Raw } from "./batches.ts";
 import type { IntakeStage, OpenIntakeStage, Outcome, StageOptions } from "./contract.ts";
 import { InThreadStage } from "./in-thread.ts";
@@ -123,13 +123,10 @@ class WorkerStage implements IntakeStage {
       execArgv: [],
     });
     const thread: Thread = { worker, batches: [] };
-    const died = (why: string, cause?: unknown): void => {
-      if (!this.#closed) this.#options.failed(new InvariantViolation(`intake worker ${index} ${why}`, { cause }));
-    };
     worker.on("message", (answered: Answered) => this.#answered(thread, answered));
-    worker.on("error", (error) => died(`died: ${error.message}`, error));
-    worker.on("messageerror", (error) => died(`sent what cannot be read: ${error.message}`, error));
-    worker.on("exit", (code) => died(`ended with code ${code}`));
+    watchWorker(worker, `intake worker ${index}`, (error) => {
+      if (!this.#closed) this.#options.failed(error);
+    });
     return thread;
   }
 

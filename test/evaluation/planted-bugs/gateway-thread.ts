@@ -37,7 +37,7 @@ export const GATEWAY_THREAD_BUGS: readonly Mutation[] = [
   {
     name: "thread-passes-changed-frames",
     rule: "2: a changed frame ends the connection",
-    changes: [{ file: RELAY, find: "this.lock.open(bytes) :", replace: "(this.lock.open(bytes) ?? bytes) :" }],
+    changes: [{ file: RELAY, find: "this.lock.open(bytes);", replace: "this.lock.open(bytes) ?? bytes;" }],
     suite: "unit",
     tests: TESTS,
   },
