@@ -29,8 +29,10 @@ export const ETCD_LEVEL = 4;
  * keep large values in files (docs/protocol.md section 9).
  */
 export const SPEED_LEVEL = 5;
+/** Rules that limit what one faulty member or client can do to the others (docs/protocol.md section 9). */
+export const HARDENING_LEVEL = 6;
 /** The newest level that this release can execute. */
-export const LEVEL_NEWEST: number = SPEED_LEVEL;
+export const LEVEL_NEWEST: number = HARDENING_LEVEL;
 
 /** The name of the entry with the level in force. It is part of the replicated state. At level 0 there is no such entry. */
 export const LEVEL_ENTRY = "mlevel";
