@@ -47,6 +47,8 @@ export const CLIENT_FRAME_BYTES_MAX = REQUEST_BYTES_MAX + ENVELOPE_BYTES_MAX + 6
  * WINDOW_FULL (section 3). The base is the lowest sequence that the client has not acknowledged.
  */
 export const SESSION_WINDOW = 1_024;
+/** The setting `maxClients` of a new cluster. */
+export const CLIENTS_DEFAULT = 10_000;
 /** The largest value of the setting `maxClients`. */
 export const CLIENTS_MAX = 1_000_000;
 /** How many sessions one client may have. A further session removes the oldest one (section 3). */

@@ -14,7 +14,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { QuorateError } from "../../protocol/errors.ts";
 import { clientIdOf, type Identity, keyFileText, newIdentity, type Role } from "../../protocol/identity.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { REPLICAS_MAX } from "../../protocol/limits.ts";
+import { CLIENTS_DEFAULT, REPLICAS_MAX } from "../../protocol/limits.ts";
 import { type FaultModel, faultsTolerated, type Mode, ROTATION_DEFAULT } from "../../protocol/view.ts";
 import { type NodeFile, prepareDataDirectory } from "../../server/config.ts";
 import { foundingUpgradesText, UPGRADES_FILE } from "../../server/process/founding-upgrades.ts";
@@ -160,7 +160,7 @@ function clusterFileOf(
     ...(options.faultModel === "malicious"
       ? { faultModel: "malicious", rotation: options.rotation ?? ROTATION_DEFAULT }
       : {}),
-    maxClients: 10_000,
+    maxClients: CLIENTS_DEFAULT,
     ...(options.origin ? { origin: options.origin.origin } : {}),
   };
 }

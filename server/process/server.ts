@@ -5,11 +5,9 @@
 import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { QuorateError } from "../../protocol/errors.ts";
-import { BATCH_BYTES_MAX, STATUS_INTERVAL_MS } from "../../protocol/limits.ts";
 import type { View } from "../../protocol/view.ts";
 import { openStorage } from "../../storage/leveldb.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
-import type { ConsensusOptions } from "../consensus/contract.ts";
 import { ConnectionAlarm } from "../health/connection-alarm.ts";
 import { FoundingWatch } from "../health/founding-watch.ts";
 import { Monitor } from "../health/monitor.ts";
@@ -40,6 +38,7 @@ import { SnapshotAccess, type SnapshotSource } from "../snapshot/access.ts";
 import { foundOrigin } from "../snapshot/founding.ts";
 import { AdminEndpoint } from "./admin-endpoint.ts";
 import { gatewayOptions } from "./client-port.ts";
+import { consensusOptions } from "./consensus-options.ts";
 import { refuseUnusable } from "./data-place.ts";
 import { readFoundingUpgrades } from "./founding-upgrades.ts";
 import { Host } from "./host.ts";
@@ -50,11 +49,6 @@ import { linksOptions } from "./replica-links.ts";
 
 /** How long a clean stop waits for pending requests. */
 const DRAIN_MS = 1_000;
-const BATCH_WAIT_US = 40_000;
-const CLOCK_DRIFT_MS = 5_000;
-const EXECUTION_LAG_MAX = 16;
-/** If an empty replica is more than this many instances behind, it fetches a checkpoint instead of the whole log. */
-const EMPTY_LAG_MAX = 64;
 const OPEN_TO_ALL =
   "everybody who reaches the admin port can read the status and the metrics: write `admin: { access: local }` into node.yaml to prevent that, " +
   "or `admin: { access: all }` to allow it";
@@ -270,19 +264,6 @@ function sourceOf(host: Host): SnapshotSource {
     manifest: async (checkpoint) => (await host.replica?.snapshotSource.manifest(checkpoint)) ?? null,
     chunk: async (checkpoint, index) => (await host.replica?.snapshotSource.chunk(checkpoint, index)) ?? null,
     history: async (range) => (await host.replica?.snapshotSource.history(range)) ?? null,
-  };
-}
-
-function consensusOptions(config: ServerConfig): ConsensusOptions {
-  return {
-    batchRequestsMax: config.batch.requestsMax,
-    batchBytesMax: Math.min(config.batch.bytesMax, BATCH_BYTES_MAX - 1024),
-    batchWaitUs: BATCH_WAIT_US,
-    clockDriftMs: CLOCK_DRIFT_MS,
-    requestTimeoutMs: config.requestTimeoutMs,
-    statusIntervalMs: STATUS_INTERVAL_MS,
-    executionLagMax: EXECUTION_LAG_MAX,
-    emptyLagMax: EMPTY_LAG_MAX,
   };
 }
 

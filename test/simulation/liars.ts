@@ -1,15 +1,27 @@
 /** The minds of the Byzantine replicas of one world: a character each, drawn from the seed, and one guild for all of them. */
-import { attackerOf, drawCharacter } from "./byzantine/attacker.ts";
+import { attackerOf, type Character, drawCharacter } from "./byzantine/attacker.ts";
 import { Guild } from "./byzantine/guild.ts";
 import type { Attacker } from "./contract.ts";
 import type { AttackerParts } from "./world.ts";
 
-/** For one run: whoever is made by it knows the others. */
-export function liars(): (parts: AttackerParts) => Attacker {
+/** For one run: whoever is made by it knows the others. `drawn` hears of each character. */
+export function liars(drawn: (character: Character) => void = () => undefined): (parts: AttackerParts) => Attacker {
   let guild: Guild | null = null;
   return ({ self, cluster, identity, crypto, random }) => {
     guild ??= new Guild(cluster.view, crypto);
     const sign = crypto.signer(identity.signSeed);
-    return attackerOf({ self, sign, guild, random, character: drawCharacter(random, cluster.view.faultModel) });
+    const character = drawCharacter(random, cluster.view.faultModel);
+    drawn(character);
+    return attackerOf({ self, sign, guild, random, character });
+  };
+}
+
+/** Behaves until `begun` says so. */
+export function lyingOnce(begun: () => boolean, attacker: Attacker): Attacker {
+  return {
+    ...attacker,
+    rewrite: (outgoing, nowUs) => (begun() ? attacker.rewrite(outgoing, nowUs) : [outgoing]),
+    observe: (from, message) => attacker.observe(from, message),
+    idle: (nowUs) => (begun() ? attacker.idle(nowUs) : []),
   };
 }

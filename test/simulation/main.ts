@@ -6,7 +6,7 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { runCoreSchedules } from "./core-schedules-main.ts";
 import { runGuided } from "./guided.ts";
-import { drawPlan } from "./plan.ts";
+import { drawOddPlan } from "./plan.ts";
 import { planted } from "./planted.ts";
 import { runPool } from "./pool.ts";
 import { type Report, runSeed } from "./run.ts";
@@ -18,9 +18,9 @@ const USAGE = `npm run sim -- [options]
   --from S       the first of them (default: a fresh one, printed)
   --workers W    processes (default: one per core)
   --keep-going   run all seeds, whatever fails
-  --store        only seeds whose cluster gets the store of level 2: one in seven
   --seed S       one seed alone
   --trace        what happens in it, line by line
+  --odd          that seed with odd settings, as test/unit/simulation/run.test.ts keeps it
   --core ...     cores alone, without driver, disk and SDK: several times faster
   --twins ...    every scenario in which one replica runs twice
   --guided ...   the search for schedules close to trouble
@@ -42,8 +42,6 @@ interface Batch {
   readonly seeds: number;
   readonly workers: number;
   readonly keepGoing: boolean;
-  /** Only seeds whose cluster is raised to level 2. */
-  readonly store: boolean;
 }
 
 async function main(args: readonly string[]): Promise<number> {
@@ -58,7 +56,7 @@ async function main(args: readonly string[]): Promise<number> {
       seed: { type: "string" },
       trace: { type: "boolean", default: false },
       "keep-going": { type: "boolean", default: false },
-      store: { type: "boolean", default: false },
+      odd: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
   });
@@ -66,13 +64,12 @@ async function main(args: readonly string[]): Promise<number> {
     console.log(USAGE);
     return 0;
   }
-  if (values.seed !== undefined) return one(numberOf(values.seed), values.trace);
+  if (values.seed !== undefined) return one(numberOf(values.seed), values);
   return many({
     from: values.from === undefined ? Math.floor(Math.random() * SEED_MAX) : numberOf(values.from),
     seeds: values.seeds === undefined ? SEEDS : numberOf(values.seeds),
     workers: values.workers === undefined ? availableParallelism() : numberOf(values.workers),
     keepGoing: values["keep-going"],
-    store: values.store,
   });
 }
 
@@ -82,11 +79,11 @@ function numberOf(text: string): number {
   return number;
 }
 
-async function one(seed: number, trace: boolean): Promise<number> {
+async function one(seed: number, { trace, odd }: { trace: boolean; odd: boolean }): Promise<number> {
   const startedMs = performance.now();
   const observers = () => planted(process.env.QUORATE_SIM_PLANT);
   const listener = trace ? { listener: (line: string) => void process.stdout.write(`${line}\n`) } : {};
-  const report = await runSeed({ seed, observers, ...listener });
+  const report = await runSeed({ seed, observers, ...listener, ...(odd ? { plan: drawOddPlan(seed) } : {}) });
   const totals = new Totals();
   totals.add(report);
   for (const line of totals.lines((performance.now() - startedMs) / 1000)) console.log(line);
@@ -106,7 +103,6 @@ async function many(batch: Batch): Promise<number> {
   let next = batch.from;
   const end = batch.from + batch.seeds;
   const take = (): number | null => {
-    while (batch.store && next < end && drawPlan(next).storeUs === null) next++;
     if (next >= end || (totals.failures.length > 0 && !batch.keepGoing)) return null;
     return next++;
   };
@@ -114,6 +110,16 @@ async function many(batch: Batch): Promise<number> {
     totals.add(done);
     for (const line of failureLines(done)) console.log(line);
   };
+  const sum = (): void => {
+    for (const line of totals.lines(seconds())) console.log(line);
+  };
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    process.once(signal, () => {
+      sum();
+      console.log(`ended by ${signal} before seed ${next}`);
+      process.kill(process.pid, signal);
+    });
+  }
   await runPool<number, Report>({
     script: new URL("./worker.ts", import.meta.url),
     processes: batch.workers,
@@ -122,7 +128,7 @@ async function many(batch: Batch): Promise<number> {
     died: (seed, why) => report(crashed(seed, why)),
   });
   clearInterval(progress);
-  for (const line of totals.lines(seconds())) console.log(line);
+  sum();
   return totals.failures.reduce((exit, { failure }) => Math.max(exit, failure?.exit ?? 0), 0);
 }
 

@@ -9,6 +9,7 @@ import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";
 import { CALM, type Profile } from "./network.ts";
 import { type Random, seeded } from "./random.ts";
+import { RELEASE_CONSENSUS, RELEASE_PERIODS } from "./release.ts";
 
 /** Faults that come again and again while a run is in its safety phase. */
 export const RECURRING = [
@@ -39,6 +40,8 @@ export type Recurring = (typeof RECURRING)[number];
 
 export interface Plan {
   readonly seed: number;
+  /** Made by `kv init` of this release: its settings, and the newest level before any fault or lie. */
+  readonly released: boolean;
   readonly n: number;
   readonly f: number;
   readonly mode: Mode;
@@ -100,7 +103,34 @@ const CLOCKS_SALT = 0xdef0;
 /** Chosen so that no seed that is kept draws it. */
 const PASSIVE_SALT = 0x12c37;
 
+const RELEASE_SALT = 0x7e1ea5e;
+const RELEASED_SHARE = 0.88;
+/** Beside f liars no disk may be lost, so some worlds go without them. */
+const LIAR_SHARE = 0.8;
+
 export function drawPlan(seed: number): Plan {
+  const random = seeded(seed ^ RELEASE_SALT);
+  const odd = drawOddPlan(seed);
+  return random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd;
+}
+
+/** The same sizes and faults, in a cluster as users run it. */
+function asReleased(plan: Plan, random: Random): Plan {
+  const byzantine = plan.mode === "bft" && random.chance(LIAR_SHARE) ? 1 + random.below(plan.f) : 0;
+  return {
+    ...plan,
+    released: true,
+    consensus: RELEASE_CONSENSUS,
+    checkpointPeriod: random.pick(RELEASE_PERIODS),
+    upgradeUs: null,
+    storeUs: 0,
+    byzantine,
+    clockJumps: plan.clockJumps && { ...plan.clockJumps, stay: plan.clockJumps.stay && byzantine === 0 },
+  };
+}
+
+/** Settings that no release has, old levels, and upgrades under faults. Seeds that are kept as tests rely on what it draws. */
+export function drawOddPlan(seed: number): Plan {
   const plan = drawFaults(seeded(seed));
   // From generators of their own: what a seed stood for before stays.
   const model = seeded(seed ^ FAULT_MODEL_SALT);
@@ -165,6 +195,7 @@ function drawFaults(random: Random): Plan {
   }
   const plan: Plan = {
     seed: random.below(2 ** 31),
+    released: false,
     n,
     f,
     mode: "bft",

@@ -5,19 +5,21 @@
 import { LEVEL_NEWEST } from "../../protocol/levels.ts";
 import { memberOf } from "../../protocol/view.ts";
 import { foundingOf } from "../../server/service/executor.ts";
+import type { Character } from "./byzantine/attacker.ts";
 import { Checkers } from "./checkers/all.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { assertLinearizable } from "./checkers/wire-history.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
 import { CROWDING_ENDPOINTS, Crowding } from "./crowding.ts";
 import { Faults } from "./faults.ts";
-import { liars } from "./liars.ts";
+import { liars, lyingOnce } from "./liars.ts";
 import type { Machine } from "./machine.ts";
 import { MALLORY_ENDPOINTS, Mallory } from "./mallory.ts";
 import { drawPlan, type Plan } from "./plan.ts";
 import { Reconfigurer } from "./reconfigurer.ts";
 import { REGISTRAR_ENDPOINTS, Registrar } from "./registrar.ts";
 import { STRANGERS_AT_ONCE, Strangers } from "./strangers.ts";
+import { SEEDS_BY } from "./totals.ts";
 import { Upgrader } from "./upgrader.ts";
 import { type AttackerParts, World } from "./world.ts";
 
@@ -93,17 +95,24 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     rights,
     rotation,
     joining: plan.joining,
+    released: plan.released,
     store: plan.storeUs !== null,
     extraEndpoints:
       extraEndpoints(plan) + (plan.strangers ? STRANGERS_AT_ONCE : 0) + (plan.crowded ? CROWDING_ENDPOINTS : 0),
     ...(listener ? { listener } : {}),
     observers: (made) => [checkersFor(made, plan), ...(options.observers?.(made) ?? [])],
   });
-  const { attackers = [liars()] } = options;
+  const tactics = new Set<string>();
+  const drawn = ({ rates }: Character): void => rates.forEach((_, name) => void tactics.add(name));
+  const { attackers = [liars(drawn)] } = options;
+  // A first leader that lies could keep the cluster at level 0.
+  let founded = !plan.released;
+  const begun = (): boolean => (founded ||= world.level === LEVEL_NEWEST);
   for (let liar = 0; liar < plan.byzantine; liar++) {
     const { random } = world.scheduler;
     const honest = world.machines.filter((machine) => machine.trusted && memberOf(world.cluster.view, machine.self));
-    world.corrupt(random.pick(honest).self, random.pick(attackers));
+    const [{ self }, make] = [random.pick(honest), random.pick(attackers)];
+    world.corrupt(self, (parts) => lyingOnce(begun, make(parts)));
   }
   let failure: Failure | null = null;
   let recoveryUs: number | null = null;
@@ -113,6 +122,7 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     failure = failureOf(error);
     world.trace.event("note", -1, failure.exit, 0, () => `FAILED: ${failure?.message}`);
   }
+  for (const kind of kindsOf(plan, world.level, tactics)) world.trace.count(`${SEEDS_BY}${kind}`);
   return {
     seed,
     failure,
@@ -125,6 +135,18 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     recoveryUs,
     counts: sorted(world),
   };
+}
+
+function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): string[] {
+  const liars = plan.mode === "cft" ? "crash mode" : plan.byzantine > 0 ? "with a liar" : "without a liar";
+  return [
+    `level: ${level} ${plan.released ? "from the start" : "at the end"}`,
+    `settings: ${plan.released ? "of a release" : "odd"}, ${liars}`,
+    ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
+    ...(["mallory", "strangers", "crowded", "rights"] as const)
+      .filter((kind) => plan[kind])
+      .map((kind) => `clients: ${kind}`),
+  ];
 }
 
 /** Of the client that lies, and of the administrator that grants it rights. */
@@ -148,6 +170,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   const registrar = plan.mallory && plan.rights ? new Registrar(world) : null;
   const reconfigurer = plan.joining > 0 ? new Reconfigurer(world) : null;
   world.start();
+  if (plan.released) await founding(world);
   mallory?.start();
   strangers?.start();
   registrar?.start();
@@ -203,7 +226,14 @@ async function phases(world: World, plan: Plan): Promise<number> {
   return recoveryUs;
 }
 
-function upgraderOf(world: World, { upgradeUs, storeUs }: Plan): Upgrader | null {
+async function founding(world: World): Promise<void> {
+  const done = (): boolean => world.level === LEVEL_NEWEST;
+  await world.run({ untilUs: world.nowUs + UPGRADE_US_MAX, done });
+  if (!done()) throw new Stall(`a new cluster without faults stays at level ${world.level}`);
+}
+
+function upgraderOf(world: World, { released, upgradeUs, storeUs }: Plan): Upgrader | null {
+  if (released) return null;
   if (storeUs !== null) return new Upgrader(world, { fromUs: storeUs, level: LEVEL_NEWEST });
   return upgradeUs === null ? null : new Upgrader(world, { fromUs: upgradeUs, level: 1 });
 }

@@ -1,6 +1,9 @@
 /** What many runs add up to, in words for whoever started them. */
 import type { Report } from "./run.ts";
 
+/** A count with this before its name says what kind of world a seed was. */
+export const SEEDS_BY = "seeds by ";
+
 export class Totals {
   readonly failures: Report[] = [];
   #seeds = 0;
@@ -34,12 +37,15 @@ export class Totals {
   /** `realSeconds`: how long it took all workers together to get here. */
   lines(realSeconds: number): string[] {
     const virtualSeconds = this.#virtualUs / 1_000_000;
+    const counts = [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
+    const kinds = counts.filter(([name]) => name.startsWith(SEEDS_BY));
     return [
       `${this.#seeds} seeds, ${(this.#seeds / realSeconds).toFixed(1)} seeds per second`,
       `virtual to real time ${Math.round(virtualSeconds / realSeconds)} to 1 (${Math.round(virtualSeconds)} s in ${realSeconds.toFixed(1)} s)`,
       `${this.#decided} instances decided, ${this.#regencyChanges} regency changes, ${this.#calls} calls, ${this.#events} events`,
       `everything finished ${seconds(this.#recoveriesUs / this.#seeds)} s after healing on average, ${seconds(this.#slowestUs)} s at most (virtual)`,
-      ...[...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, count]) => `  ${name}: ${count}`),
+      ...counts.filter((entry) => !kinds.includes(entry)).map(([name, count]) => `  ${name}: ${count}`),
+      ...kinds.map(([name, count]) => `${name}: ${count} (${((100 * count) / this.#seeds).toFixed(0)} %)`),
       `${this.failures.length} failures`,
     ];
   }

@@ -31,12 +31,7 @@ export class Upgrader {
 
   /** True if a correct replica executes at the level that is wanted. */
   get reached(): boolean {
-    return this.#inForce >= this.#level;
-  }
-
-  get #inForce(): number {
-    const levels = this.#world.machines.map(({ trusted, executor }) => (trusted ? (executor?.level ?? 0) : 0));
-    return Math.max(...levels);
+    return this.#world.level >= this.#level;
   }
 
   stop(): void {
@@ -61,7 +56,7 @@ export class Upgrader {
       if (this.#stopped || this.reached) return;
       trace.count("upgrades asked for");
       if (this.#level === 1) this.#administrator.raise(1);
-      else this.#administrator.raise(this.#inForce + 1, undefined, this.#nextMs());
+      else this.#administrator.raise(this.#world.level + 1, undefined, this.#nextMs());
       this.#after(this.#level === 1 ? REPEAT_US : STORE_REPEAT_US);
     });
   }

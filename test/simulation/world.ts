@@ -9,6 +9,7 @@ import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/cluste
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isRejection } from "../../protocol/errors.ts";
 import type { Identity } from "../../protocol/identity.ts";
+import { CLIENTS_DEFAULT } from "../../protocol/limits.ts";
 import { decodeRequest, type Request } from "../../protocol/request.ts";
 import type { Mode, ReplicaId, View } from "../../protocol/view.ts";
 import { ViewChain } from "../../protocol/view-chain.ts";
@@ -22,6 +23,7 @@ import { LinkHub } from "./links.ts";
 import { Machine, type MachineWatcher } from "./machine.ts";
 import { Network } from "./network.ts";
 import type { Random } from "./random.ts";
+import { foundingUpgradesOf } from "./release.ts";
 import { Scheduler } from "./scheduler.ts";
 import { StoreUser } from "./store-user.ts";
 import { Trace } from "./trace.ts";
@@ -58,6 +60,8 @@ export interface WorldOptions {
   readonly twins?: readonly ReplicaId[];
   /** Endpoints beyond machines and clients, for whatever drives the wires by itself (Byzantine clients). */
   readonly extraEndpoints?: number;
+  /** As `kv init` makes it: the cluster orders the UPGRADEs to the newest level first, and has room for as many clients. */
+  readonly released?: boolean;
   /** Clients use what level 2 brings, as soon as it is in force. */
   readonly store?: boolean;
   readonly observers: (world: World) => readonly RunObserver[];
@@ -132,6 +136,7 @@ export class World {
     );
     for (const machine of this.machines) if (twins.includes(machine.self)) machine.trusted = false;
     this.#observers = options.observers(this);
+    if (options.released) this.#found();
     this.clients = Array.from({ length: options.clients }, (_, number) => {
       return new SimulatedClient({
         number,
@@ -150,6 +155,17 @@ export class World {
     this.storeUsers = (options.store ? this.clients : []).map((client, number) => {
       return new StoreUser({ number, seed, client, scheduler, trace, observer: this.#guarded(), thinkUs });
     });
+  }
+
+  #found(): void {
+    const upgrades = foundingUpgradesOf(this.crypto, this.cluster);
+    for (const upgrade of upgrades) this.issue(upgrade);
+    for (const machine of this.machines) if (machine.self < this.options.n) machine.foundingUpgrades = upgrades;
+  }
+
+  /** The highest level at which a correct replica executes. */
+  get level(): number {
+    return Math.max(...this.machines.map(({ trusted, executor }) => (trusted ? (executor?.level ?? 0) : 0)));
   }
 
   /** The newest view that a machine knows of, and every one before it. */
@@ -452,6 +468,6 @@ function clusterFile(options: WorldOptions): ClusterFile {
     clients: rights ? clients : "open",
     signedRequests,
     ...(rotation > 0 ? { faultModel: "malicious", rotation } : {}),
-    maxClients: MAX_CLIENTS,
+    maxClients: options.released ? CLIENTS_DEFAULT : MAX_CLIENTS,
   };
 }

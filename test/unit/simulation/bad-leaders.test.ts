@@ -10,7 +10,7 @@ import type { MessageOf } from "../../../protocol/messages.ts";
 import { Checkers } from "../../simulation/checkers/all.ts";
 import { assertLinearizable } from "../../simulation/checkers/wire-history.ts";
 import type { Attacker, Outgoing } from "../../simulation/contract.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const T_US = 1_000_000;
@@ -62,7 +62,7 @@ const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist])[
 
 describe("a leader that is", () => {
   it.each(LEADERS)("%s is replaced within %s T, and every client finishes", async (_, boundT, twist) => {
-    const drawn = drawPlan(1);
+    const drawn = drawOddPlan(1);
     const firstUs = new Map<Digest, number>();
     const world = new World({
       seed: 1,

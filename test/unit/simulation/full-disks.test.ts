@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../../protocol/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const SECOND_US = 1_000_000;
@@ -19,7 +19,7 @@ test.each([
   ["all", [0, 1, 2, 3]],
 ])("with %s full reads are answered, no write is, and writes go on when there is room", async (_, full) => {
   const seen: Acknowledged[] = [];
-  const { consensus } = drawPlan(9);
+  const { consensus } = drawOddPlan(9);
   const workload = { ...WORKLOAD, orderedReadShare: 0, timeoutMs: 500 };
   const observers = () => [{ acknowledged: (event: Acknowledged) => void seen.push(event) }];
   const sizes = { seed: 9, n: 4, f: 1, clients: 2, workload, consensus, twins: [] };

@@ -11,7 +11,7 @@ import type { MessageOf } from "../../../protocol/messages.ts";
 import { Checkers } from "../../simulation/checkers/all.ts";
 import { assertLinearizable } from "../../simulation/checkers/wire-history.ts";
 import type { Attacker, Outgoing } from "../../simulation/contract.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const T_US = 1_000_000;
@@ -77,7 +77,7 @@ interface Run {
 }
 
 function worldWith(twist: Twist | null, options: { rotation?: number; commands?: number } = {}): Run {
-  const drawn = drawPlan(1);
+  const drawn = drawOddPlan(1);
   const { rotation = ROTATION, commands = 600 } = options;
   let beganUs = Number.NaN;
   let lastTurn = -1;

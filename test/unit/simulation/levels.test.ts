@@ -9,7 +9,7 @@ import { Administrator, addressAt, administratorIn } from "../../simulation/admi
 import { AgreementChecker } from "../../simulation/checkers/agreement.ts";
 import { StateRootsChecker } from "../../simulation/checkers/state-roots.ts";
 import type { Machine } from "../../simulation/machine.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const SECOND_US = 1_000_000;
@@ -20,7 +20,7 @@ const MODES = [
 
 function worldOf(options: { n?: number; mode?: Mode; checkpointPeriod?: number } = {}) {
   const { n = 4, mode = "bft", checkpointPeriod = 1_000 } = options;
-  const { workload, consensus } = drawPlan(9);
+  const { workload, consensus } = drawOddPlan(9);
   const world = new World({
     seed: 9,
     n,

@@ -5,9 +5,11 @@
 import { fork } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { describe, expect, it } from "vitest";
+import { LEVEL_NEWEST } from "../../../protocol/levels.ts";
 import { LONG, SEARCH_MS_MAX, searched } from "../../long.ts";
 import { CALM } from "../../simulation/network.ts";
-import { drawPlan, RECURRING } from "../../simulation/plan.ts";
+import { drawOddPlan, drawPlan, RECURRING } from "../../simulation/plan.ts";
+import { RELEASE_CONSENSUS } from "../../simulation/release.ts";
 import { type Report, runSeed } from "../../simulation/run.ts";
 import { replayOf, Totals } from "../../simulation/totals.ts";
 
@@ -57,6 +59,15 @@ function explained(report: Report): string {
 }
 
 describe("seeds", () => {
+  it("are at least 80 % clusters as users run them, and most of these have a liar", () => {
+    const plans = Array.from({ length: 2_000 }, (_, seed) => drawPlan(seed));
+    const released = plans.filter((plan) => plan.released);
+    expect(released.length / plans.length).toBeGreaterThan(0.85);
+    expect(released.filter(({ byzantine }) => byzantine > 0).length / released.length).toBeGreaterThan(0.6);
+    expect(released.every(({ consensus, storeUs }) => consensus === RELEASE_CONSENSUS && storeUs === 0)).toBe(true);
+    expect(plans.filter(({ upgradeUs }) => upgradeUs !== null).length).toBeGreaterThan(20);
+  });
+
   it(`${FIXED_SEEDS} fixed ones are clean`, { timeout: SEARCH_MS_MAX }, async () => {
     const totals = new Totals();
     const happened = new Set<string>();
@@ -67,13 +78,15 @@ describe("seeds", () => {
       for (const name of Object.keys(report.counts)) happened.add(name);
     }
     if (LONG) expect(RECURRING.filter((kind) => !happened.has(`fault: ${kind}`))).toEqual([]);
+    expect(happened).toContain(`seeds by level: ${LEVEL_NEWEST} from the start`);
     expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
   });
 
   it.each(KEPT_SEEDS.filter((_, index) => index < searched(KEPT_SEEDS.length)))(
     "%i, which was red once, is clean: %s",
     async (seed) => {
-      expect(explained(await runSeed({ seed }))).toBe("clean");
+      const report = await runSeed({ seed, plan: drawOddPlan(seed) });
+      expect(report.failure, `${replayOf(report)} --odd`).toBeNull();
     },
   );
 

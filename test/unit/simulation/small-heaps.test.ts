@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../../protocol/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const SECOND_US = 1_000_000;
@@ -12,7 +12,7 @@ const WORKLOAD = { commands: 100_000, callers: 2, keys: 100_000, thinkUs: 200_00
 /** A cluster led by replica 0, and the types of commands that it acknowledged while `period` ran. */
 async function cluster() {
   const seen: Acknowledged[] = [];
-  const { consensus } = drawPlan(9);
+  const { consensus } = drawOddPlan(9);
   const workload = { ...WORKLOAD, orderedReadShare: 0, timeoutMs: 30_000 };
   const observers = () => [{ acknowledged: (event: Acknowledged) => void seen.push(event) }];
   const sizes = { seed: 9, n: 4, f: 1, clients: 2, workload, consensus, twins: [] };

@@ -13,7 +13,7 @@ import { AgreementChecker } from "../../simulation/checkers/agreement.ts";
 import { StateRootsChecker } from "../../simulation/checkers/state-roots.ts";
 import { identityOfMember } from "../../simulation/crypto.ts";
 import type { Machine } from "../../simulation/machine.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const SECOND_US = 1_000_000;
@@ -30,7 +30,7 @@ interface Sizes {
 
 function worldOf(options: Sizes = {}) {
   const { n = 4, mode = "bft", seed = 9, joining = 0, checkpointPeriod = 1_000, commands = 5_000 } = options;
-  const { workload, consensus } = drawPlan(seed);
+  const { workload, consensus } = drawOddPlan(seed);
   const sizes = {
     seed,
     n,

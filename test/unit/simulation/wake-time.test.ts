@@ -4,13 +4,13 @@ import { faultsTolerated, type Mode } from "../../../protocol/view.ts";
 import { Administrator, addressAt } from "../../simulation/administration.ts";
 import { AgreementChecker } from "../../simulation/checkers/agreement.ts";
 import { StateRootsChecker } from "../../simulation/checkers/state-roots.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const SECOND_US = 1_000_000;
 
 function idleWorld({ n, mode, rotation = 0 }: { n: number; mode: Mode; rotation?: number }): World {
-  const { workload, consensus } = drawPlan(9);
+  const { workload, consensus } = drawOddPlan(9);
   const world: World = new World({
     seed: 9,
     n,

@@ -11,14 +11,14 @@ import { STORE_LEVEL } from "../../../protocol/levels.ts";
 import { Administrator } from "../../simulation/administration.ts";
 import { identityOf } from "../../simulation/crypto.ts";
 import { WALL_START_MS } from "../../simulation/machine.ts";
-import { drawPlan } from "../../simulation/plan.ts";
+import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
 
 const SECOND_US = 1_000_000;
 const WRITERS = 3;
 
 function worldOf(seed: number): World {
-  const { workload, consensus } = drawPlan(9);
+  const { workload, consensus } = drawOddPlan(9);
   const world = new World({
     seed,
     n: 4,

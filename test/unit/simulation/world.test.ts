@@ -8,7 +8,7 @@ import type { Attacker } from "../../simulation/contract.ts";
 import type { DiskCopy } from "../../simulation/disk.ts";
 import type { Machine } from "../../simulation/machine.ts";
 import { CALM } from "../../simulation/network.ts";
-import { drawPlan, type Plan } from "../../simulation/plan.ts";
+import { drawOddPlan, type Plan } from "../../simulation/plan.ts";
 import { runSeed } from "../../simulation/run.ts";
 import { World } from "../../simulation/world.ts";
 
@@ -17,7 +17,7 @@ const SECOND_US = 1_000_000;
 /** Nothing happens but what a test does. */
 function calmPlan(seed: number): Plan {
   const calm = { everyUs: new Map(), profile: CALM, drift: 0, deadAtLast: 0, byzantine: 0, mallory: false };
-  return { ...drawPlan(seed), n: 4, f: 1, clients: 2, safetyUs: 6 * SECOND_US, ...calm };
+  return { ...drawOddPlan(seed), n: 4, f: 1, clients: 2, safetyUs: 6 * SECOND_US, ...calm };
 }
 
 function worldOf(options: { twins?: readonly ReplicaId[]; observer?: RunObserver; commands?: number } = {}): World {

@@ -1,0 +1,23 @@
+/** The settings with which a server runs its core: some come from node.yaml, and the others are fixed. */
+import { BATCH_BYTES_MAX, STATUS_INTERVAL_MS } from "../../protocol/limits.ts";
+import type { ServerConfig } from "../config.ts";
+import type { ConsensusOptions } from "../consensus/contract.ts";
+
+const BATCH_WAIT_US = 40_000;
+const CLOCK_DRIFT_MS = 5_000;
+const EXECUTION_LAG_MAX = 16;
+/** If an empty replica is more than this many instances behind, it fetches a checkpoint instead of the whole log. */
+const EMPTY_LAG_MAX = 64;
+
+export function consensusOptions(config: Pick<ServerConfig, "batch" | "requestTimeoutMs">): ConsensusOptions {
+  return {
+    batchRequestsMax: config.batch.requestsMax,
+    batchBytesMax: Math.min(config.batch.bytesMax, BATCH_BYTES_MAX - 1024),
+    batchWaitUs: BATCH_WAIT_US,
+    clockDriftMs: CLOCK_DRIFT_MS,
+    requestTimeoutMs: config.requestTimeoutMs,
+    statusIntervalMs: STATUS_INTERVAL_MS,
+    executionLagMax: EXECUTION_LAG_MAX,
+    emptyLagMax: EMPTY_LAG_MAX,
+  };
+}

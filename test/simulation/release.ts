@@ -1,0 +1,28 @@
+/** What a cluster has that `kv init` made and nobody tuned. */
+import { fromHex } from "../../protocol/bytes.ts";
+import type { Cluster } from "../../protocol/cluster.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
+import { decodeRequest, type Request } from "../../protocol/request.ts";
+import { nodeFileSchema } from "../../server/config.ts";
+import type { ConsensusOptions } from "../../server/consensus/contract.ts";
+import { consensusOptions } from "../../server/process/consensus-options.ts";
+import { foundingUpgradesText } from "../../server/process/founding-upgrades.ts";
+import { identityOf } from "./crypto.ts";
+
+const REQUIRED = { format: 1, replica: 0, cluster: "cluster.json", keyFile: "replica.key", dataDir: "data" };
+const DEFAULTS = nodeFileSchema.parse(REQUIRED);
+
+export const RELEASE_CONSENSUS: ConsensusOptions = consensusOptions(DEFAULTS);
+
+/** Periods that node.yaml may have. Mostly the shortest: in a run of seconds, the default brings no checkpoint. */
+export const RELEASE_PERIODS: readonly number[] = [128, 128, 128, undefined].map(
+  (checkpointPeriod) => nodeFileSchema.parse({ ...REQUIRED, checkpointPeriod }).checkpointPeriod,
+);
+
+/** The UPGRADEs that `kv init` puts into each data directory. */
+export function foundingUpgradesOf(crypto: Crypto, cluster: Cluster): Request[] {
+  const administrator = identityOf("administrator");
+  const text = foundingUpgradesText(crypto, { cluster, administrator, from: FOUNDING_LEVEL, to: LEVEL_NEWEST });
+  return (JSON.parse(text) as { upgrades: string[] }).upgrades.map((each) => decodeRequest(crypto, fromHex(each)));
+}
