@@ -1,199 +1,122 @@
 /**
- * `npm run planted-bugs`: plants one bug after the other in a copy of the tree and demands that the simulations find each
- * within so many seeds. First the tree as it is must pass the same seeds: else a failure would say nothing. Exits 1 when a
- * bug survives, or when the tree fails without one.
+ * `npm run planted-bugs`: plants one bug after the other in a copy of the tree and demands that a seed or a test finds each. Then the
+ * tree as it is must pass these seeds and tests: else their failure would say nothing. Exits 1 when a bug survives, or when the tree
+ * fails without one.
  */
-import { type ChildProcess, spawn } from "node:child_process";
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
+import { SEARCH_MS_MAX } from "../../long.ts";
 import { PLANTED_BUGS } from "./all.ts";
-import type { Finding, Report } from "./hunt.ts";
-import type { Mutation, Suite } from "./mutation.ts";
-import { Tree } from "./tree.ts";
+import { nameOfPlace, type Outcome, suiteNamed } from "./finding.ts";
+import { FoundLast } from "./found-last.ts";
+import { Hunter } from "./hunter.ts";
+import { type Mutation, SUITES } from "./mutation.ts";
+import { inChangedFiles, placesOf } from "./plan.ts";
+import { described, type Hunted, lineOf, summaryOf, survives } from "./summary.ts";
+import { ROOT } from "./tree.ts";
 
 const USAGE = `npm run planted-bugs -- [options]
+  --only A,B,...  these bugs alone
+  --changed REV   only the bugs in files that have changed since this commit
+  --results FILE  appends each result to this file, and skips the bugs that it lists as found
   --seeds N       how many seeds each bug may survive (default 2000)
   --from S        the first of them (default 1)
+  --silence S     a seed or test that takes so many seconds hangs (default 60)
   --workers W     bugs hunted at a time (default 2)
-  --only A,B,...  these bugs alone
-  --suite NAME    hunts every bug in core, targeted, scenario, world or unit, whichever suite is expected to find it
-  --no-control    skip the run without any bug`;
+  --suite NAME    hunts every bug in ${SUITES.join(", ")}, whichever suite is expected to find it
+  --no-control    does not check that what found a bug passes without it
 
-/** A process that is silent for so long hangs in the seed it is at. */
-const SILENCE_MS = 120_000;
-const MESSAGE_WIDTH = 100;
+Each bug is first tried with the seed or test that found it last. found-last.txt keeps these: commit it.`;
 
-interface Options {
-  readonly seeds: number;
-  readonly from: number;
-  readonly suite: Suite | undefined;
-  readonly tests?: readonly string[];
+const { values } = parseArgs({
+  options: {
+    only: { type: "string" },
+    changed: { type: "string" },
+    results: { type: "string" },
+    seeds: { type: "string", default: "2000" },
+    from: { type: "string", default: "1" },
+    silence: { type: "string", default: "60" },
+    workers: { type: "string", default: "2" },
+    suite: { type: "string" },
+    "no-control": { type: "boolean", default: false },
+    help: { type: "boolean", default: false },
+  },
+});
+const hunters: Hunter[] = [];
+const foundLast = new FoundLast(
+  join(import.meta.dirname, "found-last.txt"),
+  PLANTED_BUGS.map(({ name }) => name),
+);
+
+function chosen(): readonly Mutation[] {
+  const names = values.only?.split(",");
+  const named = PLANTED_BUGS.filter(({ name }) => !names || names.includes(name));
+  if (names && named.length !== names.length) throw new Error(`not all of these are known: ${values.only}`);
+  return values.changed === undefined ? named : inChangedFiles(named, values.changed, ROOT);
 }
 
-interface Outcome {
-  readonly mutation: Mutation;
-  readonly suite: Suite;
-  readonly finding: Finding | null;
-  readonly seconds: number;
+function earlierOutcomes(): Map<string, Outcome> {
+  const text = values.results !== undefined && existsSync(values.results) ? readFileSync(values.results, "utf8") : "";
+  const outcomes = text.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as Outcome]));
+  return new Map(outcomes.map((outcome) => [outcome.name, outcome]));
 }
 
-const SUITES: readonly Suite[] = ["core", "targeted", "scenario", "world", "unit"];
-
-const running = new Set<ChildProcess>();
-const trees: Tree[] = [];
-
-/** Ends a hunt, and whatever it has started. */
-function end({ pid, exitCode, signalCode }: ChildProcess): void {
-  if (pid !== undefined && exitCode === null && signalCode === null) process.kill(-pid, "SIGKILL");
+async function shareOut<T>(jobs: readonly T[], work: (hunter: Hunter, job: T) => Promise<void>): Promise<void> {
+  const queue = [...jobs];
+  await Promise.all(
+    hunters.map(async (hunter) => {
+      for (let job = queue.shift(); job; job = queue.shift()) await work(hunter, job);
+    }),
+  );
 }
 
-/** Seeds of one suite in the tree at `directory`, in a process of their own. */
-function hunt(directory: string, suite: Suite, { from, seeds, tests }: Options): Promise<Finding | null> {
-  const script = join(directory, "test/evaluation/planted-bugs/hunt.ts");
-  const args = ["--import", "tsx", script, "--suite", suite, "--from", `${from}`, "--seeds", `${seeds}`];
-  if (tests) args.push("--tests", tests.join(","));
-  // A group of its own, to end the test run that it may have started with it.
-  const child = spawn(process.execPath, args, { cwd: directory, stdio: ["ignore", "pipe", "pipe"], detached: true });
-  running.add(child);
-  /** Null until the tree is loaded: what does not even load shows nothing about its rules. */
-  let at: number | null = null;
-  let found: Finding | null | undefined;
-  let hung = false;
-  let errors = "";
-  const onSilence = (): void => {
-    hung = true;
-    end(child);
-  };
-  let silence = setTimeout(onSilence, SILENCE_MS);
-  child.stderr.on("data", (chunk: Buffer) => {
-    errors = (errors + chunk.toString()).slice(-2_000);
-  });
-  createInterface({ input: child.stdout }).on("line", (line) => {
-    clearTimeout(silence);
-    silence = setTimeout(onSilence, SILENCE_MS);
-    if (!line.startsWith("{")) return;
-    const report = JSON.parse(line) as Report;
-    if ("at" in report) at = report.at;
-    else found = report.found;
-  });
-  return new Promise((resolve, reject) => {
-    child.on("close", () => {
-      clearTimeout(silence);
-      running.delete(child);
-      if (at === null) reject(new Error(`${suite} does not start: ${errors}`));
-      else if (hung) resolve({ seed: at, how: "hang", message: `silent for ${SILENCE_MS / 1000} s` });
-      else if (found === undefined) resolve({ seed: at, how: "crash", message: errors.trim() });
-      else resolve(found);
-    });
-  });
+async function plant(hunter: Hunter, mutation: Mutation): Promise<Outcome> {
+  const { name } = mutation;
+  const suite = suiteNamed(values.suite ?? mutation.suite);
+  const expected = suite === mutation.suite;
+  const last = expected ? foundLast.get(name) : undefined;
+  const places = placesOf(mutation, { suite, from: Number(values.from), seeds: Number(values.seeds), last });
+  const startedMs = performance.now();
+  const finding = await hunter.hunt({ suite, places, silenceMs: Number(values.silence) * 1000 }, mutation);
+  const outcome = { name, suite, finding, seconds: (performance.now() - startedMs) / 1000 };
+  if (finding && expected) foundLast.set(name, finding.place);
+  if (values.results !== undefined) appendFileSync(values.results, `${JSON.stringify(outcome)}\n`);
+  console.log(lineOf({ mutation, outcome }));
+  return outcome;
 }
 
-/** The tree without a bug passes what shall find these. */
-async function control(tree: Tree, mutations: readonly Mutation[], options: Options): Promise<boolean> {
+async function passesWithoutBugs(all: readonly Hunted[]): Promise<boolean> {
   let clean = true;
-  const suites = new Set(mutations.map((mutation) => options.suite ?? mutation.suite));
-  for (const suite of suites) {
-    const startedMs = performance.now();
-    const tests = [...new Set(mutations.flatMap((mutation) => mutation.tests ?? []))];
-    const finding = await hunt(tree.directory, suite, { ...options, tests });
-    const seconds = (performance.now() - startedMs) / 1000;
-    console.log(`without a bug: ${suite} ${finding ? describe(finding) : "passes all seeds"}, ${seconds.toFixed(0)} s`);
+  await shareOut(SUITES, async (hunter, suite) => {
+    const found = all.flatMap(({ outcome }) => (outcome.suite === suite && outcome.finding?.place) || []);
+    const places = [...new Map(found.map((place) => [nameOfPlace(place), place])).values()];
+    if (places.length === 0) return;
+    const finding = await hunter.hunt({ suite, places, silenceMs: SEARCH_MS_MAX });
+    console.log(`without a bug: ${suite} ${finding ? `FAILS: ${described(finding)}` : `passes all ${places.length}`}`);
     if (finding) clean = false;
-  }
+  });
   return clean;
 }
 
-function describe({ seed, how, message }: Finding): string {
-  const [line = ""] = message.split("\n");
-  return `seed ${seed}: ${how}: ${line.length > MESSAGE_WIDTH ? `${line.slice(0, MESSAGE_WIDTH)}...` : line}`;
-}
-
-function verdictOf({ mutation, finding }: Outcome): string {
-  if (finding) return describe(finding);
-  return mutation.redundant ? "survives, as it may" : "SURVIVES";
-}
-
-function line(outcome: Outcome): string {
-  const { mutation, suite, seconds } = outcome;
-  return `${mutation.name.padEnd(40)} ${suite.padEnd(8)} ${seconds.toFixed(1).padStart(6)} s  ${verdictOf(outcome)}`;
-}
-
-async function plant(mutations: readonly Mutation[], options: Options): Promise<Outcome[]> {
-  const outcomes: Outcome[] = [];
-  const queue = [...mutations];
-  const work = async (tree: Tree): Promise<void> => {
-    for (let mutation = queue.shift(); mutation; mutation = queue.shift()) {
-      const suite = options.suite ?? mutation.suite;
-      const startedMs = performance.now();
-      const finding = await tree.during(mutation, () =>
-        hunt(tree.directory, suite, { ...options, tests: mutation.tests ?? [] }),
-      );
-      const outcome = { mutation, suite, finding, seconds: (performance.now() - startedMs) / 1000 };
-      outcomes.push(outcome);
-      console.log(line(outcome));
-    }
-  };
-  await Promise.all(trees.map(work));
-  return outcomes;
-}
-
-function summary(outcomes: readonly Outcome[]): number {
-  const survivors = outcomes.filter(({ finding, mutation }) => !finding && !mutation.redundant);
-  const redundant = outcomes.filter(({ finding, mutation }) => !finding && mutation.redundant);
-  const seconds = outcomes.reduce((sum, outcome) => sum + outcome.seconds, 0);
-  if (redundant.length > 0) console.log("\nredundant, defence in depth:");
-  for (const { mutation } of redundant) console.log(`  ${mutation.name}: ${mutation.redundant}`);
-  if (survivors.length > 0) console.log("\nuntested rules:");
-  for (const { mutation } of survivors) console.log(`  ${mutation.name}: ${mutation.rule}`);
-  const found = outcomes.length - survivors.length - redundant.length;
-  console.log(
-    `\n${outcomes.length} bugs planted: ${found} found, ${redundant.length} redundant, ${survivors.length} survive; ${seconds.toFixed(0)} s of hunting`,
-  );
-  return survivors.length;
-}
-
-async function main(): Promise<number> {
-  const { values } = parseArgs({
-    options: {
-      seeds: { type: "string", default: "2000" },
-      from: { type: "string", default: "1" },
-      workers: { type: "string", default: "2" },
-      only: { type: "string" },
-      suite: { type: "string" },
-      "no-control": { type: "boolean", default: false },
-      help: { type: "boolean", default: false },
-    },
+async function main(): Promise<boolean> {
+  const mutations = chosen();
+  const earlier = earlierOutcomes();
+  for (let left = Number(values.workers); left > 0; left--) hunters.push(new Hunter());
+  const all: Hunted[] = [];
+  await shareOut(mutations, async (hunter, mutation) => {
+    const outcome = earlier.get(mutation.name);
+    const settled = outcome && !survives({ mutation, outcome });
+    all.push({ mutation, outcome: settled ? outcome : await plant(hunter, mutation) });
   });
-  if (values.help) {
-    console.log(USAGE);
-    return 0;
-  }
-  const names = values.only?.split(",");
-  const mutations = PLANTED_BUGS.filter(({ name }) => !names || names.includes(name));
-  if (names && mutations.length !== names.length) throw new Error(`not all of these are known: ${values.only}`);
-  const suite = SUITES.find((known) => known === values.suite);
-  if (values.suite !== undefined && suite === undefined) throw new Error(`no suite ${values.suite}`);
-  const options: Options = { seeds: Number(values.seeds), from: Number(values.from), suite };
-  for (let left = Number(values.workers); left > 0; left--) trees.push(new Tree());
-  try {
-    const clean = values["no-control"] || (await control(trees[0] as Tree, mutations, options));
-    const survivors = clean ? summary(await plant(mutations, options)) : 1;
-    return survivors > 0 ? 1 : 0;
-  } finally {
-    cleanUp();
-  }
+  console.log(`\n${summaryOf(all)}`);
+  const clean = values["no-control"] || (await passesWithoutBugs(all));
+  return clean && !all.some(survives);
 }
 
-function cleanUp(): void {
-  for (const child of running) end(child);
-  for (const tree of trees) tree.remove();
-}
-
-for (const signal of ["SIGINT", "SIGTERM"] as const) {
-  process.once(signal, () => {
-    cleanUp();
-    process.exit(130);
-  });
-}
-process.exitCode = await main();
+process.once("exit", () => {
+  for (const hunter of hunters) hunter.close();
+});
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => process.exit(130));
+if (values.help) console.log(USAGE);
+process.exit(values.help || (await main()) ? 0 : 1);

@@ -3,8 +3,10 @@
  * exactly once in its file, so that a list that has fallen behind the code fails loudly and never tests nothing.
  */
 
-/** What looks for a planted bug; `hunt.ts` runs it seed after seed. */
-export type Suite = "core" | "targeted" | "scenario" | "world" | "unit";
+export const SUITES = ["core", "targeted", "scenario", "world", "unit"] as const;
+
+/** What looks for a planted bug: `hunt-tests.ts` runs "unit", and `hunt.ts` the others, seed after seed. */
+export type Suite = (typeof SUITES)[number];
 
 export interface Change {
   /** From the root of the repository. */
@@ -37,4 +39,8 @@ export function changed(text: string, change: Change): string {
     throw new Error(`${change.file}: found ${pieces.length - 1} times instead of once: ${change.find}`);
   }
   return pieces.join(change.replace);
+}
+
+export function filesOf({ changes }: Mutation): string[] {
+  return changes.map(({ file }) => file);
 }
