@@ -1,7 +1,7 @@
 /** Each release executes old levels like the release that brought them (docs/protocol.md section 9). */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { ENCRYPTION_LEVEL, ETCD_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../../../../protocol/levels.ts";
+import { ENCRYPTION_LEVEL, ETCD_LEVEL, REPAIRS_LEVEL, SPEED_LEVEL, STORE_LEVEL } from "../../../../protocol/levels.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
 import { Run } from "./script.ts";
@@ -21,9 +21,9 @@ test("9.1: at level 0 recorded batches have the results and the state that relea
   }
 });
 
-test("there are recordings of levels 1 to 4", () => {
+test("there are recordings of levels 1 to 5", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
-    expect.arrayContaining([REPAIRS_LEVEL, STORE_LEVEL, ENCRYPTION_LEVEL, ETCD_LEVEL]),
+    expect.arrayContaining([REPAIRS_LEVEL, STORE_LEVEL, ENCRYPTION_LEVEL, ETCD_LEVEL, SPEED_LEVEL]),
   );
 });
 
