@@ -198,11 +198,7 @@ const message = union({
   REPLY_MACS: [25, { ...place, instance: u53, macs: bytes({ max: BATCH_REQUESTS_MAX * AUTHENTICATOR_BYTES }) }],
   /** Tells the time on the sender's clock, in milliseconds since 1970. */
   CLOCK: [26, { ...place, wallMs: u53 }],
-  /**
-   * The leader names the passive members. They get no PROPOSE, WRITE or ACCEPT, and fetch the decided batches from the log of another
-   * member.
-   */
-  PASSIVE: [27, { ...place, members: list(u32, { max: REPLICAS_MAX }) }],
+  // 27 was PASSIVE. Releases of level 5 still send it on a link whose other end names this number, so it is never used again.
 });
 
 export type Message = Infer<typeof message>;

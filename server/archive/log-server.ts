@@ -9,7 +9,6 @@ import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/limits.ts
 import type { Certificate, HistoryProof, Message, MessageOf } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
 import type { InstanceRecord, Journal } from "../../storage/contract.ts";
-import { RecentLog } from "./recent-log.ts";
 
 /**
  * To find a certificate that proves a range of records, at most this many records after the range are read. Some records have no
@@ -44,7 +43,6 @@ function sendableCount(batches: readonly Uint8Array[]): number {
 }
 
 export class LogServer {
-  readonly recent = new RecentLog();
   readonly #journal: Journal;
   readonly #port: LogServerPort;
   readonly #serving = new Set<ReplicaId>();
@@ -76,10 +74,6 @@ export class LogServer {
    * batches if the log does not contain `from` any more.
    */
   async segment(from: number, upTo: number): Promise<MessageOf<"HISTORY">> {
-    const recent = this.recent.segment(from, upTo);
-    if (recent && sendableCount(recent.batches) === recent.batches.length) {
-      return { type: "HISTORY", ...this.#port.place(), from, ...recent };
-    }
     const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: HISTORY_BYTES_MAX };
     const found = await this.#journal.range({ from, to: upTo, ...limits });
     const records = found.slice(0, sendableCount(found.map((record) => record.batch)));

@@ -24,7 +24,7 @@ import type { InputOf } from "./contract.ts";
 import { LastBatch } from "./last-batch.ts";
 import type { Milestones } from "./milestones.ts";
 import { candidateOf, type Known, viewAfter } from "./proposal.ts";
-import { certifiedBatch, decidedRecord, learnedRecord } from "./records.ts";
+import { decidedRecord, learnedRecord } from "./records.ts";
 import type { Regency } from "./regency.ts";
 import type { RequestQueue } from "./request-queue.ts";
 import type { Start } from "./restart.ts";
@@ -270,9 +270,7 @@ export class Chain {
     // The driver executes the batch only after the effect `durable` (`#durable`).
     const { proposal } = decided.ballot;
     const envelopes = proposal?.candidate.digest === digest ? proposal.envelopes : [];
-    const certified =
-      this.#context.passive.length > 0 ? certifiedBatch(this.#context.view.id, decided.ballot, candidate) : null;
-    this.#context.emit({ type: "decide", decision: { instance, digest, batch, envelopes, certified } });
+    this.#context.emit({ type: "decide", decision: { instance, digest, batch, envelopes } });
     this.#previous = decided;
     this.#running = new RunningInstance({
       instance: instance + 1,

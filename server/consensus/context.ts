@@ -24,9 +24,6 @@ import type {
 /** The messages that a replica may send while it is not a member of the view. */
 const OBSERVERS_SAY: ReadonlySet<Message["type"]> = new Set(["FETCH_BATCH", "FETCH_HISTORY", "FETCH_OFFER", "BATCH"]);
 
-/** The messages that passive members do not get. */
-const VOTING: ReadonlySet<Message["type"]> = new Set(["PROPOSE", "WRITE", "ACCEPT"]);
-
 export interface ContextOptions {
   readonly view: View;
   readonly self: ReplicaId;
@@ -70,10 +67,6 @@ export class CoreContext {
   readonly foundingUpgrades: readonly Request[];
   #observes: boolean;
   readonly clocks: Clocks;
-  /**
-   * The members that get no PROPOSE, WRITE or ACCEPT, because they fetch the decided batches from the logs of others (passive-members.ts).
-   */
-  passive: readonly ReplicaId[] = [];
   nowUs = 0;
   /** The wall clock in milliseconds since 1970, corrected by the clocks of the other members if it is wrong. */
   wallMs = 0;
@@ -152,8 +145,7 @@ export class CoreContext {
 
   broadcast(message: Message): void {
     if (this.#observes && !OBSERVERS_SAY.has(message.type)) return;
-    const except = this.passive.length > 0 && VOTING.has(message.type) ? this.passive : null;
-    this.#effects.push(except ? { type: "broadcast", message, except } : { type: "broadcast", message });
+    this.#effects.push({ type: "broadcast", message });
   }
 
   /**

@@ -100,22 +100,13 @@ export interface Decision {
   readonly batch: Batch;
   /** The envelopes of the requests, as the leader proposed them. Empty if this replica did not get the batch in a proposal. */
   readonly envelopes: readonly Uint8Array[];
-  /** The batch for passive members, which will ask for it soon. Null if no member is passive, or if no certificate was verified here. */
-  readonly certified: CertifiedBatch | null;
-}
-
-/** The bytes of a batch, their SHA-256, and a verified write certificate for the batch. */
-export interface CertifiedBatch {
-  readonly bytes: Uint8Array;
-  readonly batchDigest: Digest;
-  readonly certificate: Certificate;
 }
 
 export type Effect =
   /** Send this message together with all other messages of the same step. */
   | { readonly type: "send"; readonly to: ReplicaId; readonly message: Message }
-  /** Send this message to all other members, but not to those in `except`. */
-  | { readonly type: "broadcast"; readonly message: Message; readonly except?: readonly ReplicaId[] }
+  /** Send this message to all other members. */
+  | { readonly type: "broadcast"; readonly message: Message }
   /** Write these records to the journal in one synced write. The input `journaled` answers this effect. */
   | { readonly type: "journal"; readonly ticket: Ticket; readonly records: readonly CoreRecord[] }
   /** Check these signatures. The input `verified` answers this effect, with the results in the order of the checks. */
@@ -199,13 +190,6 @@ export type Authenticate = (request: Request, envelope: Uint8Array) => Authentic
 /** Returns true if this request was executed or cancelled, so that the replicas do not have to order it any more. */
 export type Settled = (request: Request) => boolean;
 
-export interface PassiveOptions {
-  /** Members become passive only if at least this many instances were decided between two regular STATUS messages of the leader. */
-  readonly instancesMin: number;
-  /** The leader looks at the votes of all members for at least this long before it makes members passive. */
-  readonly lookMs: number;
-}
-
 /** Settings for the ordering of requests. Whatever their values are, correct replicas never decide different batches. */
 export interface ConsensusOptions {
   readonly batchRequestsMax: number;
@@ -227,8 +211,6 @@ export interface ConsensusOptions {
   readonly executionLagMax: number;
   /** If a replica with an empty state is behind by more instances than this, it fetches a checkpoint instead of the log. */
   readonly emptyLagMax: number;
-  /** When the leader makes members passive (passive-members.ts). Only tests set it. */
-  readonly passive?: PassiveOptions;
   /** If no replica can send the missing log, this replica waits for this time, and then asks for a checkpoint. The default is 0. */
   readonly outOfReachMs?: number;
 }

@@ -319,6 +319,27 @@ export class Ordering {
   }
 
   /**
+   * Counts a member's word that it has decided the running instance as its ACCEPT (section 4.4). If the member is correct, the batch is
+   * decided. If it lies, it could as well have sent an ACCEPT.
+   */
+  onStatus(from: ReplicaId, { decided, digest }: MessageOf<"STATUS">): void {
+    const { instance, ballot } = this.#running;
+    // Without a SYNC, a decision would count as a proof of the regency (`#proven`).
+    if (decided !== instance || !this.#regency.isSynced || this.#context.view.mode === "cft") return;
+    if (ballot.accepts.has(from)) return;
+    ballot.accepts.add({ sender: from, digest, signature: EMPTY, standing: "valid" });
+    this.progress();
+  }
+
+  /** True if this replica has decided the last instance without sending an ACCEPT, and nothing shows that the others could do the same. */
+  get owesAccept(): boolean {
+    const ballot = this.chain.previous?.ballot;
+    if (!ballot || ballot.certification || this.#running.ballot.proposal) return false;
+    const { mode, quorum } = this.#context.view;
+    return mode === "bft" && ballot.accepts.count(this.chain.lastDecided.digest) >= quorum;
+  }
+
+  /**
    * Reports the leader if the votes are so divided that no batch can get a quorum. Then the leader, or the voters, told different things to
    * different replicas.
    */

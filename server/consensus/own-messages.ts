@@ -10,7 +10,7 @@
  */
 import { EMPTY } from "../../protocol/bytes.ts";
 import { assert, isRejection } from "../../protocol/errors.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import { leaderOf, type ReplicaId } from "../../protocol/view.ts";
 import type { Chain } from "./chain.ts";
 import type { CoreContext } from "./context.ts";
 import { isOrderingMessage, type OrderingMessage } from "./future-messages.ts";
@@ -30,6 +30,8 @@ export class OwnMessages {
   readonly #recollection: Recollection;
   /** This replica's ACCEPT for the last decided instance. Others may still need it. */
   #lastAccept: Accept | null = null;
+  /** Its PROPOSE and WRITE for that instance. A member that missed them may be the last one whose ACCEPT the others lack. */
+  #lastVotes: readonly OrderingMessage[] = [];
   /** The messages of the clean-stop record, which must be sent again. */
   #restored: readonly OrderingMessage[] = [];
 
@@ -62,21 +64,23 @@ export class OwnMessages {
     if (instance === this.#chain.lastDecided.instance) this.#lastAccept = accept;
   }
 
-  decided({ ballot }: RunningInstance): void {
+  decided({ ballot, instance }: RunningInstance): void {
+    const { view, self } = this.#context;
+    const proposed = leaderOf(view, ballot.regency, instance) === self ? ballot.proposal?.message : null;
+    this.#lastVotes = [proposed, ballot.ownWrite].filter((message) => !!message);
     this.#lastAccept = ballot.ownAccept;
   }
 
   /** Call this when another regency is installed. Messages of the old regency are not sent again. */
   regencyInstalled(): void {
     this.#lastAccept = null;
+    this.#lastVotes = [];
     this.#restored = [];
   }
 
-  /**
-   * Sends this replica's messages of the instances `voted`, and its ACCEPT of the last decided instance, to a replica whose connection was
-   * interrupted.
-   */
+  /** Sends this replica's messages of the last decided instance and of the instances `voted` to a replica whose link was interrupted. */
   resend(to: ReplicaId, voted: readonly RunningInstance[]): void {
+    for (const message of this.#lastVotes) this.#context.send(to, message);
     if (this.#lastAccept) this.#context.send(to, this.#lastAccept);
     for (const { ballot } of voted) {
       const { proposal, ownWrite, ownAccept } = ballot;

@@ -2,8 +2,8 @@
 import type { Digest } from "../../protocol/bytes.ts";
 import { type Certificate, type MessageOf, statusStatement, writeStatement } from "../../protocol/messages.ts";
 import type { CoreContext } from "./context.ts";
-import type { CertifiedBatch, CoreRecord, SignatureCheck } from "./contract.ts";
-import type { Ballot, Candidate, Certification } from "./running-instance.ts";
+import type { CoreRecord, SignatureCheck } from "./contract.ts";
+import type { Candidate, Certification } from "./running-instance.ts";
 import type { Vote } from "./votes.ts";
 
 interface Place {
@@ -18,14 +18,6 @@ export function certificateOf(
 ): Certificate {
   const signed = votes.map((vote) => ({ replica: vote.sender, signature: vote.signature }));
   return { view, regency, instance, digest, votes: signed };
-}
-
-/** Returns the batch with the certificate of this ballot. Returns null if the ballot has no verified certificate for this batch. */
-export function certifiedBatch(view: number, ballot: Ballot, candidate: Candidate): CertifiedBatch | null {
-  const { certification, regency } = ballot;
-  const { digest, bytes, batchDigest } = candidate;
-  if (!certification?.verified || certification.digest !== digest) return null;
-  return { bytes, batchDigest, certificate: certificateOf({ view, regency }, certification) };
 }
 
 /** Returns the accept record: the batch and its write certificate. It must be on disk before the ACCEPT is sent. */

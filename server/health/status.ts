@@ -18,6 +18,7 @@ import type { Links } from "../network/contract.ts";
 import type { Metrics } from "../network/metrics.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import { standardError } from "../ports/log-output.ts";
+import { abstentionIn } from "../recovery/claims.ts";
 import type { Heap } from "../replica/heap.ts";
 import type { KeptHistory } from "../service/store/contract.ts";
 import type { SnapshotAccess } from "../snapshot/access.ts";
@@ -248,7 +249,7 @@ export class Health implements AdminRoutes {
         replica: id,
         connected: connected.has(id),
         decided: status?.decided ?? null,
-        abstainingUntil: status?.abstainingUntil ?? null,
+        abstainingUntil: status ? abstentionIn(status) : null,
         queuedBytes: links?.queuedBytes(id) ?? 0,
       };
     });

@@ -17,17 +17,16 @@ export function say(links: Links | null, peers: readonly ReplicaId[], message: M
 }
 
 /**
- * Sends a message to all other members, but not to those in `except`. A STATUS message goes to all connected replicas, because future and
+ * Sends a message to all other members. A STATUS message goes to all connected replicas, because future and
  * former members need it to follow the cluster.
  */
 export function broadcast(
   links: Links | null,
   { cluster, self }: { readonly cluster: { readonly view: View }; readonly self: ReplicaId },
   message: Message,
-  except: readonly ReplicaId[] = [],
 ): void {
   const { view } = cluster;
-  const ids = view.members.map(({ id }) => id).filter((id) => id !== self && !except.includes(id));
+  const ids = view.members.map(({ id }) => id).filter((id) => id !== self);
   if (message.type === "STATUS") ids.push(...(links?.connected() ?? []).filter((id) => !memberOf(view, id)));
   say(links, ids, message);
 }

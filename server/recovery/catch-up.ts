@@ -45,16 +45,6 @@ import {
 const SMALL_GAP = 8;
 /** How long this replica waits before it asks for only a few missing instances. */
 const PATIENCE_US = 300_000;
-/** A passive replica counts as behind only if more than this many instances are missing. */
-const FOLLOWING_GAP = 1_024;
-/**
- * A passive replica asks for the log at most once in this time, because one certificate proves many batches. If more instances than
- * `FOLLOWING_PART` are missing, the replica asks immediately.
- */
-const FOLLOWING_PAUSE_US = 100_000;
-const FOLLOWING_PART = 256;
-/** A passive replica waits this long before it asks for the newest batch, because only the next batch proves the newest one. */
-const FOLLOWING_PATIENCE_US = 50_000;
 /**
  * A replica with an empty state first waits for a STATUS of 2f+1 members, which show whether it needs a checkpoint instead of the log.
  * After this time, it asks for the log even if fewer members have sent a STATUS.
@@ -82,10 +72,6 @@ export interface CatchUpPort extends OtherHistoriesPort {
    * wait. The time is longer if an earlier transfer found no checkpoint.
    */
   readonly outOfReachUs: number;
-  /** True while the other members decide without this replica's votes. -> `PassiveMembers.isPassive` */
-  isPassive(): boolean;
-  /** True while this replica is passive, and for a short time after that. -> `PassiveMembers.follows` */
-  follows(): boolean;
   nowUs(): number;
   regency(): number;
   /** Returns the last instance that this replica has decided, and its history digest. -> `Chain.lastDecided` */
@@ -131,7 +117,6 @@ export class CatchUp {
   #end: HistoryPoint | null = null;
   #verifying = 0;
   #lastAsked: ReplicaId = -1;
-  #askedUs = Number.NEGATIVE_INFINITY;
   /**
    * The time of this replica's last decision. If this was a short time ago, this replica may still decide the few missing instances by
    * votes.
@@ -165,8 +150,7 @@ export class CatchUp {
 
   /** True if W members claim to be far ahead of this replica. At least one of these members is correct. */
   get behind(): boolean {
-    const gap = this.#port.follows() ? FOLLOWING_GAP : SMALL_GAP;
-    return this.#claims.credible > this.#port.position().instance + gap;
+    return this.#claims.credible > this.#port.position().instance + SMALL_GAP;
   }
 
   get progress(): LogProgress | null {
@@ -196,11 +180,6 @@ export class CatchUp {
 
   statusOf(replica: ReplicaId): Status | undefined {
     return this.#claims.statuses.get(replica);
-  }
-
-  /** Returns the newest STATUS of this member; null if it came before `sinceUs`. */
-  recentStatus(replica: ReplicaId, sinceUs: number): Status | null {
-    return this.#claims.recent(replica, sinceUs);
   }
 
   /** Returns how many members have said since `sinceUs` that they have decided nothing above this instance. */
@@ -287,20 +266,14 @@ export class CatchUp {
     if (gap <= 0 || this.#port.busy() || this.#isBeyondReach(instance)) return;
     const nowUs = this.#port.nowUs();
     if (this.#awaitsClaims(instance, nowUs)) return;
-    const follows = this.#port.follows();
-    if (nowUs - this.#movedUs < patienceUs(gap, follows)) return;
-    if (this.#port.isPassive() && gap <= FOLLOWING_PART && nowUs - this.#askedUs < FOLLOWING_PAUSE_US) return;
-    // Each batch is proven only by the next batch, so the newest batch cannot be proven yet. A replica that is passive, or was passive a
-    // short time ago, does not ask for the newest batch while earlier batches are missing.
-    const last = follows && gap > 1 ? this.highestClaim - 1 : instance + AHEAD_MAX;
+    if (gap <= SMALL_GAP && nowUs - this.#movedUs < PATIENCE_US) return;
     for (;;) {
       const from = this.#nextWanted(instance);
-      if (from > last || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;
+      if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;
       const source = this.#nextSource(from);
       if (source === null) return;
-      const to = Math.min(from + RANGE_INSTANCES - 1, follows ? last : Number.POSITIVE_INFINITY);
+      const to = from + RANGE_INSTANCES - 1;
       this.#lastAsked = source;
-      this.#askedUs = nowUs;
       this.#requests.ask(source, { view: this.#port.view.id, regency: this.#port.regency() }, { from, to });
     }
   }
@@ -383,10 +356,7 @@ export class CatchUp {
   // ---- answers
 
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): Rejection | null {
-    const asked = this.#requests.open.get(from);
     if (!this.#requests.answered(from, message.from)) return null;
-    // If the answer had no room for all requested batches, a passive replica asks for the remaining batches immediately.
-    if (asked && message.from + message.batches.length <= asked.to) this.#askedUs = Number.NEGATIVE_INFINITY;
     if (message.batches.length === 0) {
       this.#lacks.set(from, message.from);
       this.#ask();
@@ -478,9 +448,7 @@ export class CatchUp {
     const batches = segment.batches.slice(skipped, proven);
     if (batches.length === 0) {
       this.#segments.delete(segment.from);
-      // A passive replica often asks for an instance before its proof exists, so it soon asks the same member again.
-      const backOffUs = this.#port.follows() ? FOLLOWING_PATIENCE_US : undefined;
-      if (!this.#proveByStatus(segment)) this.#requests.avoid(source, backOffUs);
+      if (!this.#proveByStatus(segment)) this.#requests.avoid(source);
       return false;
     }
     if (this.#course) for (const { bytes } of batches) this.#course.bytes += bytes.length;
@@ -525,10 +493,4 @@ export class CatchUp {
     }
     return false;
   }
-}
-
-/** Returns how long this replica waits after its last decision before it asks for `gap` missing instances. */
-function patienceUs(gap: number, follows: boolean): number {
-  if (follows) return gap === 1 ? FOLLOWING_PATIENCE_US : 0;
-  return gap <= SMALL_GAP ? PATIENCE_US : 0;
 }

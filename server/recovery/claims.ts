@@ -12,6 +12,11 @@ const FRESH_US = 5_000_000;
 /** A correct member abstains only in instances that are at most this far above the last decided instance. */
 const ABSTENTION_AHEAD_MAX = 64;
 
+/** The instance up to which a member says that it abstains, or 0 if it has decided that instance already. */
+export function abstentionIn({ abstainingUntil, decided }: Status): number {
+  return abstainingUntil > decided ? abstainingUntil : 0;
+}
+
 export class Claims {
   readonly statuses = new Map<ReplicaId, Status>();
   readonly #heardUs = new Map<ReplicaId, number>();
@@ -32,13 +37,6 @@ export class Claims {
     this.statuses.set(from, status);
     this.#heardUs.set(from, nowUs);
     this.#heights = null;
-  }
-
-  /** Returns the newest STATUS of this member; null if it came before `sinceUs`. */
-  recent(replica: ReplicaId, sinceUs: number): Status | null {
-    return (this.#heardUs.get(replica) ?? Number.NEGATIVE_INFINITY) >= sinceUs
-      ? (this.statuses.get(replica) ?? null)
-      : null;
   }
 
   raise(replica: ReplicaId, decided: number): void {

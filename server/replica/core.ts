@@ -5,6 +5,7 @@
  */
 import { holdsUpgrade } from "../../protocol/batch.ts";
 import { assert, assertNever, type Rejection, reject } from "../../protocol/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/levels.ts";
 import { STATUS_INSTANCES_MAX } from "../../protocol/limits.ts";
 import type { Message, MessageOf } from "../../protocol/messages.ts";
 import type { Position } from "../../protocol/position.ts";
@@ -18,7 +19,6 @@ import { LeaderRecord, type LedInstance } from "../consensus/leader-record.ts";
 import { LeaderWatch } from "../consensus/leader-watch.ts";
 import { Milestones } from "../consensus/milestones.ts";
 import { Ordering } from "../consensus/ordering.ts";
-import { PassiveMembers } from "../consensus/passive-members.ts";
 import { Recollection } from "../consensus/recollection.ts";
 import { statusMessage } from "../consensus/records.ts";
 import { Regency } from "../consensus/regency.ts";
@@ -79,7 +79,6 @@ export class Core {
   readonly #vouching: Vouching;
   readonly #care: Care;
   readonly #wakeTime: WakeTime;
-  readonly #passive: PassiveMembers;
   readonly #recollection: Recollection;
   readonly #serving: Serving;
   readonly #provenEnd: ProvenEnd;
@@ -124,16 +123,6 @@ export class Core {
     this.#vouching = new Vouching(context, this.queue, regency, voices, this.#ordering);
     this.#care = new Care(context, this.queue, this.#vouching, options.carefulUntilUs ?? Number.NEGATIVE_INFINITY);
     this.#forwarding = new Forwarding(context, this.queue, regency, voices, this.#ordering, this.#vouching);
-    this.#passive = new PassiveMembers(context, regency, {
-      leads: () => this.leads && !this.#care.active,
-      lastDecided: () => this.lastDecided,
-      status: () => this.#status(),
-      recentStatusOf: (member, sinceUs) => this.#catchUp.recentStatus(member, sinceUs),
-      resume: (member) => {
-        context.send(member, this.#status());
-        this.#ordering.resend(member);
-      },
-    });
     this.#catchUp = new CatchUp({
       view: context.view,
       viewAt: context.viewAt,
@@ -143,8 +132,6 @@ export class Core {
       regency: () => this.#regency.number,
       position: () => this.#ordering.chain.lastDecided,
       busy: () => this.#ordering.chain.executionLags,
-      isPassive: () => this.#passive.isPassive,
-      follows: () => this.#passive.follows,
       send: (to, message) => context.send(to, message),
       verify: (checks, then) => context.verify(checks, then),
       learn: (batches, certificate) => {
@@ -168,10 +155,7 @@ export class Core {
       this.#care,
       this.#catchUp,
       start,
-      (failed) => {
-        this.#passive.regencyInstalled();
-        this.#leaderWatch.regencyInstalled(failed);
-      },
+      (failed) => this.#leaderWatch.regencyInstalled(failed),
     );
     this.#leaderWatch = new LeaderWatch(context, this.#suspicion, {
       queue: this.queue,
@@ -208,7 +192,7 @@ export class Core {
       lastDecided: this.#ordering.chain.lastDecided,
       abstainingUntil: this.#ordering.permission.abstainingUntil,
       holding: this.#ordering.holding,
-      catchingUp: this.#catchUp.active && !this.#passive.follows,
+      catchingUp: this.#catchUp.active,
       forgotten: this.#recollection.forgotten !== null,
       heard: this.#recollection.heard,
       pendingRequests: this.queue.pending,
@@ -268,11 +252,6 @@ export class Core {
   /** True if this replica is the leader and may propose. */
   get leads(): boolean {
     return this.#regency.isSynced && this.leader === this.#context.self;
-  }
-
-  /** True if this replica is a passive member, or was one a short time ago: then the other members decide without its votes. */
-  get follows(): boolean {
-    return this.#passive.follows;
   }
 
   /** Takes one input and returns all its effects. It must not be called while another call still runs. */
@@ -378,6 +357,7 @@ export class Core {
       case "SIGNED_ACCEPT":
         return this.#ordering.receive(from, message);
       case "STATUS":
+        this.#ordering.onStatus(from, message);
         this.#catchUp.onStatus(from, message);
         this.#synchronization.onStatuses(this.#catchUp.statuses);
         return null;
@@ -387,9 +367,6 @@ export class Core {
         return null;
       case "CLOCK":
         this.#context.clocks.heard(from, message.wallMs, this.#context.nowUs);
-        return null;
-      case "PASSIVE":
-        if (from === this.leader) this.#passive.receive(from, message);
         return null;
       case "ASK":
         this.#vouching.onAsk(from);
@@ -478,19 +455,18 @@ export class Core {
     const { nowUs, options } = this.#context;
     const intervalUs = options.statusIntervalMs * 1000;
     const due = nowUs - this.#statusAtUs >= intervalUs;
-    if (due || this.lastDecided - this.#statusInstance >= STATUS_INSTANCES_MAX) {
+    const untold = this.lastDecided - this.#statusInstance;
+    if (due || untold >= STATUS_INSTANCES_MAX || (untold > 0 && this.#ordering.owesAccept)) {
       this.#statusAtUs = nowUs;
       this.#statusInstance = this.lastDecided;
       this.#context.broadcast(this.#status());
       if (due) this.#care.heartbeat();
-      if (due) this.#passive.heartbeat();
       if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.wantEmptyBatch();
     }
     if (this.#context.clocks.isDue(nowUs)) this.#context.tellClock(this.#regency.durable);
     if (this.#timersDue) this.#timers();
     this.#vouching.tick();
     this.#wakeTime.tick();
-    this.#passive.tellPosition();
     this.#ordering.propose();
     // Every tick sets the next timer. Otherwise, if a timer fires slightly too early and nothing is due yet, no other timer would follow.
     this.#context.emit({ type: "wake", atUs: this.#statusAtUs + intervalUs });
@@ -514,7 +490,6 @@ export class Core {
   #timers(): void {
     const { nowUs } = this.#context;
     this.#timersAtUs = nowUs;
-    this.#passive.tick(this.#ordering.proposedSinceUs);
     this.#recollection.tick();
     this.#catchUp.tick();
     this.#ordering.tick();
@@ -546,7 +521,6 @@ export class Core {
   /** Called when ordering has decided an instance. It may be the last one of the view. */
   #onDecided(led: LedInstance | null): void {
     this.#leaderWatch.decided(led);
-    if (led) this.#passive.decided(this.#ordering.chain.previous);
     this.#provenEnd.onDecided();
   }
 
@@ -561,8 +535,11 @@ export class Core {
 
   #status(): MessageOf<"STATUS"> {
     const { chain, permission } = this.#ordering;
-    const { abstainingUntil } = permission;
     const { instance: decided, digest } = chain.lastDecided;
+    // A leader of the level 5 release leaves members out of the votes unless one of them abstains. Instance 1 is decided, so abstaining in it
+    // is true and has no other effect (docs/decisions/067).
+    const everybodyVotes = decided > 0 && this.#context.level() < HARDENING_LEVEL ? 1 : 0;
+    const abstainingUntil = Math.max(permission.abstainingUntil, everybodyVotes);
     return statusMessage(this.#context, { regency: this.#regency.durable, decided, digest, abstainingUntil });
   }
 }

@@ -359,7 +359,7 @@ export class Driver {
         return;
       case "broadcast":
         this.steps.sent(effect.message);
-        broadcast(this.#links, this.#parts, effect.message, effect.except);
+        broadcast(this.#links, this.#parts, effect.message);
         return;
       case "journal":
         this.#journal(effect.ticket, effect.records);
@@ -374,7 +374,6 @@ export class Driver {
       }
       case "decide":
         this.steps.decided(effect.decision);
-        this.archive.log.recent.decided(effect.decision.certified);
         this.#execution.decided(effect.decision);
         return;
       case "durable":
@@ -502,8 +501,8 @@ export class Driver {
    * sends only its MACs, to the leader.
    */
   #reply({ batch: { instance }, replies, envelopes }: Executed): void {
-    const { leader, regency, follows } = this.core;
-    const macs = this.intake.replies.executed({ instance, replies, envelopes, leader, follows }, this.#gateway);
+    const { leader, regency } = this.core;
+    const macs = this.intake.replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
     const { id: view } = this.#parts.cluster.view;
     if (macs) say(this.#links, [leader], { type: "REPLY_MACS", view, regency, instance, macs });
   }

@@ -44,11 +44,6 @@ interface ExecutedReplies {
   readonly replies: readonly OrderedReply[];
   readonly envelopes: readonly Uint8Array[];
   readonly leader: ReplicaId;
-  /**
-   * True if this replica is a passive member, or was one a short time ago. Then it answers only the requests that it has received, and the
-   * other replicas answer the rest.
-   */
-  readonly follows?: boolean;
 }
 
 /** The fields of a request that its answer needs. */
@@ -82,7 +77,7 @@ export class Replies {
    * leader.
    */
   executed(
-    { instance, replies, envelopes, leader, follows }: ExecutedReplies,
+    { instance, replies, envelopes, leader }: ExecutedReplies,
     gateway: Pick<Gateway, "connectionOf"> | null,
   ): Uint8Array | null {
     this.#gateway = gateway;
@@ -91,7 +86,6 @@ export class Replies {
     for (let place = 0; place < replies.length; place++) {
       const reply = replies[place] as OrderedReply;
       if (!this.#parts.hooks.leaves(reply, { repeated: false })) continue;
-      if (follows && !envelopes[place] && !this.#replica.core.queue.askedHere(reply.request.key)) continue;
       if (this.#isCollected(reply, envelopes[place])) {
         collected ??= new Array<OrderedReply | null>(replies.length).fill(null);
         collected[place] = reply;

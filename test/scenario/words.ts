@@ -3,6 +3,7 @@
 import type { Certificate, Message } from "../../protocol/messages.ts";
 import { decodeRequest } from "../../protocol/request.ts";
 import type { CoreRecord, Effect } from "../../server/consensus/contract.ts";
+import { abstentionIn } from "../../server/recovery/claims.ts";
 import { fastCrypto } from "../simulation/fast-crypto.ts";
 import type { Names } from "./names.ts";
 
@@ -28,15 +29,13 @@ export function messageWords(names: Names, message: Message): string {
     case "SIGNED_ACCEPT":
       return `${type} r${regency} i${message.instance} ${names.digest(message.digest)}`;
     case "STATUS": {
-      const abstaining = message.abstainingUntil > 0 ? `, abstains until i${message.abstainingUntil}` : "";
+      const abstaining = abstentionIn(message) > 0 ? `, abstains until i${message.abstainingUntil}` : "";
       return `${type} r${regency} decided i${message.decided} ${names.digest(message.digest)}${abstaining}`;
     }
     case "REPLY_MACS":
       return `${type} i${message.instance}`;
     case "CLOCK":
       return `${type} ${message.wallMs}`;
-    case "PASSIVE":
-      return `${type} ${message.members.join(" ")}`;
     case "FORWARD":
       return `${type} ${names.request(decodeRequest(fastCrypto, message.request).digest)}`;
     case "ASK":

@@ -17,7 +17,6 @@ import type {
   Input,
   JournaledInstance,
   OfferFacts,
-  PassiveOptions,
   SignatureCheck,
 } from "../../server/consensus/contract.ts";
 import type { ResultCosts } from "../../server/consensus/debts.ts";
@@ -55,8 +54,6 @@ export interface ClusterOptions {
   /** Is this request's authenticator good at this replica, or which signature has to be? Default: yes. */
   readonly authentic?: (replica: number, request: Request, envelope: Uint8Array) => boolean | SignatureCheck;
   readonly requestTimeoutMs?: number;
-  /** When members become passive. Default: as in a release. */
-  readonly passive?: PassiveOptions | undefined;
   /** Instances per leader: the malicious fault model. */
   readonly rotation?: number;
   /** Do replicas ask what the others remember of them, before they vote? Default: no. */
@@ -142,8 +139,7 @@ export class CoreCluster {
     const foundingUpgrades = this.#options.foundingUpgrades?.(id) ?? [];
     const levels = { levelNewest, level, foundingUpgrades };
     const { wakeMs = () => null } = this.#options;
-    const { passive } = this.#options;
-    return boot({ view: this.view, id, slot, disk, authenticate, requestTimeoutMs, passive, hear, wakeMs, ...levels });
+    return boot({ view: this.view, id, slot, disk, authenticate, requestTimeoutMs, hear, wakeMs, ...levels });
   }
 
   /** Correct, and the only one of its identity: what it does is held against the product. */
@@ -208,7 +204,7 @@ export class CoreCluster {
         this.#postTo(replica, (id) => id === effect.to, effect.message);
         return;
       case "broadcast":
-        this.#postTo(replica, (id) => !effect.except?.includes(id), effect.message);
+        this.#postTo(replica, () => true, effect.message);
         return;
       case "journal":
         this.#checkContiguous(replica, effect.records);

@@ -9,7 +9,7 @@ import { certificateChecks } from "../../protocol/certificate.ts";
 import type { Position } from "../../protocol/position.ts";
 import { encodeEnvelope, type Request } from "../../protocol/request.ts";
 import { faultsTolerated, type Mode, type View, viewOf } from "../../protocol/view.ts";
-import type { Authentication, CoreRecord, JournaledInstance, PassiveOptions } from "../../server/consensus/contract.ts";
+import type { Authentication, CoreRecord, JournaledInstance } from "../../server/consensus/contract.ts";
 import { decidedInstance, type Forgotten, startOf } from "../../server/consensus/restart.ts";
 import { Core } from "../../server/replica/core.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
@@ -116,7 +116,6 @@ export interface BootOptions {
   readonly disk: Disk;
   readonly authenticate: (request: Request, envelope: Uint8Array) => Authentication;
   readonly requestTimeoutMs: number;
-  readonly passive?: PassiveOptions | undefined;
   /** How many others must say what they remember of it. */
   readonly hear: number;
   /** The newest level that it knows. */
@@ -193,7 +192,6 @@ export function boot(options: BootOptions): SimulatedReplica {
         statusIntervalMs: 250,
         executionLagMax: 16,
         emptyLagMax: Number.POSITIVE_INFINITY,
-        ...(options.passive ? { passive: options.passive } : {}),
       },
     },
     start,

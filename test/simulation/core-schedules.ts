@@ -19,7 +19,6 @@ import { type CorePlan, drawCorePlan } from "./core-plan.ts";
 import { CLUSTER, coreView, GENESIS, type SimulatedReplica, signerOf } from "./core-replica.ts";
 import { CoreTrace } from "./core-trace.ts";
 import { fastCrypto } from "./fast-crypto.ts";
-import { drawPassive } from "./plan.ts";
 import { type Piece, ScheduleRandom, scheduleName } from "./schedule-random.ts";
 
 /** Low, so that regencies change often: in virtual time it costs nothing. */
@@ -114,7 +113,6 @@ class ScheduleRun {
       seed,
       random: this.#random,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      passive: drawPassive(seed).passive,
       attackers,
       authentic: this.#clients.authentic,
       observers,

@@ -100,8 +100,6 @@ const SMALL_BATCH_BYTES = 256;
 /** The same. */
 const CROWDED_SALT = 0xc218;
 const CLOCKS_SALT = 0xdef0;
-/** Chosen so that no seed that is kept draws it. */
-const PASSIVE_SALT = 0x12c37;
 
 const RELEASE_SALT = 0x7e1ea5e;
 const RELEASED_SHARE = 0.88;
@@ -140,7 +138,7 @@ export function drawOddPlan(seed: number): Plan {
   const checkpointPeriod = Math.max(plan.checkpointPeriod, leastPeriod(plan.n + joining));
   const strangers = !plan.rights && seeded(seed ^ STRANGERS_SALT).chance(0.3);
   const batchBytesMax = hasSmallBatches(seed) ? SMALL_BATCH_BYTES : plan.consensus.batchBytesMax;
-  const consensus = { ...plan.consensus, batchBytesMax, ...drawPassive(seed) };
+  const consensus = { ...plan.consensus, batchBytesMax };
   const signedRequests = plan.signedRequests || rotation > 0;
   const clockJumps = drawClockJumps(seed, plan);
   const upgradeUs = drawUpgrade(seed, plan);
@@ -160,12 +158,6 @@ function drawStore(seed: number, { safetyUs }: Plan): number | null {
 function drawUpgrade(seed: number, { safetyUs }: Plan): number | null {
   const random = seeded(seed ^ LEVELS_SALT);
   return random.chance(0.25) ? random.next() * safetyUs : null;
-}
-
-/** In three of ten worlds, members become passive although few instances are decided. */
-export function drawPassive(seed: number): Pick<ConsensusOptions, "passive"> {
-  const random = seeded(seed ^ PASSIVE_SALT);
-  return random.chance(0.3) ? { passive: { instancesMin: random.pick([0, 1]), lookMs: random.pick([0, 300]) } } : {};
 }
 
 function hasSmallBatches(seed: number): boolean {

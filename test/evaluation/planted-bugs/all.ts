@@ -3,6 +3,7 @@ import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
+import { FOLLOWER_BUGS } from "./followers.ts";
 import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
 import { LEASE_BUGS } from "./leases.ts";
 import { LEVEL_BUGS } from "./levels.ts";
@@ -10,7 +11,6 @@ import { LIVENESS_BUGS } from "./liveness.ts";
 import { LOAD_BUGS } from "./load.ts";
 import type { Mutation } from "./mutation.ts";
 import { ONE_ANSWER_BUGS } from "./one-answer.ts";
-import { PASSIVE_BUGS } from "./passive.ts";
 import { RECOVERY_BUGS } from "./recovery.ts";
 import { RESTART_BUGS } from "./restart.ts";
 import { RIGHTS_BUGS } from "./rights.ts";
@@ -50,7 +50,6 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...LEASE_BUGS,
   ...ADMINISTRATOR_BUGS,
   ...ADDRESS_BUGS,
-  ...PASSIVE_BUGS,
   ...VOUCHING_BUGS,
   ...ONE_ANSWER_BUGS,
   ...STORAGE_BUGS,
@@ -59,5 +58,6 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...WATCH_BUGS,
   ...CLIENT_WATCH_BUGS,
   ...ENCRYPTION_BUGS,
+  ...FOLLOWER_BUGS,
   ...GATEWAY_THREAD_BUGS,
 ];

@@ -165,7 +165,7 @@ export const RESTART_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: CATCH_UP,
-        find: "if (!this.#proveByStatus(segment)) this.#requests.avoid(source, backOffUs);",
+        find: "if (!this.#proveByStatus(segment)) this.#requests.avoid(source);",
         replace: "this.#port.learn(segment.batches.slice(skipped));",
       },
     ],

@@ -124,13 +124,6 @@ class Habit {
   }
 }
 
-/** A leader that lies names other passive members to each replica. */
-function falsePassive({ others, random }: Liar, outgoing: Outgoing): Outgoing {
-  const { message } = outgoing;
-  if (message.type !== "PASSIVE" || random.chance(0.5)) return outgoing;
-  return { ...outgoing, message: { ...message, members: others.filter(() => random.chance(0.4)) } };
-}
-
 export interface AttackerOptions {
   readonly self: ReplicaId;
   readonly sign: Sign;
@@ -158,7 +151,7 @@ export function attackerOf({ self, sign, guild, random, character }: AttackerOpt
   return {
     rewrite(outgoing) {
       guild.see(self, outgoing.message);
-      let sent: readonly Outgoing[] = [falsePassive(liar, outgoing)];
+      let sent: readonly Outgoing[] = [outgoing];
       for (const habit of habits) {
         sent = sent.flatMap((one) => habit.rewrite(one)).slice(0, MULTIPLIED_MAX);
       }

@@ -57,31 +57,27 @@ describe("4.7: the proof of a piece of the log", () => {
   });
 });
 
-it.each(["journal", "memory"])(
-  "9.9: an answer from the %s ends between an UPGRADE and a QBT3 batch",
-  async (source) => {
-    const journal = new MemoryJournal();
-    journal.grow(LAST);
-    journal.digestAt = async (instance) => journal.records[instance - 1]?.digest ?? null;
-    const port = { place: () => ({ view: 0, regency: 0 }), send() {}, holds: async () => true, failed() {} };
-    const server = new LogServer(journal, port);
-    journal.records = journal.records.map((record) => {
-      const { view, instance, regency, digest, batchDigest } = record;
-      const batch = encodeBatch({
-        instance,
-        timestampMs: 1,
-        requests: [],
-        upgrades: instance === 4,
-        outlined: instance > 5,
-      });
-      const certificate: Certificate = { view, instance, regency, digest, votes: [] };
-      if (source === "memory") server.recent.decided({ bytes: batch, batchDigest, certificate });
-      return { ...record, batch, certificate };
+it("9.9: an answer ends between an UPGRADE and a QBT3 batch", async () => {
+  const journal = new MemoryJournal();
+  journal.grow(LAST);
+  journal.digestAt = async (instance) => journal.records[instance - 1]?.digest ?? null;
+  const port = { place: () => ({ view: 0, regency: 0 }), send() {}, holds: async () => true, failed() {} };
+  const server = new LogServer(journal, port);
+  journal.records = journal.records.map((record) => {
+    const { view, instance, regency, digest } = record;
+    const batch = encodeBatch({
+      instance,
+      timestampMs: 1,
+      requests: [],
+      upgrades: instance === 4,
+      outlined: instance > 5,
     });
-    const across = await server.segment(2, 8);
-    expect(across.batches).toHaveLength(4);
-    expect(placeOf(across.proof, journal)).toEqual({ instance: 6, links: 1 });
-    expect((await server.segment(5, 8)).batches).toHaveLength(4);
-    expect((await server.segment(2, 5)).batches).toHaveLength(4);
-  },
-);
+    const certificate: Certificate = { view, instance, regency, digest, votes: [] };
+    return { ...record, batch, certificate };
+  });
+  const across = await server.segment(2, 8);
+  expect(across.batches).toHaveLength(4);
+  expect(placeOf(across.proof, journal)).toEqual({ instance: 6, links: 1 });
+  expect((await server.segment(5, 8)).batches).toHaveLength(4);
+  expect((await server.segment(2, 5)).batches).toHaveLength(4);
+});

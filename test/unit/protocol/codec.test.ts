@@ -100,7 +100,6 @@ const messages: fc.Arbitrary<Message> = fc.oneof(
     chunk: bytes(80),
   }),
   fc.record({ type: fc.constant("ROOT" as const), ...place, instance: whole, root: digest, signature }),
-  fc.record({ type: fc.constant("PASSIVE" as const), ...place, members: fc.array(fc.nat(), { maxLength: 8 }) }),
   fc.record({ type: fc.constant("REPLY_MACS" as const), ...place, instance: whole, macs: bytes(80) }),
 );
 

@@ -30,8 +30,6 @@ function givesUpAfter(outOfReachUs: number, untilUs: number): number | null {
     regency: () => 0,
     position: () => ({ instance: 5, digest: DIGEST }),
     busy: () => false,
-    isPassive: () => false,
-    follows: () => false,
     send: (to: number, message: Message) => {
       if (message.type === "FETCH_HISTORY") asked.push(to);
     },
@@ -84,8 +82,6 @@ function emptyAmong(
     regency: () => 0,
     position: () => ({ instance: 0, digest: DIGEST }),
     busy: () => false,
-    isPassive: () => false,
-    follows: () => false,
     send: () => done.push({ does: "log", atUs: nowUs - START_US }),
     verify: () => undefined,
     learn: () => undefined,
@@ -224,8 +220,6 @@ describe("section 6, another history", () => {
       regency: () => 0,
       position: () => ({ instance: 5, digest: DIGEST }),
       busy: () => false,
-      isPassive: () => false,
-      follows: () => false,
       send: (to: number, message: Message) => {
         if (message.type === "FETCH_HISTORY") asked.push(to);
       },
@@ -278,8 +272,6 @@ describe("section 6, another history", () => {
       regency: () => 0,
       position: () => ({ instance: 50, digest: DIGEST }),
       busy: () => false,
-      isPassive: () => false,
-      follows: () => false,
       send: () => undefined,
       verify: () => undefined,
       learn: () => undefined,
