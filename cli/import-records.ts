@@ -2,8 +2,8 @@
  * Writes a stream of records to the cluster. Many puts are in flight at the same time: they were sent, but have no answer yet. Guarantees:
  * - A new put starts only while fewer than `RECORDS_IN_FLIGHT_MAX` records and `BYTES_IN_FLIGHT_MAX` bytes are in flight.
  * - If two lines have the same key, the later one wins.
- * - If the outcome of a put is unknown, the import first asks for the outcome (docs/protocol.md section 3, RESOLVE), and only then repeats
- *   the put. So the first put cannot take effect later.
+ * - If the outcome of a put is unknown, the import first asks for the outcome (docs/protocol.md section 3, RESOLVE), and repeats the put
+ *   only if it was cancelled. If the cluster cannot tell, the import ends.
  * - If a line is wrong, all records before it are imported, and none after it.
  */
 import { UnknownOutcomeError } from "../client/errors.ts";
@@ -172,7 +172,9 @@ class PutWindow {
 
   async #resolve(unknown: UnknownOutcomeError): Promise<boolean> {
     const { type } = await this.#target.outcome(unknown.requestId);
-    return type === "replied" || type === "executed";
+    // Another put could undo a later write of somebody else.
+    if (type === "unknown") throw unknown;
+    return type !== "cancelled";
   }
 }
 

@@ -8,6 +8,7 @@ import { type CollectedReply, REPLY_STATUSES, type Reply } from "../protocol/cli
 import { decodeResults, type Resolution } from "../protocol/commands.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import { assertNever, decoded, isRejection, type QuorateError } from "../protocol/errors.ts";
+import { isExpiryReport } from "../protocol/expiry-report.ts";
 import { type Call, type InFlight, isUnordered } from "./call.ts";
 import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";
 import { RepeatedResult } from "./repeated-result.ts";
@@ -40,8 +41,14 @@ export class Replies {
     const { view, connections } = this.#options.replicas;
     const connection = connections[position];
     if (connection === undefined) return;
+    if (isExpiryReport(reply)) {
+      const ours = reply.session === this.#options.opening.number && reply.view === view.id;
+      if (ours && connection.vouchesFor(reply)) this.#requests.unexecuted.reported(reply.replica, reply.position);
+      return;
+    }
     const entry = this.#requests.answeredBy(reply);
     if (entry === undefined || !connection.vouchesFor(reply)) return;
+    if (reply.status === "SESSION_EXPIRED") this.#requests.unexecuted.giveUp(reply.replica);
     if (reply.view > view.id) connection.onNamedView(reply.view);
     if (reply.view !== view.id) return;
     this.#tellObservers(entry, reply);
@@ -189,7 +196,7 @@ export class Replies {
         this.#end(entry, verdict.status);
         return;
       case "expired":
-        requests.newSession(verdict.watermark);
+        requests.expired(verdict.watermark);
         return;
       case "refused": {
         const errorOf = (call: Call) => refusedBy(call, verdict.reason);

@@ -30,6 +30,10 @@ export class RequestTable {
     return this.#liveBytes;
   }
 
+  get nextSequence(): number {
+    return this.#nextOrdered;
+  }
+
   /** How much of the window the unfinished requests occupy, from 0 to SESSION_WINDOW. */
   get windowUsed(): number {
     return this.#nextOrdered - this.#lowest;

@@ -6,7 +6,7 @@
  *
  * Invariants:
  * 1. A sequence is never used for two requests.
- * 2. A write is never sent under two sequences.
+ * 2. A write is sent under a second sequence only if replicas have reported that the first one is never executed (unexecuted.ts).
  * 3. `ackedBelow` (request-table.ts) never exceeds the lowest unfinished sequence. A request whose outcome is unknown counts as unfinished.
  * 4. The sequence of every write and ordered read is inside the session's window. If the window is full, further commands wait.
  * 5. All votes on a request come from members of one view, and the request was authenticated for these members. If the view changes, the
@@ -17,6 +17,7 @@ import { decodeResolution, encodeResolution, type Resolution } from "../protocol
 import { decoded, isRejection } from "../protocol/errors.ts";
 import { SESSION_WINDOW } from "../protocol/limits.ts";
 import { encodeResolve, type ResolveTarget } from "../protocol/request.ts";
+import type { ReplicaId } from "../protocol/view.ts";
 import { ByteWindow, IN_FLIGHT_BYTES_MAX } from "./byte-window.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
 import type { Collector } from "./collector.ts";
@@ -31,8 +32,11 @@ import { RequestTable } from "./request-table.ts";
 import { ALLOWED_BYTES_MAX, allowanceMs, type RetryPolicy } from "./retry-policy.ts";
 import type { Sender } from "./sender.ts";
 import type { SessionOpening } from "./session-opening.ts";
+import { Unexecuted } from "./unexecuted.ts";
 
 const TICK_MS = 50;
+/** How long the client waits for further reports about an expired session before it calls the outcome of its writes unknown. */
+const REPORTS_MS_MAX = 1_000;
 /**
  * The greatest number of local reads in flight. Each local read has its own request, so a read with a large result cannot delay other
  * reads.
@@ -62,6 +66,7 @@ export class Requests {
   };
   readonly #allQueues = Object.values(this.queues);
   readonly patience = new Patience();
+  readonly unexecuted = new Unexecuted();
   readonly #clock: Clock;
   readonly #calls: Calls;
   readonly #replicas: Replicas;
@@ -73,6 +78,8 @@ export class Requests {
   readonly #table = new RequestTable();
   readonly #window = new ByteWindow();
   readonly #outcomes = new Outcomes();
+  /** When a quorum first said that this session has expired. */
+  #expiredAt: number | null = null;
   #flushScheduled = false;
   #timer: Scheduled | null = null;
   /** The time at which `#timer` ends, or Infinity if there is no timer. */
@@ -127,7 +134,7 @@ export class Requests {
       return;
     }
     if (this.#opening.isMisplaced(this.#replicas)) {
-      this.newSession(0);
+      this.#newSession(0);
       return;
     }
     if (!resolve.empty) for (const call of resolve.drain()) this.#dispatch("resolve", [call], now);
@@ -201,7 +208,6 @@ export class Requests {
   /** Returns the unfinished request of this session to which the reply belongs, if there is one. The reply is not verified yet. */
   answeredBy(reply: Reply): InFlight | undefined {
     if (reply.session !== this.#opening.number) return undefined;
-    this.#opening.answered(reply);
     const entry = this.#table.find(reply);
     return entry?.digest === reply.requestDigest ? entry : undefined;
   }
@@ -336,24 +342,35 @@ export class Requests {
   #keepWindowOpen(): void {
     if (!this.#windowNarrows) return;
     for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.#resolve(entry);
-    if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.newSession(0);
+    if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.#newSession(0);
+  }
+
+  /** A quorum says that the session has expired. A liar among them may leave a write open that the remaining members will clear. */
+  expired(watermark: number): void {
+    const now = this.#clock.monotonicMs();
+    this.#expiredAt ??= now;
+    const open = ({ lane, sequence }: InFlight): boolean =>
+      lane === "write" && this.unexecuted.verdict(sequence, this.#replicas.view) === "open";
+    const waits = now - this.#expiredAt < REPORTS_MS_MAX && [...this.#table.ordered.values()].some(open);
+    if (!waits) this.#newSession(watermark);
   }
 
   /** Opens a new session. The outcome of writes that may have been executed becomes unknown. All other commands are sent again. */
-  newSession(watermark: number): void {
+  #newSession(watermark: number): void {
     const entries = this.#table.reset();
-    // If the replicas never opened the session, nothing in it was executed, and nothing in it will be.
-    const { neverOpen } = this.#opening;
     this.#opening.begin(watermark, this.#replicas.clockCorrectionMs);
     this.#retry.pause(this.#clock.monotonicMs());
     this.#sender.keysKnown = false;
     for (const entry of entries) {
       if (entry.lane !== "write") continue;
-      const resolution: Resolution = { type: neverOpen ? "cancelled" : "unknown" };
-      if (neverOpen) this.#outcomes.set(entry, resolution);
+      const cleared = this.unexecuted.verdict(entry.sequence, this.#replicas.view) === "cleared";
+      const resolution: Resolution = { type: cleared ? "cancelled" : "unknown" };
+      if (cleared) this.#outcomes.set(entry, resolution);
       else for (const call of entry.calls) this.#calls.reject(call, lostSession(call, "SESSION_EXPIRED"));
       this.#tellWaiters(entry, resolution);
     }
+    this.unexecuted.reset();
+    this.#expiredAt = null;
     for (const { calls } of entries) for (const call of calls) this.queueAgain(call);
     this.#replicas.open(this.#opening.number);
     this.#scheduleFlush();
@@ -375,16 +392,20 @@ export class Requests {
 
   /** Called when a replica is connected. Sends it the unfinished requests, and sends commands that waited for a quorum. */
   connected(position: number): void {
-    this.#opening.connected(position);
+    this.unexecuted.connected(this.#memberAt(position), this.#table.nextSequence);
     for (const entry of this.#table.all()) {
       if (!entry.abandoned && entry.lane !== "local") this.#sender.transmit(entry, position);
     }
     this.#scheduleFlush();
   }
 
+  #memberAt(position: number): ReplicaId {
+    return this.#replicas.view.members[position]?.id ?? -1;
+  }
+
   /** Called when a replica cannot be used for a while. Rejects the waiting commands if too many replicas refuse this client. */
   disconnected(position: number): void {
-    this.#opening.lost(position);
+    this.unexecuted.giveUp(this.#memberAt(position));
     this.leaderTold();
     this.#scheduleFlush();
   }
@@ -396,6 +417,11 @@ export class Requests {
   viewChanged(): void {
     const now = this.#clock.monotonicMs();
     this.#collector.refresh();
+    // The reports of former members prove nothing.
+    this.unexecuted.reset();
+    for (const { ready, member } of this.#replicas.connections) {
+      if (ready) this.unexecuted.connected(member.id, this.#table.nextSequence);
+    }
     for (const entry of [...this.#table.all()]) {
       this.#sender.renew(entry);
       if (isUnordered(entry.lane)) this.issueAgain(entry);

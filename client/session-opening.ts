@@ -1,17 +1,9 @@
 /**
- * Keeps the number of a client's session, and knows whether the replicas ever opened that session (docs/protocol.md section 3, "Sessions").
- * The number is derived from a clock. If the clock is slow, or if the client has had many sessions, the replicas may refuse to open a
- * session with that number. Then no request of the session was executed, so its writes may be sent again.
- *
- * This is certain because a replica sends its answers in order on the session's connection. If it had executed a request, it would have
- * sent the answer before the message that the session is expired. So if no answer came, and no connection of the session was lost, nothing
- * was executed. This also holds for requests that only the leader gets. The client sends such requests only after the session is open:
- * after an ordered request was answered (sender.ts, `keysKnown`).
+ * Keeps the number of a client's session (docs/protocol.md section 3, "Sessions"). The number is derived from a clock. If the clock is
+ * wrong, or if the client has had many sessions, the replicas may refuse it, and the client begins another session.
  */
-import type { Reply } from "../protocol/client-frames.ts";
 import type { Clock } from "./ports.ts";
 import type { SessionNumbers } from "./session-numbers.ts";
-import { ADVICE } from "./verdict.ts";
 
 /**
  * If a session number differs from the cluster's time by this much (40 min), the client begins another session. Replicas accept numbers
@@ -27,10 +19,8 @@ export class SessionOpening {
   mustEnd = false;
   readonly #clock: Clock;
   readonly #numbers: SessionNumbers;
-  readonly #connected = new Set<number>();
   #number: number;
   #placed = false;
-  #neverOpen = true;
 
   constructor(clock: Clock, numbers: SessionNumbers) {
     this.#clock = clock;
@@ -50,8 +40,6 @@ export class SessionOpening {
   begin(watermark: number, clockCorrectionMs: number): void {
     this.#number = this.#numbers.next(this.#clock, watermark, clockCorrectionMs);
     this.#placed = watermark > 0;
-    this.#connected.clear();
-    this.#neverOpen = true;
     this.mustEnd = false;
   }
 
@@ -70,27 +58,5 @@ export class SessionOpening {
   refusedAsAhead(): void {
     this.mustEnd = true;
     this.#numbers.refusedAsAhead();
-  }
-
-  /** Call this when a connection of this session is open. */
-  connected(position: number): void {
-    this.#connected.add(position);
-  }
-
-  /**
-   * Call this when there is no connection to a replica. If this session had a connection to this replica, an answer of the replica may be
-   * lost. Then the client cannot be certain that no request was executed.
-   */
-  lost(position: number): void {
-    if (this.#connected.has(position)) this.#neverOpen = false;
-  }
-
-  answered({ kind, status }: Reply): void {
-    if (kind === "unordered" || status === "SESSION_EXPIRED" || ADVICE.has(status)) return;
-    this.#neverOpen = false;
-  }
-
-  get neverOpen(): boolean {
-    return this.#neverOpen;
   }
 }

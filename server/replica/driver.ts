@@ -488,6 +488,7 @@ export class Driver {
     const { batch, replies, tookUs, raised } = executed;
     const { instance, timestampMs, requests } = batch;
     this.steps.executed(instance);
+    this.intake.replies.note(replies, this.#gateway);
     if (instance > this.#parts.settledFrom) this.#reply(executed);
     this.#requireEncryption();
     if (!this.#execution.aheadOfLinks && !this.room.diskFull)

@@ -14,7 +14,8 @@ import {
 } from "../../protocol/client-frames.ts";
 import type { Cluster } from "../../protocol/cluster.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { LARGE_RESULT_BYTES } from "../../protocol/limits.ts";
+import { expiryReport } from "../../protocol/expiry-report.ts";
+import { CACHED_REPLY_BYTES_MAX, LARGE_RESULT_BYTES } from "../../protocol/limits.ts";
 import { asksCollector, COLLECTOR, EVERYBODY, type Request } from "../../protocol/request.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
 import type { RequestQueue } from "../consensus/request-queue.ts";
@@ -62,6 +63,8 @@ export class Replies {
   readonly collector: ReplyCollector;
   readonly #parts: Parts;
   readonly #replica: ReplyingReplica;
+  /** For each connection: the highest sequence of its session that was executed while it was open, whoever answered. */
+  readonly #executedUpTo = new WeakMap<ClientConnection, number>();
   #gateway: Pick<Gateway, "connectionOf"> | null = null;
 
   constructor(parts: Parts, replica: ReplyingReplica) {
@@ -69,6 +72,17 @@ export class Replies {
     this.#replica = replica;
     const { cluster, executor } = parts;
     this.collector = new ReplyCollector(cluster.view, executor.applied.instance, (replies) => this.#collected(replies));
+  }
+
+  /** Notes the requests of an executed batch for the reports about expired sessions. No batch may be left out, even if it gets no replies. */
+  note(replies: readonly OrderedReply[], gateway: Pick<Gateway, "connectionOf"> | null): void {
+    for (const { request, status } of replies) {
+      const connection = status === "OK" && gateway?.connectionOf(request.client, request.session);
+      if (!connection || request.kind !== "ordered") continue;
+      if (request.sequence > (this.#executedUpTo.get(connection) ?? 0)) {
+        this.#executedUpTo.set(connection, request.sequence);
+      }
+    }
   }
 
   /**
@@ -99,10 +113,10 @@ export class Replies {
 
   /**
    * Returns true if the leader answers this request for all replicas. Returns false if the client has also sent the request to this
-   * replica, or if the request has no result.
+   * replica, or if the request has no result. The mark in the envelope is only the leader's word.
    */
-  #isCollected({ status, request }: OrderedReply, envelope: Uint8Array | undefined): boolean {
-    if (status !== "OK" || !envelope || !asksCollector(envelope)) return false;
+  #isCollected({ status, request, result }: OrderedReply, envelope: Uint8Array | undefined): boolean {
+    if (status !== "OK" || !envelope || !asksCollector(envelope) || isLostIfWithheld(result)) return false;
     return !this.#replica.core.queue.askedHere(request.key);
   }
 
@@ -174,20 +188,21 @@ export class Replies {
 
   /** Answers a request that was executed before, unless the application withholds the reply. */
   repeat(connection: ClientConnection, reply: OrderedReply, replier: number): void {
-    if (!this.#parts.hooks.leaves(reply, { repeated: true })) return;
-    // The client table does not keep a large result. But the collector may still have the result, while the reply waits for the MACs of
-    // other replicas.
-    const result = reply.result ?? this.collector.resultOf(reply.request);
-    this.#reply(connection, { ...reply, result }, replier);
+    if (this.#parts.hooks.leaves(reply, { repeated: true })) this.#reply(connection, reply, replier);
   }
 
   /** Returns the replica that the client has asked to send a large result in full. */
-  #replierOf({ request }: OrderedReply): number {
+  #replierOf({ request, result }: OrderedReply): number {
     const replier = this.#replica.core.queue.find(request.key)?.replier ?? EVERYBODY;
-    return replier === COLLECTOR ? EVERYBODY : replier;
+    return replier === COLLECTOR || isLostIfWithheld(result) ? EVERYBODY : replier;
   }
 
   #reply(connection: ClientConnection, reply: OrderedReply, replier: number): void {
+    if (reply.status === "SESSION_EXPIRED") {
+      const { requestDigest: digest, status, position } = expiryReport(this.#executedUpTo.get(connection) ?? 0);
+      const { resultDigest } = reply;
+      this.send(connection, { ...reply.request, digest }, { status, position, resultDigest, result: null, replier });
+    }
     this.send(connection, reply.request, {
       status: reply.status,
       position: reply.instance,
@@ -216,4 +231,9 @@ export class Replies {
     const full = result.length <= LARGE_RESULT_BYTES || replier === this.#parts.self || replier === EVERYBODY;
     return full ? "full" : "digest";
   }
+}
+
+/** The client table does not keep such a result, so its delivery must not depend on one member. */
+function isLostIfWithheld(result: Uint8Array | null): boolean {
+  return result !== null && result.length > CACHED_REPLY_BYTES_MAX;
 }

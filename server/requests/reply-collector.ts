@@ -9,7 +9,7 @@
  *   replicas.
  */
 import { allocate, type Digest, writeLatin1 } from "../../protocol/bytes.ts";
-import { AUTHENTICATOR_BYTES, type Request } from "../../protocol/request.ts";
+import { AUTHENTICATOR_BYTES } from "../../protocol/request.ts";
 import type { ReplicaId, View } from "../../protocol/view.ts";
 import type { OrderedReply } from "../service/executor.ts";
 
@@ -85,15 +85,6 @@ export class ReplyCollector {
     if (collection.macs.has(from)) return;
     collection.macs.set(from, macs);
     this.#send(instance, collection);
-  }
-
-  /** Returns the result for this request if its reply still waits for MACs here. Otherwise returns null. */
-  resultOf({ key }: Request): Uint8Array | null {
-    for (const { replies } of this.#collections.values()) {
-      const reply = replies?.find((one) => one?.request.key === key);
-      if (reply) return reply.result;
-    }
-    return null;
   }
 
   #at(instance: number): Collection {

@@ -41,12 +41,12 @@ export const TIME_BUGS: readonly Mutation[] = [
   },
   {
     name: "writes-of-an-open-session-sent-again",
-    rule: "3: a write of an expired session is sent again only if the session was never open",
+    rule: "3: a write of an expired session is sent again only if W members have cleared it",
     changes: [
       {
-        file: "client/session-opening.ts",
-        find: "return this.#neverOpen;",
-        replace: "return this.#connected.size >= 0;",
+        file: "client/unexecuted.ts",
+        find: "cleared.length >= weakQuorum",
+        replace: "cleared.length >= 1",
       },
     ],
     suite: "unit",

@@ -142,6 +142,14 @@ describe("kv import", () => {
     expect(store.puts).toBe(1);
   });
 
+  test("a put is not repeated if the cluster does not know its outcome either", async () => {
+    const store = new Store();
+    store.fail = (_, put) => (put === 1 ? unknown(1) : null);
+    store.resolve = () => "unknown";
+    expect((await failure(store.import(many(1)), QuorateError)).code).toBe("UNKNOWN_OUTCOME");
+    expect(store.puts).toBe(1);
+  });
+
   test("lasting trouble ends the import with its code", async () => {
     const store = new Store();
     store.fail = (_, put) => (put > 4 ? new QuorateError("TIMEOUT", "no quorum answers") : null);

@@ -27,6 +27,7 @@ import { COLLECTOR_ASKED, type CollectorHint, encodeCollectorHint } from "../../
 import type { MacKey } from "../../../protocol/crypto/contract.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
 import { isRejection } from "../../../protocol/errors.ts";
+import { expiryReport } from "../../../protocol/expiry-report.ts";
 import { nonceAt } from "../../../protocol/hello-time.ts";
 import { clientIdOf, type Identity, type Purpose, publicKeysFrom, sharedMacKey } from "../../../protocol/identity.ts";
 import { Writer } from "../../../protocol/layout.ts";
@@ -405,6 +406,17 @@ export class FakeCluster implements Transport {
       const [connection] = arrival;
       connection.events.onFrame(this.#encode(connection, request, { status, body: "full", result: EMPTY }));
     }
+  }
+
+  /** Says that the session of the waiting requests has expired, after a report of the highest sequence that was executed in it. */
+  expire(replica: FakeReplica, executedUpTo: number): void {
+    for (const connection of this.#connections) {
+      const request = this.#waiting.find((one) => one.request.session === connection.session)?.request;
+      if (connection.replica !== replica || !connection.open || !request) continue;
+      const report = { ...expiryReport(executedUpTo), body: "gone", result: EMPTY } as const;
+      connection.events.onFrame(this.#encode(connection, request, report));
+    }
+    this.advise(replica, "SESSION_EXPIRED");
   }
 
   /** From now on this regency's leader collects replies. Clients that asked are told. */

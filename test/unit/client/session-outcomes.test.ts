@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { QuorateError, type RequestId, UnknownOutcomeError } from "../../../client/errors.ts";
 import { SessionNumbers } from "../../../client/session-numbers.ts";
 import { utf8 } from "../../../protocol/bytes.ts";
-import { behaviours, FakeClock } from "./fake-replicas.ts";
+import { behaviours, FakeClock, type FakeCluster } from "./fake-replicas.ts";
 import { answerOf, connected, errorOf } from "./fixture.ts";
 import { ordered, requestsOf } from "./received.ts";
 
@@ -204,27 +204,47 @@ describe("unknown outcomes", () => {
     expect(now).toBeLessThan(old + 2e9);
   });
 
-  test("a session that was never open: its writes are sent again in a new one", async () => {
-    const { clock, cluster, kv } = await connected();
-    cluster.paused = true;
-    const writes = Promise.all([kv.put("a", "1"), kv.put("b", "1")]);
-    await clock.settle();
-    for (const replica of cluster.replicas) cluster.advise(replica, "SESSION_EXPIRED");
-    cluster.forgetWaiting();
-    cluster.resume();
-    await answerOf(clock, writes, 500);
-    expect(cluster.executed.filter(({ kind }) => kind === "ordered")).toHaveLength(1);
-  });
+  describe("a write in an expired session", () => {
+    /** The second write of a session waits at the replicas. `say` is what they tell the client about it. */
+    async function ending(say: (cluster: FakeCluster, clock: FakeClock) => unknown) {
+      const { clock, cluster, kv } = await connected();
+      await answerOf(clock, kv.put("a", "1"));
+      cluster.paused = true;
+      const write = kv.put("a", "2", { timeoutMs: 20_000 }).then(
+        () => "sent again",
+        (error) => (error instanceof UnknownOutcomeError ? "unknown" : error),
+      );
+      await clock.advance(300);
+      await say(cluster, clock);
+      cluster.forgetWaiting();
+      cluster.resume();
+      return answerOf(clock, write, 2_000);
+    }
 
-  test("a session that was never open, as far as is known: a lost connection may have had the answer", async () => {
-    const { clock, cluster, kv } = await connected();
-    cluster.paused = true;
-    const write = kv.put("a", "1", { timeoutMs: 20_000 });
-    await clock.settle();
-    cluster.disconnect(cluster.replica(0));
-    await clock.settle();
-    for (const replica of cluster.replicas) cluster.advise(replica, "SESSION_EXPIRED");
-    expect(await errorOf(clock, write)).toBeInstanceOf(UnknownOutcomeError);
+    test.each([
+      { reports: [1, 1, 1, 1], outcome: "sent again" },
+      { reports: [null, 1, 9, 0], outcome: "sent again" },
+      { reports: [2, 2, 2, 2], outcome: "unknown" },
+      { reports: [0, 2, 2, 2], outcome: "unknown" },
+      { reports: [null, null, null, null], outcome: "unknown" },
+    ])("is $outcome if the replicas report executions up to $reports", async ({ reports, outcome }) => {
+      const say = (cluster: FakeCluster) => {
+        for (const [id, upTo] of reports.entries()) {
+          if (upTo === null) cluster.advise(cluster.replica(id), "SESSION_EXPIRED");
+          else cluster.expire(cluster.replica(id), upTo);
+        }
+      };
+      expect(await ending(say)).toBe(outcome);
+    });
+
+    test("is not cleared by a report on a connection that is younger than the write", async () => {
+      const say = async (cluster: FakeCluster, clock: FakeClock) => {
+        for (const id of [1, 2, 3]) cluster.disconnect(cluster.replica(id));
+        await clock.advance(500);
+        for (const replica of cluster.replicas) cluster.expire(replica, 0);
+      };
+      expect(await ending(say)).toBe("unknown");
+    });
   });
 
   test("two processes whose clocks are late, with one identity: neither takes the other's write for its own", async () => {

@@ -7,6 +7,8 @@ import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
 import { type CollectedReply, decodeGatewayFrame, type Reply } from "../../../protocol/client-frames.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { isRejection } from "../../../protocol/errors.ts";
+import { isExpiryReport } from "../../../protocol/expiry-report.ts";
+import { CACHED_REPLY_BYTES_MAX } from "../../../protocol/limits.ts";
 import { COLLECTOR, decodeRequest, EVERYBODY, type Request } from "../../../protocol/request.ts";
 import { RequestQueue } from "../../../server/consensus/request-queue.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
@@ -46,6 +48,7 @@ class Replying {
     });
     const envelopes = batch.map(({ sent }) => sent.envelope);
     const gateway = { connectionOf: () => this.connection };
+    this.replies.note(replies, gateway);
     return this.replies.executed({ instance: 1, replies, envelopes, leader: LEADER }, gateway);
   }
 
@@ -134,9 +137,28 @@ describe("a follower", () => {
     (status) => {
       const alone = { sent: client.send({ replier: COLLECTOR }) };
       expect(placesIn(at(1).execute([{ ...alone, status }, alone]))).toEqual([1]);
-      expect(at(1).frames).toMatchObject([{ type: "REPLY", status }]);
+      expect(at(1).frames.at(-1)).toMatchObject({ type: "REPLY", status, sequence: 1 });
     },
   );
+
+  test("sends a result itself that the client could not ask for again", () => {
+    const result = new Uint8Array(CACHED_REPLY_BYTES_MAX + 1);
+    expect(at(1).execute([COLLECTOR, 0].map((replier) => ({ sent: client.send({ replier }), result })))).toBeNull();
+    expect(at(1).frames).toMatchObject([{ body: "full" }, { body: "full" }]);
+  });
+
+  test.each([
+    { executed: 0, status: "SESSION_EXPIRED" },
+    { executed: 2, status: "ACKED" },
+  ])("reports $executed executed requests that it has not answered before it says SESSION_EXPIRED", (expected) => {
+    const batch = Array.from({ length: expected.executed }, () => ({ sent: client.send({ replier: COLLECTOR }) }));
+    at(1).execute(batch);
+    at(1).execute([{ sent: client.send(), status: "SESSION_EXPIRED" }]);
+    const [report, answer] = at(1).frames as [Reply, Reply];
+    expect(report).toMatchObject({ status: expected.status, position: expected.executed });
+    expect([isExpiryReport(report), isExpiryReport(answer), answer.status]).toEqual([true, false, "SESSION_EXPIRED"]);
+    expect(client.credentials.verify(1, report)).toBe(true);
+  });
 
   test("gives no MAC for a reply that the application withholds, and the others keep their places", () => {
     at(1).withholds = ({ request }) => request.sequence === 1;
