@@ -188,7 +188,8 @@ export class Replies {
 
   /** Answers a request that was executed before, unless the application withholds the reply. */
   repeat(connection: ClientConnection, reply: OrderedReply, replier: number): void {
-    if (this.#parts.hooks.leaves(reply, { repeated: true })) this.#reply(connection, reply, replier);
+    if (!this.#parts.hooks.leaves(reply, { repeated: true })) return;
+    this.#reply(connection, reply, replier);
   }
 
   /** Returns the replica that the client has asked to send a large result in full. */

@@ -196,4 +196,64 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     suite: "unit",
     tests: CLIENT_TESTS,
   },
+  {
+    name: "report-clears-older-writes",
+    rule: "3: a report clears only writes that were sent after its connection was open",
+    changes: [{ file: "client/unexecuted.ts", find: "Math.max(first, executedUpTo + 1)", replace: "executedUpTo + 1" }],
+    suite: "unit",
+    tests: ["test/unit/client/session-outcomes.test.ts"],
+  },
+  {
+    name: "report-clears-executed-writes",
+    rule: "3: a report clears only writes above the executed sequence",
+    changes: [{ file: "client/unexecuted.ts", find: "Math.max(first, executedUpTo + 1)", replace: "first" }],
+    suite: "unit",
+    tests: ["test/unit/client/session-outcomes.test.ts"],
+  },
+  {
+    name: "liar-makes-an-outcome-unknown",
+    rule: "3: the client waits for reports that could still clear a write",
+    changes: [{ file: "client/requests.ts", find: "if (!waits) this.#newSession", replace: "this.#newSession" }],
+    suite: "unit",
+    tests: ["test/unit/client/session-outcomes.test.ts"],
+  },
+  {
+    name: "report-hides-executions",
+    rule: "3: a report names the highest executed sequence, whoever answered",
+    changes: [
+      {
+        file: "server/requests/replies.ts",
+        find: "expiryReport(this.#executedUpTo.get(connection) ?? 0)",
+        replace: "expiryReport(0)",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/requests/collected-replies.test.ts"],
+  },
+  {
+    name: "report-unheard-by-released-clients",
+    rule: "3: a report of an execution has the status ACKED",
+    changes: [
+      {
+        file: "protocol/expiry-report.ts",
+        find: 'executedUpTo > 0 ? "ACKED" : "SESSION_EXPIRED"',
+        replace: '"SESSION_EXPIRED"',
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/requests/collected-replies.test.ts"],
+  },
+  {
+    name: "large-result-left-to-the-leader",
+    rule: "3: a result that the client table does not keep is sent by every replica",
+    changes: [
+      {
+        file: "server/requests/replies.ts",
+        find: " || !asksCollector(envelope) || isLostIfWithheld(result)",
+        replace: " || !asksCollector(envelope)",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/requests/collected-replies.test.ts"],
+  },
 ];
