@@ -59,7 +59,7 @@ const OPTIONS = {
   lease: WRITE,
   leases: READ,
   renewLease: CALL,
-  revokeLease: WRITE,
+  revokeLease: { owner: true, ...WRITE },
   lock: LOCK,
   elect: LOCK,
   leader: READ,

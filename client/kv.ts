@@ -38,7 +38,15 @@ import type { ReplicaState } from "./replicas.ts";
 import { deletedOf, refusal, swapOf, writtenOf } from "./results.ts";
 import { foundOf, type Scope } from "./scope.ts";
 import type { ServiceProxy } from "./service-proxy.ts";
-import type { CountOptions, DeletedRange, HistoryOptions, HistoryState, LeaseId, LeaseState } from "./store-types.ts";
+import type {
+  CountOptions,
+  DeletedRange,
+  HistoryOptions,
+  HistoryState,
+  LeaseId,
+  LeaseState,
+  RevokeOptions,
+} from "./store-types.ts";
 import { Txn } from "./transaction.ts";
 import { type Updated, update } from "./update.ts";
 import { watch } from "./watching/changes.ts";
@@ -383,7 +391,7 @@ export class Kv<T> implements AsyncDisposable {
    * const { deleted } = await kv.revokeLease("00000000075bcd15");
    * ```
    */
-  revokeLease(lease: LeaseId | Lease, options: WriteOptions = {}): Promise<DeletedRange> {
+  revokeLease(lease: LeaseId | Lease, options: RevokeOptions = {}): Promise<DeletedRange> {
     checkCall("revokeLease", options);
     return this.#parts.leases.revoke(lease, options);
   }

@@ -7,7 +7,7 @@
  * A client with many leases has several groups, and renews each of them at another time. So if the program ends, the cluster does not have
  * to end all these leases at the same moment.
  */
-import { fromHex } from "../protocol/bytes.ts";
+import { fromHex, hex } from "../protocol/bytes.ts";
 import { QuorateError } from "../protocol/errors.ts";
 import type { StoreResult } from "../protocol/store-commands.ts";
 import type { Commands } from "./commands.ts";
@@ -29,6 +29,9 @@ const SOONER = 4;
  */
 const UNUSED_SECONDS = 10;
 
+/** With each renewal, the client checks the owners of at most this many exposed leases. The leases take turns. */
+const OWNERS_CHECKED_MAX = 64;
+
 /** Returns for how many milliseconds after sending a renewal the client can rely on the lease. */
 export function safeMsOf(seconds: number): number {
   return 1_000 * Math.max(seconds - UNUSED_SECONDS, (2 / 3) * seconds);
@@ -39,6 +42,8 @@ export interface KeptLease {
   readonly seconds: number;
   /** The time on the monotonic clock at which the lease counts as lost, unless a renewal succeeds before. */
   safeUntil: number;
+  /** True for a lease from below level 6. There, another client can take its id when it has ended, and renewals do not show this. */
+  readonly exposed?: boolean;
   readonly over: AbortController;
 }
 
@@ -48,6 +53,7 @@ export class LeaseGroup {
   /** The first renewal comes earlier than the others: after this part of the usual time. */
   readonly #firstPeriod: number;
   #renewAt = Number.POSITIVE_INFINITY;
+  #ownersChecked = 0;
   #timer: Scheduled | null = null;
   /** The time for which the timer is set. */
   #wakeAt = Number.POSITIVE_INFINITY;
@@ -139,6 +145,10 @@ export class LeaseGroup {
       (shortest, { seconds }) => Math.min(shortest, safeMsOf(seconds)),
       Number.POSITIVE_INFINITY,
     );
+    const exposed = leases.filter((lease) => lease.exposed);
+    for (let left = Math.min(exposed.length, OWNERS_CHECKED_MAX); left > 0; left--) {
+      void this.#checkOwner(exposed[this.#ownersChecked++ % exposed.length] as KeptLease, timeoutMs);
+    }
     try {
       const kept = await this.#commands.repeat({ timeoutMs }, command, keptOf);
       for (const [index, lease] of leases.entries()) {
@@ -150,6 +160,16 @@ export class LeaseGroup {
       if (error instanceof QuorateError && error.code === "CLOSED") this.close();
       else if (this.#leases.size > 0) this.#renewBy(this.#now + shortestPeriodMs([...this.#leases.values()]) / SOONER);
     }
+  }
+
+  async #checkOwner(lease: KeptLease, timeoutMs: number): Promise<void> {
+    const command = () => ({ type: "lease", id: fromHex(lease.id), keys: false, after: null }) as const;
+    const isForeign = (result: StoreResult): boolean =>
+      result.type === "lease"
+        ? hex(result.lease.owner) !== this.#commands.service.clientId
+        : result.type === "refused" && result.code === "NOT_PERMITTED";
+    if (!(await this.#commands.repeat({ timeoutMs }, command, isForeign).catch(() => false))) return;
+    this.end(lease, new QuorateError("LEASE_NOT_FOUND", "the lease is over, and another client has taken its id"));
   }
 }
 

@@ -1,13 +1,14 @@
 /** Grants, renews, revokes and lists leases (docs/store.md, "Leases"). */
-import { hex } from "../protocol/bytes.ts";
+import { fromHex, hex } from "../protocol/bytes.ts";
 import { QuorateError } from "../protocol/errors.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../protocol/limits.ts";
 import { leaseIdOf } from "./arguments.ts";
 import type { Commands } from "./commands.ts";
 import type { CallOptions, ReadOptions, WriteOptions } from "./kv-types.ts";
+import { LeaseGranting } from "./lease-granting.ts";
 import { type KeptLease, keptOf, LeaseGroup, safeMsOf } from "./lease-group.ts";
 import { refusal } from "./results.ts";
-import type { DeletedRange, LeaseId, LeaseState } from "./store-types.ts";
+import type { DeletedRange, LeaseId, LeaseState, RevokeOptions } from "./store-types.ts";
 
 /**
  * A lease. The `Kv` object that created the lease renews it until `release` is called. Keys that are put with this lease exist only as long
@@ -59,22 +60,31 @@ export class Lease implements AsyncDisposable {
 /** Sends the commands for leases, and renews the leases that it granted. */
 export class Leases {
   readonly #commands: Commands;
+  readonly #granting: LeaseGranting;
   readonly #groups: LeaseGroup[] = [];
   #closed = false;
 
-  constructor(commands: Commands) {
+  constructor(commands: Commands, random: (lengthBytes: number) => Uint8Array) {
     this.#commands = commands;
+    this.#granting = new LeaseGranting(random);
   }
 
   async grant(seconds: number, options: WriteOptions): Promise<Lease> {
     const sentAt = this.#commands.clock.monotonicMs();
-    const command = () => ({ type: "grantLease", id: null, seconds: secondsOf(seconds) }) as const;
-    const granted = await this.#commands.write(options, command, (result) => {
-      if (result.type !== "leaseGranted") throw refusal(result);
+    let { timeoutMs } = options;
+    const endsAt = timeoutMs === undefined ? undefined : sentAt + timeoutMs;
+    const granted = await this.#granting.grant(secondsOf(seconds), async (command) => {
+      const result = await this.#commands.write(
+        { ...options, timeoutMs },
+        () => command,
+        (answer) => answer,
+      );
+      if (endsAt !== undefined) timeoutMs = Math.max(1, endsAt - this.#commands.clock.monotonicMs());
       return result;
     });
     const safeUntil = sentAt + safeMsOf(granted.seconds);
-    const lease = { id: hex(granted.id), seconds: granted.seconds, safeUntil, over: new AbortController() };
+    const exposed = this.#granting.choosesIds;
+    const lease = { id: hex(granted.id), seconds: granted.seconds, safeUntil, exposed, over: new AbortController() };
     const group = this.#groupWithRoom();
     group.add(lease, sentAt);
     if (this.#closed) this.close();
@@ -90,8 +100,11 @@ export class Leases {
     throw new QuorateError("LEASE_NOT_FOUND", `there is no lease ${id}; if there was one, it is over`);
   }
 
-  revoke(lease: LeaseId | Lease, options: WriteOptions): Promise<DeletedRange> {
-    const command = () => ({ type: "revokeLease", id: leaseIdOf(lease) }) as const;
+  revoke(lease: LeaseId | Lease, { owner, ...options }: RevokeOptions): Promise<DeletedRange> {
+    const command = () =>
+      owner === undefined
+        ? ({ type: "revokeLease", id: leaseIdOf(lease) } as const)
+        : ({ type: "revokeLeaseOf", id: leaseIdOf(lease), owner: ownerOf(owner) } as const);
     return this.#commands.write(options, command, (result) => {
       if (result.type !== "leaseRevoked") throw refusal(result);
       return { deleted: result.deleted, revision: BigInt(result.revision) };
@@ -135,6 +148,12 @@ export class Leases {
       if (!(error instanceof QuorateError && error.code === "LEASE_NOT_FOUND")) throw error;
     }
   }
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+function ownerOf(owner: string): Uint8Array {
+  if (typeof owner === "string" && /^[0-9a-f]{64}$/i.test(owner)) return fromHex(owner.toLowerCase());
+  throw new QuorateError("INVALID_ARGUMENT", "the owner of a lease is the id of a client, with 64 hexadecimal digits");
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */

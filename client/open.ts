@@ -122,5 +122,6 @@ export async function open<T>(options: ConnectionOptions<T> & Ends): Promise<Kv<
   const codec = options.codec ?? (utf8 as Codec<unknown> as Codec<T>);
   const clock = options.clock ?? systemClock();
   const commands = new Commands(await openService({ ...options, clock }), { clock, orderedReads, consistency });
-  return new Kv({ commands, leases: new Leases(commands), scope: new Scope(codec) });
+  const leases = new Leases(commands, (lengthBytes) => options.crypto.random(lengthBytes));
+  return new Kv({ commands, leases, scope: new Scope(codec) });
 }

@@ -1,8 +1,12 @@
 /** Reads the results that a quorum gave for commands of the key-value service, and creates the errors for refused commands. */
 import { COMMANDS, type Command, encodeResult, levelOfCommand, NO_COMMAND } from "../protocol/commands.ts";
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../protocol/errors.ts";
-import { STORE_LEVEL } from "../protocol/levels.ts";
-import { decodeStoreResult, type StoreCommand, type StoreResult } from "../protocol/store-commands.ts";
+import {
+  decodeStoreResult,
+  levelOfStoreCommand,
+  type StoreCommand,
+  type StoreResult,
+} from "../protocol/store-commands.ts";
 import { ConflictError } from "./errors.ts";
 import type { Deleted, Swap, Written } from "./kv-types.ts";
 
@@ -47,7 +51,7 @@ const isOlder = (command: StoreCommand): command is Command => Object.hasOwn(COM
  */
 export function atLevel(command: StoreCommand, result: StoreResult): StoreResult {
   if (result.type !== "refused" || result.message !== NO_COMMAND.message) return result;
-  const level = isOlder(command) ? levelOfCommand(command) : STORE_LEVEL;
+  const level = isOlder(command) ? levelOfCommand(command) : levelOfStoreCommand(command);
   if (level === 0) return result;
   throw levelTooLow(level);
 }

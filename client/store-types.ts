@@ -1,8 +1,17 @@
 /** The types of the public API for history, deleted ranges and leases. Revisions and versions are bigints. */
-import type { Bounds, PastOptions, ReadOptions } from "./kv-types.ts";
+import type { Bounds, PastOptions, ReadOptions, WriteOptions } from "./kv-types.ts";
 
 /** The id of a lease: 16 hexadecimal digits. */
 export type LeaseId = string;
+
+/** Options of `Kv.revokeLease`. */
+export interface RevokeOptions extends WriteOptions {
+  /**
+   * Ends the lease only if it belongs to the client with this id, as `Kv.leases` shows it. A lease whose id another client has chosen, for
+   * example through etcd's API, can be revoked only in this way. It needs level 6.
+   */
+  readonly owner?: string | undefined;
+}
 
 /** Options of `Kv.count`. */
 export interface CountOptions extends Bounds, PastOptions {}

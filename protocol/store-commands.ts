@@ -8,6 +8,7 @@
  */
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u32, u53, union } from "./codec.ts";
 import { COMMANDS, condition, key, RESULTS, value } from "./commands.ts";
+import { HARDENING_LEVEL, STORE_LEVEL } from "./levels.ts";
 import {
   LEASES_PER_COMMAND_MAX,
   RANGE_ENTRIES_MAX,
@@ -78,6 +79,8 @@ export const storeCommandSchema = union({
   ],
   /** Ends a watch. `sequence` is the sequence of the request that started it. */
   unwatch: [23, { sequence: u53 }],
+  /** Like `revokeLease`, but only if the lease belongs to `owner`. From level 6 on. */
+  revokeLeaseOf: [24, { id: leaseId, owner: bytes({ min: 32, max: 32 }) }],
 });
 export type StoreCommand = Infer<typeof storeCommandSchema>;
 export type StoreCommandOf<T extends StoreCommand["type"]> = Extract<StoreCommand, { type: T }>;
@@ -148,13 +151,18 @@ export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, 
 
 export const encodeStoreCommand = (command: StoreCommand): Uint8Array =>
   command.type === "put" ? encodePut(command) : encode(storeCommandSchema, command);
-/** Decodes a command of `STORE_LEVEL` or of an earlier level. @throws Malformed */
+/** Decodes a command of any level. @throws Malformed */
 export const decodeStoreCommand = (input: Uint8Array): StoreCommand =>
   decodePut(input) ?? decode(storeCommandSchema, input);
 export const encodeStoreResult = (result: StoreResult): Uint8Array => encode(storeResultSchema, result);
 /** Decodes a result of `STORE_LEVEL` or of an earlier level. @throws Malformed */
 export const decodeStoreResult = (input: Uint8Array): StoreResult =>
   decodeWritten(input) ?? decode(storeResultSchema, input, RESULT_ITEMS_MAX);
+
+/** The level from which replicas execute a command that level 1 does not have. */
+export function levelOfStoreCommand({ type }: StoreCommand): number {
+  return type === "revokeLeaseOf" ? HARDENING_LEVEL : STORE_LEVEL;
+}
 
 /** The commands that a transaction may contain. */
 const OPERATIONS: ReadonlySet<StoreCommand["type"]> = new Set([

@@ -132,18 +132,20 @@ function revokeCommand(io: Io): Command {
   return new Command("revoke")
     .description("end a lease, which deletes its keys")
     .addArgument(idArgument())
+    .option("--owner <client>", "only if the lease belongs to this client, as kv lease list shows it")
     .addHelpText(
       "after",
       helpTail({
-        notes: "Only the client that was granted the lease may do this, and clients with all rights.",
+        notes:
+          "Only the client that was granted the lease may do this, and clients with all rights. They need --owner if the other client chose the id.",
         json: '{"deleted":3,"revision":"17"}',
         examples: ["kv lease revoke 00000000075bcd15"],
       }),
     )
-    .action(async (id: LeaseId, _options: object, command: Command) => {
+    .action(async (id: LeaseId, { owner }: { owner?: string }, command: Command) => {
       const globals = globalsOf(command);
       const outcome = await withKv(globals, io, (kv) =>
-        settledWrite(kv, kv.revokeLease(id), (result) => {
+        settledWrite(kv, kv.revokeLease(id, { owner }), (result) => {
           const { deleted, revision } = resultOf(result, "leaseRevoked");
           return { deleted, revision: BigInt(revision) };
         }),

@@ -25,13 +25,14 @@ interface TimeToLive extends Granted {
   readonly keys: readonly Uint8Array[];
 }
 
-/** Creates a lease. If `id` is 0, the replicas choose the id. @throws QuorateError LEASE_EXISTS, EtcdError */
+/** Creates a lease. If `id` is 0, it gets a new id. @throws QuorateError LEASE_EXISTS, EtcdError */
 export async function grantLease(store: Store, id: Long, ttl: number, options: CallOptions = {}): Promise<Granted> {
   if (ttl > LEASE_SECONDS_MAX) throw leaseTooLong();
   // Like etcd, the API server replaces a time that is too short by the shortest possible one.
   const seconds = Math.max(ttl, LEASE_SECONDS_MIN);
-  const command = { type: "grantLease", id: id.isZero() ? null : leaseBytes(id), seconds } as const;
-  const granted = as("leaseGranted", await store.write(command, options));
+  const granted = id.isZero()
+    ? await store.granting.grant(seconds, (command) => store.write(command, options))
+    : as("leaseGranted", await store.write({ type: "grantLease", id: leaseBytes(id), seconds }, options));
   return { header: store.header(), ID: leaseNumber(granted.id), TTL: granted.seconds };
 }
 

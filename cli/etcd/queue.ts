@@ -81,6 +81,8 @@ async function enter(
     [{ type: "getAt", key, revision: 0 }],
   );
   if (succeeded) return as("written", results[0]).createRevision;
+  // The key may be that of another client, which has chosen the id of this ended lease. Then the lease is not found.
+  as("lease", await store.repeat({ type: "lease", id: leaseBytes(lease), keys: false, after: null }));
   const { entry } = as("entryAt", results[0]);
   const createRevision = entry?.createRevision ?? 0;
   if (entry?.value && !sameBytes(entry.value, value)) await announce(store, { key, createRevision, lease }, value);

@@ -2,10 +2,12 @@
  * The API server's connection to the cluster. Every answer comes from a quorum of replicas, except the answers to reads that the client
  * wants from one replica (`serializable`). Calls that are issued in the same turn of the event loop are sent in one request.
  */
+import { randomBytes } from "node:crypto";
 import Long from "long";
 import { systemClock } from "../../client/clock.ts";
 import { Commands } from "../../client/commands.ts";
 import type { Kv } from "../../client/kv.ts";
+import { LeaseGranting } from "../../client/lease-granting.ts";
 import { refusal, unexpected } from "../../client/results.ts";
 import { waitUntilDeleted } from "../../client/wait-until-deleted.ts";
 import type { Wanted } from "../../client/watching/stream.ts";
@@ -38,6 +40,7 @@ export class Store {
    */
   readonly memberId: Long;
   readonly watches: WatchConnections;
+  readonly granting = new LeaseGranting(randomBytes);
   readonly previous = new PreviousEntries(async (key, revision) => {
     const options = { timeoutMs: Number.POSITIVE_INFINITY };
     return as("entryAt", await this.read({ type: "getAt", key, revision }, options)).entry;

@@ -53,6 +53,8 @@ export interface ExecutionContext {
   readonly client: Digest;
   /** True if the client may read and write all keys. */
   readonly allRights: boolean;
+  /** The client may read the keys that begin with one of these prefixes (latin1). If this is missing, it may read all keys. */
+  readonly readPrefixes?: readonly string[] | undefined;
   /**
    * True if the earlier results of this request, or of this batch, have reached their size limit. If this is true, the service must refuse
    * every command whose result can have more than a few bytes. So every reply fits into one frame.
@@ -94,6 +96,8 @@ export interface OrderedBatch {
   readonly instance: number;
   /** Agreed time, in milliseconds since 1970. */
   readonly timestampMs: number;
+  /** The id of the cluster. A cluster that was founded from a snapshot has another id than the cluster of the snapshot. */
+  readonly cluster?: Digest | undefined;
   /**
    * This list also contains requests that will not be executed, because they were executed before, were cancelled, are too late, or are not
    * permitted.

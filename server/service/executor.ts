@@ -108,6 +108,7 @@ interface Context {
   readonly timestampMs: number;
   client: Digest;
   allRights: boolean;
+  readPrefixes?: readonly string[];
   replyFull: boolean;
 }
 
@@ -404,7 +405,7 @@ export class Executor {
   #beginBatch({ instance, timestampMs, requests }: Batch): void {
     if (!this.#service.beginBatch) return;
     const ordered = requests.filter(({ kind }) => kind === "ordered");
-    this.#service.beginBatch({ instance, timestampMs, requests: ordered });
+    this.#service.beginBatch({ instance, timestampMs, cluster: this.#cluster, requests: ordered });
   }
 
   #answer(request: Request, place: BatchPlace, context: Context, roomBytes: number): Answer {
@@ -422,6 +423,7 @@ export class Executor {
     if (!judgement.execute) return judgement.answer;
     context.client = request.client;
     context.allRights = rights === ALL_RIGHTS || mayDoAll(rights);
+    context.readPrefixes = rights.read;
     const result = this.#executeCommands(request, rights, context, Math.min(roomBytes, REQUEST_RESULTS_BYTES_MAX));
     return this.#clients.record(judgement.session, request, place, result);
   }

@@ -19,7 +19,12 @@ import { assertNever, decoded, isRejection } from "../../protocol/errors.ts";
 import { STORE_LEVEL } from "../../protocol/levels.ts";
 import { RANGE_BYTES_MAX, RANGE_ENTRIES_MAX, REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
 import type { Retention } from "../../protocol/retention.ts";
-import { decodeStoreCommand, encodeStoreResult, type StoreCommand } from "../../protocol/store-commands.ts";
+import {
+  decodeStoreCommand,
+  encodeStoreResult,
+  levelOfStoreCommand,
+  type StoreCommand,
+} from "../../protocol/store-commands.ts";
 import type {
   AccessRules,
   ExecutionContext,
@@ -52,7 +57,7 @@ const ANSWER_BYTES_MAX = 4 * 1024;
 function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
   if (level >= STORE_LEVEL) {
     const command = decoded(() => decodeStoreCommand(bytes));
-    return isRejection(command) ? null : command;
+    return isRejection(command) || levelOfStoreCommand(command) > level ? null : command;
   }
   const command = decoded(() => decodeCommand(bytes));
   return isRejection(command) || levelOfCommand(command) > level ? null : command;
@@ -144,10 +149,11 @@ export class KvService implements Service {
     return leasesMs === null || storeMs === null ? (leasesMs ?? storeMs) : Math.min(leasesMs, storeMs);
   }
 
-  beginBatch({ instance, timestampMs }: OrderedBatch): void {
+  beginBatch(batch: OrderedBatch): void {
+    const { instance, timestampMs } = batch;
     this.#store.requireWhole();
     this.#batch = { instance, timestampMs };
-    if (this.#level() >= STORE_LEVEL) this.#further.beginBatch(this.#batch);
+    if (this.#level() >= STORE_LEVEL) this.#further.beginBatch(batch);
   }
 
   endBatch(): void {

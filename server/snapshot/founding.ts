@@ -17,11 +17,9 @@ import type { Cluster } from "../../protocol/cluster.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { assert, QuorateError } from "../../protocol/errors.ts";
 import { ChunkBuilder } from "../../protocol/image.ts";
-import { LEVEL_ENTRY } from "../../protocol/levels.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../storage/contract.ts";
 import { SNAPSHOT_FILE } from "./file.ts";
 import { newestEntries } from "./newest-entries.ts";
-import type { ScratchState } from "./scratch-state.ts";
 import { isOrigin, verifySnapshot } from "./verify.ts";
 
 /** The name of a note in the stored state. The note contains the SHA-256 of the snapshot with which the state began. */
@@ -118,7 +116,7 @@ export async function foundFromSnapshot(options: {
     }
     await staged.retain(new Set());
     const founded = { level: summary.level, revisionOffset: origin.revisionOffset };
-    for await (const chunks of chunkGroups(crypto, foundingEntries(state, founded))) {
+    for await (const chunks of chunkGroups(crypto, newestEntries(state, founded))) {
       assert(await staged.add(chunks), "entries in key order make chunks that do not overlap");
     }
     const store = await staged.complete({ instance: 0, digest: cluster.genesis, timestampMs: 0 });
@@ -126,16 +124,6 @@ export async function foundFromSnapshot(options: {
   } finally {
     await state.close();
   }
-}
-
-/** Returns the entries with which the new cluster begins, in key order. */
-async function* foundingEntries(
-  state: ScratchState,
-  { level, revisionOffset }: { readonly level: number; readonly revisionOffset: number },
-): AsyncGenerator<readonly [key: string, value: Uint8Array]> {
-  yield* newestEntries(state, { level, revisionOffset });
-  const entry = state.get(LEVEL_ENTRY);
-  if (entry) yield [LEVEL_ENTRY, entry];
 }
 
 /** Returns the entries as chunks, a few chunks at a time. */

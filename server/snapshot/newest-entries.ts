@@ -1,13 +1,18 @@
 /**
  * Chooses the entries with which a new cluster begins when it is created from a snapshot. These are the newest versions of all keys, in key
  * order. They have the format of the levels below 2. A snapshot of level 2 or later also contains old versions of keys (history) and
- * leases. The new cluster does not get them, and it does not get keys that have a lease (docs/store.md, "History").
+ * leases. The new cluster does not get them, and it does not get keys that have a lease (docs/store.md, "History"). It gets the level.
+ * From level 6 on it also gets the number of lease ids that the replicas counted below that level, so that nobody can choose these ids.
  */
 import { latin1Part } from "../../protocol/bytes.ts";
 import { Writer } from "../../protocol/layout.ts";
-import { STORE_LEVEL } from "../../protocol/levels.ts";
+import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/levels.ts";
 import { isStoreEntry, SERVICE_SPACE } from "../service/state.ts";
+import { CountedEntries } from "../service/store/counted-entries.ts";
+import { numberName, SUMMARY_SPACE, writeSummary } from "../service/store/entries.ts";
 import { KvStore } from "../service/store/kv-store.ts";
+import { LeaseTable } from "../service/store/lease-table.ts";
+import { Leases } from "../service/store/leases.ts";
 import type { ScratchState } from "./scratch-state.ts";
 
 type Entry = readonly [key: string, value: Uint8Array];
@@ -27,15 +32,36 @@ export async function* newestEntries(
     level: () => level,
     written: () => undefined,
   });
+  const leases = new LeaseTable(unchanged);
   for await (const [name, value] of state.entries()) {
+    if (level >= HARDENING_LEVEL && Leases.owns(name)) leases.load(name, value);
     if (name.startsWith(SERVICE_SPACE)) store.load(latin1Part(name, SERVICE_SPACE.length), value);
     else if (level >= STORE_LEVEL && isStoreEntry(name)) store.loadNamed(name, value);
   }
-  yield [SERVICE_SPACE, new Writer(8).u53(store.revision + revisionOffset).finish()];
+  const revision = store.revision + revisionOffset;
+  const counted = new CountedEntries({ ...unchanged, get });
+  counted.include(SERVICE_SPACE);
+  yield [SERVICE_SPACE, new Writer(8).u53(revision).finish()];
   for (const [key, version] of store.scan({ from: "", to: null, reverse: false })) {
     if (version.lease !== "") continue;
     const value = version.value();
     const writer = new Writer(24 + value.length).u53(version.createRevision).u53(version.modRevision);
+    counted.include(SERVICE_SPACE + key);
     yield [SERVICE_SPACE + key, writer.u53(version.version).raw(value).finish()];
   }
+  const levelValue = get(LEVEL_ENTRY);
+  if (levelValue) yield [LEVEL_ENTRY, levelValue];
+  const ids = leases.foundingEntry;
+  if (!ids) return;
+  counted.include(ids[0]);
+  yield ids;
+  // With an entry of leases, the store needs its summary.
+  const summary = {
+    wanted: revision,
+    compacted: revision,
+    removed: revision,
+    entries: counted.count,
+    nameSum: counted.sum,
+  };
+  yield [SUMMARY_SPACE + numberName(0), writeSummary(new Writer(64), summary).finish()];
 }

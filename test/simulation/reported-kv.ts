@@ -28,7 +28,8 @@ type Invoke = (command: Uint8Array, options?: object) => Promise<Uint8Array>;
 export function reportedKv(kv: Kv<string>, reporting: Reporting): Kv<string> {
   const service = reported(kv.service, reporting);
   const commands = new Commands(service, { clock: reporting.clock, orderedReads: false, consistency: "linearizable" });
-  return new Kv({ commands, leases: new Leases(commands), scope: new Scope(text) });
+  const random = (length: number) => Uint8Array.from({ length }, () => 256 * reporting.clock.random());
+  return new Kv({ commands, leases: new Leases(commands, random), scope: new Scope(text) });
 }
 
 function reported(service: ServiceProxy, { nowUs, answered }: Reporting): ServiceProxy {

@@ -42,6 +42,7 @@ export function accessOf(command: StoreCommand): Access | null {
     case "grantLease":
     case "keepLeases":
     case "revokeLease":
+    case "revokeLeaseOf":
     case "lease":
     case "leases":
     case "noop":

@@ -36,7 +36,7 @@ export class FurtherCommands {
     this.#history = history;
     this.#level = level;
     this.#work = new BatchWork(level());
-    this.#leases = new Leases(history.named, store);
+    this.#leases = new Leases(history.named, store, level);
     this.#commands = new StoreCommands({ store, history, leases: this.#leases, level });
   }
 
@@ -89,6 +89,7 @@ export class FurtherCommands {
       case "grantLease":
       case "keepLeases":
       case "revokeLease":
+      case "revokeLeaseOf":
       case "lease":
       case "leases":
         return this.#leases.execute(command, context, this.#work.of(context.client));

@@ -9,11 +9,13 @@
  * 4. No entry is overwritten: each change deletes the old entry and writes another entry with a new name.
  *
  *   o end u53, id (8 bytes)  -> owner (32 bytes), seconds u53
- *   o instance u53 -> time on the lease clock in this batch u53, time of the batch u53, newest id that replicas chose u53
+ *   o instance u53 -> time on the lease clock in this batch u53, time of the batch u53, number of counted ids u53,
+ *                     number of reserved ids u53 (only if it is not 0)
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/bytes.ts";
 import { Malformed } from "../../../protocol/errors.ts";
 import { Reader, Writer } from "../../../protocol/layout.ts";
+import { isCounted, isReserved, RESERVED_IDS, reservedId } from "../../../protocol/lease-ids.ts";
 import type { OrderedBatch, ServiceState } from "../contract.ts";
 import { deleteAll, newTree, sortedKeys } from "../sorted-tree.ts";
 import { LEASE_SPACE } from "./entries.ts";
@@ -28,7 +30,7 @@ const OWNER_BYTES = 32;
 const LEASE_BYTES = 180;
 
 /** The data about a batch that leases need. */
-export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs">;
+export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs" | "cluster">;
 
 /** Writes and deletes the entries of leases by their full names. */
 export type LeaseEntries = Pick<ServiceState, "set" | "delete">;
@@ -58,11 +60,14 @@ export class LeaseTable {
   readonly #owners = new Map<Digest, Owner>();
   readonly #writer = new Writer(64);
   #clock = new LeaseClock();
-  #newestId = 0;
+  /** How many ids of each kind the replicas have used up (protocol/lease-ids.ts). */
+  #countedIds = 0;
+  #reservedIds = 0;
+  #cluster = "\0".repeat(32) as Digest;
   #instance = 0;
   /** The name of the entry with the lease clock, or null if there is none yet. */
   #clockName: string | null = null;
-  /** True if the clock or the newest id has changed in this batch. */
+  /** True if the clock or the number of ids has changed in this batch. */
   #changed = false;
 
   constructor(entries: LeaseEntries) {
@@ -78,7 +83,8 @@ export class LeaseTable {
       this.#clockName = name;
       place.u53();
       this.#clock = new LeaseClock(reader.u53(), reader.u53());
-      this.#newestId = reader.u53();
+      this.#countedIds = reader.u53();
+      if (reader.left > 0) this.#reservedIds = reader.u53();
     } else {
       const endMs = place.u53();
       const id = latin1(place.raw(ID_BYTES));
@@ -108,7 +114,8 @@ export class LeaseTable {
     return this.#clock.batchMs;
   }
 
-  beginBatch({ instance, timestampMs }: BatchTime): void {
+  beginBatch({ instance, timestampMs, cluster }: BatchTime): void {
+    this.#cluster = cluster ?? this.#cluster;
     this.#instance = instance;
     this.#changed = this.size > 0;
     this.#clock.beginBatch(timestampMs, this.#changed);
@@ -118,10 +125,19 @@ export class LeaseTable {
   endBatch(): void {
     if (!this.#changed) return;
     if (this.size === 0) this.#clock.step();
-    const value = this.#writer.reset().u53(this.nowMs).u53(this.batchMs).u53(this.#newestId).finish();
+    this.#writer.reset().u53(this.nowMs).u53(this.batchMs).u53(this.#countedIds);
+    if (this.#reservedIds > 0) this.#writer.u53(this.#reservedIds);
+    const value = this.#writer.finish();
     if (this.#clockName !== null) this.#entries.delete(this.#clockName);
     this.#clockName = LEASE_SPACE + latin1(this.#writer.reset().u53(this.#instance).view());
     this.#entries.set(this.#clockName, value);
+  }
+
+  /** The entry with which a new cluster knows the ids that this one has counted, or null if there are none. */
+  get foundingEntry(): readonly [name: string, value: Uint8Array] | null {
+    if (this.#countedIds === 0) return null;
+    const name = LEASE_SPACE + latin1(this.#writer.reset().u53(0).view());
+    return [name, this.#writer.reset().u53(0).u53(0).u53(this.#countedIds).finish()];
   }
 
   get(id: string): Lease | undefined {
@@ -154,15 +170,27 @@ export class LeaseTable {
     return this.#owners.get(client)?.leases ?? 0;
   }
 
-  /** Returns a new id for a lease. No lease has this id, and replicas have never chosen it before. */
-  newId(): string {
-    this.#changed = true;
+  /** Returns true if replicas have chosen this id, or may choose it at level 6. */
+  isOfReplicas(id: string): boolean {
+    return isReserved(id) || isCounted(id, this.#countedIds);
+  }
+
+  newCountedId(): string {
     let id: string;
     do {
-      this.#newestId += 1;
-      id = latin1(this.#writer.reset().u53(this.#newestId).view());
+      this.#countedIds += 1;
+      id = latin1(this.#writer.reset().u53(this.#countedIds).view());
     } while (this.#byId.has(id));
     return id;
+  }
+
+  /** Returns null if all reserved ids are used up. Skips ids that clients chose below level 6 and still have. */
+  newReservedId(): string | null {
+    while (this.#reservedIds < RESERVED_IDS) {
+      const id = reservedId(this.#cluster, this.#reservedIds++);
+      if (!this.#byId.has(id)) return id;
+    }
+    return null;
   }
 
   add(lease: { readonly id: string; readonly client: Digest; readonly seconds: number; readonly endMs: number }): void {

@@ -10,10 +10,13 @@
  *    end.
  * 5. The end of leases deletes at most `ENDED_MAX` keys in one batch. A lease without keys counts as one key. If more leases have expired,
  *    the service requests the next batch immediately.
+ * 6. From level 6 on, an id means one grant or one owner: an id of the replicas is never granted again, and a lease whose id a client chose
+ *    exists only for this client. So a client that still uses the id of an ended lease never reaches the lease of another client.
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/bytes.ts";
 import type { ResultOf } from "../../../protocol/commands.ts";
 import { assertNever, QuorateError } from "../../../protocol/errors.ts";
+import { HARDENING_LEVEL } from "../../../protocol/levels.ts";
 import {
   DELETED_KEY_BYTES_MAX,
   DELETED_KEYS_MAX,
@@ -45,7 +48,7 @@ const NO_LEASE = "\0".repeat(8);
 /** The client that sent a command, and whether it has all rights. */
 export type Sender = Pick<ExecutionContext, "client" | "allRights">;
 
-type LeaseCommand = StoreCommandOf<"grantLease" | "keepLeases" | "revokeLease" | "lease" | "leases">;
+type LeaseCommand = StoreCommandOf<"grantLease" | "keepLeases" | "revokeLease" | "revokeLeaseOf" | "lease" | "leases">;
 
 export interface LeaseLimits {
   readonly leasesMax: number;
@@ -59,17 +62,23 @@ const NOT_YOURS = refused(
   "NOT_PERMITTED",
   "the lease belongs to another client; only that client and clients with all rights may use it",
 );
+const CHOSEN_BY_ANOTHER = refused(
+  "LEASE_NOT_FOUND",
+  "this client has no such lease: another client has chosen the id; a client with all rights can revoke that lease by naming its owner",
+);
 const REPLY_FULL = refused("BUSY", "the results before this one fill the reply; ask again in a request of its own");
 
 export class Leases {
   readonly #table: LeaseTable;
   readonly #store: LeasedStore;
+  readonly #level: () => number;
   readonly #limits: LeaseLimits;
 
   /** By default `limits` are those of the protocol. Only tests use others. */
-  constructor(entries: LeaseEntries, store: LeasedStore, limits = LIMITS) {
+  constructor(entries: LeaseEntries, store: LeasedStore, level: () => number, limits = LIMITS) {
     this.#table = new LeaseTable(entries);
     this.#store = store;
+    this.#level = level;
     this.#limits = limits;
   }
 
@@ -155,6 +164,7 @@ export class Leases {
   refusal(lease: string, sender: Sender): ResultOf<"refused"> | null {
     const found = this.#find(lease);
     if (!found) return NOT_FOUND;
+    if (this.#isHidden(found, sender)) return CHOSEN_BY_ANOTHER;
     return this.#mayUse(found, sender) ? null : NOT_YOURS;
   }
 
@@ -165,9 +175,11 @@ export class Leases {
       case "keepLeases":
         return context.replyFull ? REPLY_FULL : this.#keep(command.ids.map(latin1), context);
       case "revokeLease":
-        return answered(() => this.#revoke(latin1(command.id), context, work));
+        return this.refusal(latin1(command.id), context) ?? answered(() => this.#revoke(latin1(command.id), work));
+      case "revokeLeaseOf":
+        return answered(() => this.#revokeOf(command, context, work));
       case "lease":
-        return context.replyFull ? REPLY_FULL : this.#show(command, context);
+        return context.replyFull ? REPLY_FULL : answered(() => this.#show(command, context, work));
       case "leases":
         return context.replyFull ? REPLY_FULL : this.#list(command, context);
       default:
@@ -179,6 +191,10 @@ export class Leases {
   #find(id: string): Lease | null {
     const lease = this.#table.get(id);
     return lease && lease.endMs !== OVER ? lease : null;
+  }
+
+  #isHidden({ id, owner }: Lease, { client }: Sender): boolean {
+    return owner.client !== client && this.#level() >= HARDENING_LEVEL && !this.#table.isOfReplicas(id);
   }
 
   #mayUse({ owner }: Lease, { client, allRights }: Sender): boolean {
@@ -195,12 +211,17 @@ export class Leases {
     if (chosen !== null && this.#table.get(chosen)) {
       return refused("LEASE_EXISTS", "there is a lease with this id; choose another id, or none");
     }
+    const hardened = this.#level() >= HARDENING_LEVEL;
+    if (chosen !== null && hardened && this.#table.isOfReplicas(chosen)) {
+      return refused("LEASE_EXISTS", "only the replicas may choose this id; choose another id, or none");
+    }
     const { leasesMax, leasesPerClientMax } = this.#limits;
     if (this.#table.size >= leasesMax) return refused("REFUSED", `there are ${leasesMax} leases, and no room for more`);
     if (this.#table.countOf(client) >= leasesPerClientMax) {
       return refused("REFUSED", `this client has ${leasesPerClientMax} leases, and may not have more`);
     }
-    const id = chosen ?? this.#table.newId();
+    const id = chosen ?? (hardened ? this.#table.newReservedId() : this.#table.newCountedId());
+    if (id === null) return refused("REFUSED", "the replicas have used up their ids of leases; choose an id");
     this.#table.add({ id, client, seconds, endMs: this.#endAfter(seconds) });
     return { type: "leaseGranted", id: bytesOf(id), seconds };
   }
@@ -211,40 +232,52 @@ export class Leases {
 
   /** Renews all these leases. If the client may not use one of them, renews none. */
   #keep(ids: readonly string[], sender: Sender): StoreResult {
-    const leases = ids.map((id) => this.#find(id));
+    const find = (id: string): Lease | null => {
+      const lease = this.#find(id);
+      return lease && !this.#isHidden(lease, sender) ? lease : null;
+    };
+    const leases = ids.map(find);
     if (leases.some((lease) => lease && !this.#mayUse(lease, sender))) return NOT_YOURS;
     const seconds = ids.map((id) => {
       // The same id may occur twice in `ids`, and `move` replaces the lease by a new object. So the lease must be looked up again.
-      const lease = this.#find(id);
+      const lease = find(id);
       if (lease) this.#table.move(lease, this.#endAfter(lease.seconds));
       return lease?.seconds ?? 0;
     });
     return { type: "leasesKept", seconds };
   }
 
+  #revokeOf({ id, owner }: StoreCommandOf<"revokeLeaseOf">, sender: Sender, work: Work): StoreResult {
+    const lease = this.#find(latin1(id));
+    if (lease?.owner.client !== latin1(owner)) return NOT_FOUND;
+    return this.#mayUse(lease, sender) ? this.#revoke(lease.id, work) : NOT_YOURS;
+  }
+
   /**
    * Ends a lease immediately. Deletes as many of its keys as one command may delete. The other keys are deleted at the end of this batch
    * and of the next batches. @throws Refusal if the commands of this batch have already deleted too many keys
    */
-  #revoke(id: string, sender: Sender, work: Work): StoreResult {
-    const lease = this.#find(id);
-    if (!lease) return NOT_FOUND;
-    if (!this.#mayUse(lease, sender)) return NOT_YOURS;
+  #revoke(id: string, work: Work): StoreResult {
+    const lease = this.#table.get(id) as Lease;
     const { revision, deleted, more } = this.#deleteKeys(lease, DELETED_KEYS_MAX, () => work.remove());
     if (more) this.#table.move(lease, OVER);
     else this.#table.remove(lease);
     return { type: "leaseRevoked", revision, deleted };
   }
 
-  #show({ id, keys: wanted, after }: StoreCommandOf<"lease">, sender: Sender): StoreResult {
-    const lease = this.#find(latin1(id));
-    if (!lease) return NOT_FOUND;
-    if (!this.#mayUse(lease, sender)) return NOT_YOURS;
+  /** From level 6 on, leaves out the keys that the client may not read. @throws Refusal if there are too many keys to look at */
+  #show({ id, keys: wanted, after }: StoreCommandOf<"lease">, context: ExecutionContext, work: Work): StoreResult {
+    const refusal = this.refusal(latin1(id), context);
+    if (refusal) return refusal;
+    const lease = this.#table.get(latin1(id)) as Lease;
+    const readable = this.#level() >= HARDENING_LEVEL ? (context.readPrefixes ?? [""]) : null;
     const keys: Uint8Array[] = [];
     const page = (more: boolean): StoreResult => ({ type: "lease", lease: this.#stateOf(lease), keys, more });
     if (!wanted) return page(false);
     let bytes = 0;
     for (const key of this.#store.keysOf(lease.id, after === null ? "" : `${latin1(after)}\0`)) {
+      if (readable) work.look();
+      if (readable && !readable.some((prefix) => key.startsWith(prefix))) continue;
       bytes += key.length;
       if (keys.length === RANGE_ENTRIES_MAX || (keys.length > 0 && bytes > RANGE_BYTES_MAX)) return page(true);
       keys.push(bytesOf(key));

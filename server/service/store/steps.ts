@@ -3,10 +3,12 @@
  * are checked, also the one that will not be executed. So the result of these checks never depends on the stored data.
  */
 import { decoded, isRejection } from "../../../protocol/errors.ts";
+import { STORE_LEVEL } from "../../../protocol/levels.ts";
 import { TXN_DEPTH_MAX, TXN_PARTS_MAX } from "../../../protocol/limits.ts";
 import {
   type Comparison,
   decodeStoreCommand,
+  levelOfStoreCommand,
   type StoreCommand,
   type StoreCommandOf,
 } from "../../../protocol/store-commands.ts";
@@ -43,7 +45,10 @@ export function decodeTransaction(command: StoreCommandOf<"txn">): Transaction {
     conditions.forEach(requireComparison);
     const step = (bytes: Uint8Array): Step => {
       const inner = decoded(() => decodeStoreCommand(bytes));
-      if (isRejection(inner)) return refuse("INVALID_ARGUMENT", "an operation of the transaction is no command");
+      // Earlier levels do not know the commands of later ones, and their answer must stay the same.
+      if (isRejection(inner) || levelOfStoreCommand(inner) > STORE_LEVEL) {
+        return refuse("INVALID_ARGUMENT", "an operation of the transaction is no command");
+      }
       return inner.type === "txn" ? decode(inner, depth + 1) : operationOf(inner);
     };
     return { type: "transaction", conditions, success: success.map(step), failure: failure.map(step) };

@@ -9,6 +9,7 @@ const AGREED_TIME = "server/consensus/agreed-time.ts";
 
 const LEASE_TESTS = ["test/unit/service/store/leases.test.ts"];
 const MODEL_TESTS = ["test/unit/service/store/leases-model.test.ts"];
+const ID_TESTS = ["test/unit/service/store/lease-ids.test.ts"];
 const WAKE_TESTS = ["test/unit/consensus/wake-time.test.ts"];
 
 function unit(name: string, rule: string, tests: readonly string[], changes: Mutation["changes"]): Mutation {
@@ -96,7 +97,33 @@ export const LEASE_BUGS: readonly Mutation[] = [
     },
   ]),
   unit("a-lease-id-is-chosen-twice", "store 3: replicas never choose the same id twice", LEASE_TESTS, [
-    { file: TABLE, find: "this.#newestId = reader.u53();", replace: "reader.u53();" },
+    { file: TABLE, find: "this.#countedIds = reader.u53();", replace: "reader.u53();" },
+  ]),
+  unit("clients-choose-ids-of-the-replicas", "store, ids 1: an id of the replicas is granted once", ID_TESTS, [
+    { file: LEASES, find: "hardened && this.#table.isOfReplicas(chosen)", replace: "hardened && chosen === NO_LEASE" },
+  ]),
+  unit("counted-ids-are-free-at-level-6", "store, ids 1: counted ids are not granted again", ID_TESTS, [
+    { file: TABLE, find: "isCounted(id, this.#countedIds)", replace: "isCounted(id, 0)" },
+  ]),
+  unit("a-restore-forgets-the-counted-ids", "store, ids 1: a snapshot passes on the counted ids", ID_TESTS, [
+    {
+      file: TABLE,
+      find: "if (this.#countedIds === 0) return null;",
+      replace: "if (this.#countedIds >= 0) return null;",
+    },
+  ]),
+  unit("all-clusters-choose-the-same-ids", "store, ids 2: each cluster begins at another place", ID_TESTS, [
+    { file: TABLE, find: "this.#cluster = cluster ?? this.#cluster;", replace: "" },
+  ]),
+  unit("a-chosen-id-is-for-all-with-all-rights", "store, ids 3: a chosen id exists only for its client", ID_TESTS, [
+    {
+      file: LEASES,
+      find: "return owner.client !== client && this.#level()",
+      replace: "return id === NO_LEASE && this.#level()",
+    },
+  ]),
+  unit("a-lease-shows-all-its-keys", "store 3: a lease shows only keys that the client may read", ID_TESTS, [
+    { file: LEASES, find: 'context.readPrefixes ?? [""]', replace: '[""]' },
   ]),
   unit("a-lease-is-for-everybody", "store 3: only the owner and clients with all rights may use a lease", LEASE_TESTS, [
     { file: LEASES, find: "return allRights || owner.client === client;", replace: "return true;" },

@@ -57,7 +57,7 @@ export class LeasesChecker implements ReplayListener {
     if (result.type === "leaseGranted") this.#keep(latin1(result.id), result.seconds);
     if (result.type !== "leaseRevoked" && result.type !== "leasesKept") return;
     const command = decodeStoreCommand(bytes);
-    if (command.type === "revokeLease") this.#ends.delete(latin1(command.id));
+    if (command.type === "revokeLease" || command.type === "revokeLeaseOf") this.#ends.delete(latin1(command.id));
     if (command.type !== "keepLeases" || result.type !== "leasesKept") return;
     for (const [at, id] of command.ids.entries()) {
       const lease = latin1(id);

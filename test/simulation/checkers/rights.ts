@@ -117,7 +117,7 @@ export class RightsChecker implements ReplayListener {
       const { read, write } = this.#rightsOf(executed.client);
       this.#require(executed, { command, keys: reads, prefixes: read });
       // The keys of a lease are deleted whatever rights its client has.
-      const changed = command.type === "revokeLease" ? [] : changes;
+      const changed = result.type === "leaseRevoked" ? [] : changes;
       this.#require(executed, { command, keys: [...writes, ...changed], prefixes: write });
       this.#checkLeases(executed, command, result);
     }
@@ -155,6 +155,7 @@ function leasesUsedBy(command: StoreCommand, result: StoreResult): string[] {
       return command.ids.filter((_, at) => seconds[at]).map(latin1);
     }
     case "revokeLease":
+    case "revokeLeaseOf":
     case "lease":
       return [latin1(command.id)];
     case "txn": {

@@ -7,12 +7,11 @@ import { FakeClock, FakeCluster } from "./fake-replicas.ts";
 import { serveWatches } from "./fake-watches.ts";
 import { answerOf, opened } from "./fixture.ts";
 
-/** The service at level 2. */
 class RaisedService extends KvService {
   onBatch: () => void = () => undefined;
 
-  constructor(state: ServiceState) {
-    super(state, () => STORE_LEVEL);
+  constructor(state: ServiceState, level: () => number) {
+    super(state, level);
   }
 
   override endBatch(): void {
@@ -21,11 +20,11 @@ class RaisedService extends KvService {
   }
 }
 
-export async function connectedToService() {
+export async function connectedToService(level = () => STORE_LEVEL as number) {
   const clock = new FakeClock();
   const services: RaisedService[] = [];
   const service = (state: ServiceState) => {
-    const raised = new RaisedService(state);
+    const raised = new RaisedService(state, level);
     services.push(raised);
     return raised;
   };

@@ -55,8 +55,11 @@ export interface Stream {
 }
 
 /** `reports` is what the replicas report about themselves. */
-export async function startApiServer(reports: readonly ReplicaReport[] = []): Promise<ApiServer> {
-  const { clock, kv } = await connectedToService();
+export async function startApiServer(
+  reports: readonly ReplicaReport[] = [],
+  service?: Awaited<ReturnType<typeof connectedToService>>,
+): Promise<ApiServer> {
+  const { clock, kv } = service ?? (await connectedToService());
   const services = servicesOf(new Store(kv, async () => kv), "http", async () => reports);
   const handlerOf = (path: string) => {
     const [service = "", name = ""] = path.split("/");

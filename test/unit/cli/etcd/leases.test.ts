@@ -2,6 +2,9 @@
 import Long from "long";
 import { expect, test } from "vitest";
 import { LeaseService } from "../../../../cli/etcd/lease-service.ts";
+import { HARDENING_LEVEL } from "../../../../protocol/levels.ts";
+import { answerOf, opened } from "../../client/fixture.ts";
+import { connectedToService } from "../../client/real-store.ts";
 import { type ApiServer, base64, startApiServer } from "./fixture.ts";
 
 const grant = (apiServer: ApiServer, request: object) => apiServer.call("etcdserverpb.Lease/LeaseGrant", request);
@@ -45,6 +48,18 @@ test("a lock goes to the next client when it is released", async () => {
   expect(await second).toContain("still pending");
   await apiServer.call("v3lockpb.Lock/Unlock", { key: base64("l/10") });
   expect(await lock(17)).toMatchObject({ key: "l/11" });
+});
+
+test("the id of an ended lease does not give a client the lock of another client that has chosen this id", async () => {
+  const service = await connectedToService(() => HARDENING_LEVEL);
+  const kv = await answerOf(service.clock, opened(service.cluster, service.clock));
+  const [former, owner] = [await startApiServer([], service), await startApiServer([], { ...service, kv })];
+  const lock = (apiServer: ApiServer) => apiServer.call("v3lockpb.Lock/Lock", { name: base64("l"), lease: 16 });
+  await grant(former, { ID: 16, TTL: 60 });
+  await former.call("etcdserverpb.Lease/LeaseRevoke", { ID: 16 });
+  await grant(owner, { ID: 16, TTL: 60 });
+  expect(await lock(owner)).toMatchObject({ key: "l/10" });
+  await expect(lock(former)).rejects.toThrow("etcdserver: requested lease not found");
 });
 
 test("a lock without a key cannot be released", async () => {

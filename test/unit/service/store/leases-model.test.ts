@@ -131,7 +131,7 @@ class LeaseService implements Service {
   readonly #leases: Leases;
   #loaded = false;
   constructor(state: ServiceState) {
-    this.#leases = new Leases(state, new LeasedStore(new NewestStore()));
+    this.#leases = new Leases(state, new LeasedStore(new NewestStore()), () => 2);
   }
   load(name: string, value: Uint8Array): void {
     this.#leases.load(name, value);

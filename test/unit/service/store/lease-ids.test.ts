@@ -1,0 +1,206 @@
+/** Nobody takes over a lease (docs/store.md, "Ids of leases"). */
+import { describe, expect, test } from "vitest";
+import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/bytes.ts";
+import { decodeResults, NO_COMMAND } from "../../../../protocol/commands.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { HARDENING_LEVEL, LEVEL_ENTRY, SPEED_LEVEL } from "../../../../protocol/levels.ts";
+import {
+  decodeStoreResult,
+  encodeStoreCommand,
+  type StoreCommand,
+  type StoreResult,
+} from "../../../../protocol/store-commands.ts";
+import { KvService } from "../../../../server/service/kv-service.ts";
+import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
+import { ALICE, Bench, BOB, byteOrder, CLUSTER, request, type StoredMap } from "../fixtures.ts";
+
+const CHOSEN = fromHex("00000000000000ff");
+const GONE = { type: "refused", code: "LEASE_NOT_FOUND" };
+const TAKEN = { type: "refused", code: "LEASE_EXISTS" };
+
+const levelValue = (level: number) => Uint8Array.of(0, 0, 0, level);
+const put = (key: string, lease: Uint8Array) =>
+  ({ type: "set", key: utf8(key), value: utf8("v"), lease, ifRevision: null }) as const;
+const show = (id: Uint8Array) => ({ type: "lease", id, keys: true, after: null }) as const;
+const txnOf = (operation: Uint8Array): StoreCommand => ({
+  type: "txn",
+  conditions: [],
+  success: [operation],
+  failure: [],
+});
+
+/** All clients have all rights, except that Bob has only `bobReads` if this is set. */
+class Cluster extends Bench {
+  readonly #id: Digest;
+  #sequence = 0;
+
+  constructor(store: StoredMap, id = CLUSTER, bobReads: readonly string[] | null = null) {
+    super({
+      store,
+      cluster: id,
+      service: (state, level) =>
+        new (class extends KvService {
+          override execute(...[command, context]: Parameters<KvService["execute"]>) {
+            const limited = context.client === BOB && bobReads;
+            return super.execute(command, limited ? { ...context, allRights: false, readPrefixes: limited } : context);
+          }
+        })(state, level),
+    });
+    this.#id = id;
+  }
+
+  run(client: Digest, command: StoreCommand): StoreResult {
+    const commands = [encodeStoreCommand(command)];
+    const { result } = this.one(request({ cluster: this.#id, client, sequence: ++this.#sequence, commands }), 1_000);
+    return decodeStoreResult(decodeResults(result as Uint8Array)[0] as Uint8Array);
+  }
+
+  choose(client: Digest, id: Uint8Array | null): StoreResult {
+    return this.run(client, { type: "grantLease", id, seconds: 60 });
+  }
+
+  grant(client = ALICE): Uint8Array {
+    const result = this.choose(client, null);
+    if (result.type !== "leaseGranted") throw new Error(JSON.stringify(result));
+    return result.id;
+  }
+
+  /** Returns the id of a lease that the replicas chose, and that is over. */
+  ended(): Uint8Array {
+    const id = this.grant();
+    expect(this.run(ALICE, { type: "revokeLease", id }).type).toBe("leaseRevoked");
+    return id;
+  }
+
+  raise(): void {
+    this.store.set(LEVEL_ENTRY, levelValue(HARDENING_LEVEL));
+    this.restart();
+  }
+
+  snapshot(): StoredMap {
+    this.restart();
+    return new Map(this.store);
+  }
+}
+
+const clusterAt = (level: number, bobReads: readonly string[] | null = null) =>
+  new Cluster(new Map([[LEVEL_ENTRY, levelValue(level)]]), CLUSTER, bobReads);
+
+async function restored(snapshot: StoredMap, name: string): Promise<Cluster> {
+  const state = {
+    get: (key: string) => snapshot.get(key),
+    async *entries() {
+      yield* [...snapshot].sort(([a], [b]) => byteOrder(a, b));
+    },
+  };
+  const store: StoredMap = new Map();
+  for await (const [key, value] of newestEntries(state, { level: HARDENING_LEVEL, revisionOffset: 100 })) {
+    store.set(key, value);
+  }
+  expect([...store.keys()]).toEqual([...store.keys()].sort(byteOrder));
+  return new Cluster(store, nodeCrypto.sha256(utf8(name)));
+}
+
+describe("an id that the replicas chose", () => {
+  test("is never granted again, also after a restart", () => {
+    const cluster = clusterAt(HARDENING_LEVEL);
+    const id = cluster.ended();
+    cluster.restart();
+    expect(cluster.choose(BOB, id)).toMatchObject(TAKEN);
+    expect(cluster.choose(ALICE, id)).toMatchObject(TAKEN);
+    expect(hex(cluster.grant())).not.toBe(hex(id));
+  });
+
+  test("below level 6 is not granted again after the raise, and a lease with such an id goes on", () => {
+    const cluster = clusterAt(SPEED_LEVEL);
+    const [ended, living] = [cluster.ended(), cluster.grant()];
+    cluster.raise();
+    expect(cluster.choose(BOB, ended)).toMatchObject(TAKEN);
+    expect(cluster.run(BOB, { type: "keepLeases", ids: [living] })).toMatchObject({ seconds: [60] });
+    expect(cluster.choose(BOB, fromHex("0000000000000003")).type).toBe("leaseGranted");
+  });
+
+  test("is not granted in a cluster from a snapshot, whether it is older or younger than the snapshot", async () => {
+    const cluster = clusterAt(SPEED_LEVEL);
+    const ids = [cluster.ended()];
+    cluster.run(ALICE, put("kept", new Uint8Array(0)));
+    cluster.raise();
+    ids.push(cluster.grant());
+    const snapshot = cluster.snapshot();
+    ids.push(cluster.grant());
+    const [first, second] = [await restored(snapshot, "first"), await restored(snapshot, "second")];
+    for (const each of [first, second, await restored(first.snapshot(), "third")]) {
+      for (const id of ids) expect(each.choose(BOB, id)).toMatchObject(TAKEN);
+      ids.push(each.grant(), each.grant(), each.grant());
+      each.restart();
+      expect(each.run(ALICE, { type: "get", key: utf8("kept") }).type).toBe("found");
+    }
+    expect(new Set(ids.map(hex)).size).toBe(ids.length);
+  });
+
+  test("is for all clients with all rights", () => {
+    const cluster = clusterAt(HARDENING_LEVEL);
+    const id = cluster.grant();
+    expect(cluster.run(BOB, put("a", id)).type).toBe("written");
+    expect(cluster.run(BOB, { type: "revokeLease", id })).toMatchObject({ deleted: 1 });
+  });
+});
+
+describe("an id that a client chose", () => {
+  test.each([[null], [["a/"]]])(
+    "may be chosen again, and its former owner does not reach the new lease (%j)",
+    (reads) => {
+      const cluster = clusterAt(HARDENING_LEVEL, reads);
+      for (const [former, owner] of [
+        [ALICE, BOB],
+        [BOB, ALICE],
+      ] as const) {
+        const other = cluster.grant(former);
+        expect(cluster.choose(owner, CHOSEN).type).toBe("leaseGranted");
+        expect(cluster.run(owner, put("a/own", CHOSEN)).type).toBe("written");
+        expect(cluster.run(former, put("a/secret", CHOSEN))).toMatchObject(GONE);
+        expect(cluster.run(former, txnOf(encodeStoreCommand(put("a/secret", CHOSEN))))).toMatchObject(GONE);
+        expect(cluster.run(former, { type: "keepLeases", ids: [CHOSEN, other] })).toMatchObject({ seconds: [0, 60] });
+        expect(cluster.run(former, show(CHOSEN))).toMatchObject(GONE);
+        expect(cluster.run(former, { type: "revokeLease", id: CHOSEN })).toMatchObject(GONE);
+        expect(cluster.run(owner, { type: "revokeLease", id: CHOSEN })).toMatchObject({ deleted: 1 });
+      }
+    },
+  );
+
+  test.each(["0000000000000001", "7fffffffffffffff", "8000000000000000", "ffffffffffffffff"])("may be %s", (id) => {
+    expect(clusterAt(HARDENING_LEVEL).choose(ALICE, fromHex(id)).type).toBe("leaseGranted");
+  });
+
+  test("is revoked by a client with all rights that names the owner", () => {
+    const cluster = clusterAt(HARDENING_LEVEL, ["a/"]);
+    const revoke = (client: Digest, owner: Digest) =>
+      cluster.run(client, { type: "revokeLeaseOf", id: CHOSEN, owner: bytesOf(owner) });
+    cluster.choose(BOB, CHOSEN);
+    expect(revoke(ALICE, ALICE)).toMatchObject(GONE);
+    expect(revoke(ALICE, BOB).type).toBe("leaseRevoked");
+    cluster.choose(ALICE, CHOSEN);
+    expect(revoke(BOB, ALICE)).toMatchObject({ code: "NOT_PERMITTED" });
+  });
+});
+
+test("below level 6, the command that names the owner is none, also in a transaction", () => {
+  const cluster = clusterAt(SPEED_LEVEL);
+  const command = { type: "revokeLeaseOf", id: cluster.grant(), owner: bytesOf(ALICE) } as const;
+  expect(cluster.run(ALICE, command)).toEqual(NO_COMMAND);
+  expect(cluster.run(ALICE, txnOf(encodeStoreCommand(command)))).toEqual(
+    cluster.run(ALICE, txnOf(Uint8Array.of(0xff))),
+  );
+});
+
+test("the owner of a lease is shown only the keys that it may read", () => {
+  const cluster = clusterAt(HARDENING_LEVEL, ["b/"]);
+  const id = cluster.grant(BOB);
+  for (const key of ["a/secret", "b/1", "c/secret"]) cluster.run(ALICE, put(key, id));
+  const keysFor = (client: Digest) => {
+    const result = cluster.run(client, show(id));
+    return result.type === "lease" ? result.keys.map((key) => latin1(key)) : result;
+  };
+  expect(keysFor(BOB)).toEqual(["b/1"]);
+  expect(keysFor(ALICE)).toEqual(["a/secret", "b/1", "c/secret"]);
+});
