@@ -13,7 +13,6 @@
  *    the disk is nearly full: a rewrite needs space first, and a snapshot can keep the old file, so rewrites could fill the disk.
  * 6. Opening the store changes no value file. So a store that is refused or set aside keeps all of them.
  */
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { latin1, sameBytes, writeLatin1 } from "../protocol/bytes.ts";
 import { assert, type QuorateError } from "../protocol/errors.ts";
@@ -32,7 +31,8 @@ import {
 } from "./byte-store.ts";
 import { COPIES, type LevelStore } from "./level-store.ts";
 import { CHUNK } from "./table-merge.ts";
-import { type Pointer, ValueFiles, ValueReader, valueFileName } from "./value-files.ts";
+import { type Pointer, type ValueDirectory, ValueFiles, ValueReader, valueFileName } from "./value-files.ts";
+import { NODE_SYSTEM, type ValueSystem } from "./value-system.ts";
 
 const FILE_BYTES = 32 * 1024 * 1024;
 
@@ -47,10 +47,13 @@ const IN_A_FILE = Buffer.alloc(0);
 /** What one write does to the value files, by key: the new large value, or null if the key loses its large value. */
 type LargeChanges = Map<string, LargeValue | null>;
 
+/** LevelDB, or what the simulator has in its place. */
+export type Tables = Pick<LevelStore, keyof BareStore>;
+
 export class SplitStore implements BareStore {
   readonly #name: StoreName;
-  readonly #path: string;
-  readonly #level: LevelStore;
+  readonly #directory: ValueDirectory;
+  readonly #level: Tables;
   readonly #files: ValueFiles;
   readonly #reader: ValueReader;
   readonly #fileBytes: number;
@@ -71,28 +74,28 @@ export class SplitStore implements BareStore {
    */
   #reach = Number.POSITIVE_INFINITY;
 
-  private constructor(parts: {
-    name: StoreName;
-    path: string;
-    level: LevelStore;
-    files: ValueFiles;
-    fileBytes: number;
-  }) {
-    this.#name = parts.name;
-    this.#path = parts.path;
+  private constructor(parts: { directory: ValueDirectory; level: Tables; files: ValueFiles; fileBytes: number }) {
+    this.#name = parts.directory.store;
+    this.#directory = parts.directory;
     this.#level = parts.level;
     this.#files = parts.files;
     this.#fileBytes = parts.fileBytes;
-    this.#reader = new ValueReader(parts.name, parts.path, () => this.#closed);
+    this.#reader = new ValueReader(parts.directory, () => this.#closed);
   }
 
   /**
    * Reads all pointers, and checks that their files exist and are long enough. If this fails, the caller must close `level`.
    * @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED
    */
-  static async open(name: StoreName, path: string, level: LevelStore, fileBytes = FILE_BYTES): Promise<SplitStore> {
-    const files = await ValueFiles.open(name, path, fileBytes);
-    const store = new SplitStore({ name, path, level, files, fileBytes });
+  static async open(
+    name: StoreName,
+    path: string,
+    level: Tables,
+    { fileBytes = FILE_BYTES, system = NODE_SYSTEM }: { fileBytes?: number; system?: ValueSystem } = {},
+  ): Promise<SplitStore> {
+    const directory = { store: name, path, system };
+    const files = await ValueFiles.open(directory, fileBytes);
+    const store = new SplitStore({ directory, level, files, fileBytes });
     for (let { from } = POINTERS; ; ) {
       const entries = await level.read({ from, to: POINTERS.to }, POINTERS_PER_READ);
       const last = entries.at(-1);
@@ -127,12 +130,12 @@ export class SplitStore implements BareStore {
 
   async snapshot(): Promise<ByteSnapshot> {
     const tables = await this.#level.snapshot();
-    const to = join(this.#path, COPIES, `values-${++this.#copies}`);
+    const to = join(this.#directory.path, COPIES, `values-${++this.#copies}`);
     let closed = false;
     const close = async (): Promise<void> => {
       closed = true;
       await tables.close();
-      await rm(to, { recursive: true, force: true });
+      await this.#directory.system.remove(to);
     };
     try {
       // If LevelDB could not move a rewrite into a table, the tables point to a deleted file. LevelDB reports this only at the next write.
@@ -143,7 +146,7 @@ export class SplitStore implements BareStore {
       await close().catch(() => undefined);
       throw error;
     }
-    const reader = new ValueReader(this.#name, to, () => closed || this.#closed);
+    const reader = new ValueReader({ ...this.#directory, path: to }, () => closed || this.#closed);
     return { chunks: (range) => this.#chunksOf(tables, reader, withoutPointers(range)), close };
   }
 

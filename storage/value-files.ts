@@ -2,21 +2,22 @@
  * The files with the large values of one store (docs/data-format.md, "Value files"). A file contains nothing but values, one after the
  * other. New values are appended to the newest file, and bytes that were written never change. `SplitStore` knows which of them are in use.
  */
-import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
-import { type FileHandle, mkdir, open, readdir, rm, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
-import { promisify } from "node:util";
-import { syncFile, syncPath } from "../files/sync.ts";
 import type { QuorateError } from "../protocol/errors.ts";
 import { damaged, failed, type LargeValue, type StoreName } from "./byte-store.ts";
-import { exists, isMissing, textOf } from "./files.ts";
-import { isUnreadable, systemError } from "./level-errors.ts";
-import { linkOrCopy } from "./table-copy.ts";
+import { isMissing, textOf } from "./files.ts";
+import type { ReadableFile, ValueSystem, WritableFile } from "./value-system.ts";
 
 const NAME = /^(\d{6,15})\.values$/;
 /** A file is rewritten only while the disk has this much free space. So no rewrite makes the disk count as full (level-errors.ts). */
 const REWRITE_ROOM_BYTES = 128 * 1024 * 1024;
-const readAt = promisify(read);
+
+/** A directory with value files, and the store that they belong to. */
+export interface ValueDirectory {
+  readonly store: StoreName;
+  readonly path: string;
+  readonly system: ValueSystem;
+}
 
 /** The place of a value: the number of its file, and its first byte and length in this file. */
 export interface Pointer {
@@ -33,10 +34,12 @@ export function valueFileName(file: number): string {
 export class ValueReader {
   readonly #store: StoreName;
   readonly #path: string;
+  readonly #system: ValueSystem;
   readonly #closed: () => boolean;
 
   /** When `closed` returns true, the files may be gone. Then a read fails, but does not report damage. */
-  constructor(store: StoreName, path: string, closed: () => boolean) {
+  constructor({ store, path, system }: ValueDirectory, closed: () => boolean) {
+    this.#system = system;
     this.#closed = closed;
     this.#store = store;
     this.#path = path;
@@ -45,45 +48,45 @@ export class ValueReader {
   /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
   readSync({ file, offset, length }: Pointer): Buffer {
     const value = Buffer.allocUnsafeSlow(length);
-    const fd = this.#open(file);
+    const opened = this.#open(file);
     try {
-      for (let at = 0; at < length; ) at += advance(readSync(fd, value, at, length - at, offset + at));
+      for (let at = 0; at < length; ) at += advance(opened.readSync(value.subarray(at), offset + at));
       return value;
     } catch (cause) {
       throw this.#error(file, cause);
     } finally {
-      closeSync(fd);
+      opened.close();
     }
   }
 
   /** Reads several values at the same time. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
   async read(pointers: readonly Pointer[]): Promise<Buffer[]> {
-    const fds = new Map<number, number>();
+    const files = new Map<number, ReadableFile>();
     const values = pointers.map(async (pointer) => {
-      const fd = fds.get(pointer.file) ?? this.#open(pointer.file);
-      fds.set(pointer.file, fd);
-      return this.#readFrom(fd, pointer);
+      const opened = files.get(pointer.file) ?? this.#open(pointer.file);
+      files.set(pointer.file, opened);
+      return this.#readFrom(opened, pointer);
     });
     // A file may be closed only when no read uses it, even if another read has failed.
     await Promise.allSettled(values);
-    for (const fd of fds.values()) closeSync(fd);
+    for (const opened of files.values()) opened.close();
     return Promise.all(values);
   }
 
-  async #readFrom(fd: number, { file, offset, length }: Pointer): Promise<Buffer> {
+  async #readFrom(opened: ReadableFile, { file, offset, length }: Pointer): Promise<Buffer> {
     const value = Buffer.allocUnsafeSlow(length);
     try {
-      for (let at = 0; at < length; ) at += advance((await readAt(fd, value, at, length - at, offset + at)).bytesRead);
+      for (let at = 0; at < length; ) at += advance(await opened.read(value.subarray(at), offset + at));
       return value;
     } catch (cause) {
       throw this.#error(file, cause);
     }
   }
 
-  #open(file: number): number {
+  #open(file: number): ReadableFile {
     if (this.#closed()) throw failed(this.#store, "is closed");
     try {
-      return openSync(join(this.#path, valueFileName(file)), "r");
+      return this.#system.open(join(this.#path, valueFileName(file)));
     } catch (cause) {
       throw this.#error(file, cause);
     }
@@ -93,7 +96,7 @@ export class ValueReader {
     const what = `its file ${valueFileName(file)}`;
     if (isMissing(cause)) return damaged(this.#store, `${what} is missing`, {}, cause);
     if (cause instanceof EndOfFile) return damaged(this.#store, `${what} is too short`);
-    if (isUnreadable(cause, this.#path)) return damaged(this.#store, `${what} cannot be read`, {}, cause);
+    if (this.#system.isUnreadable(cause, this.#path)) return damaged(this.#store, `${what} cannot be read`, {}, cause);
     return failed(this.#store, `could not be read (${textOf(cause)})`, cause);
   }
 }
@@ -108,15 +111,17 @@ function advance(bytesRead: number): number {
 export class ValueFiles {
   readonly #store: StoreName;
   readonly #path: string;
+  readonly #system: ValueSystem;
   readonly #fileBytes: number;
   readonly #sizes: Map<number, number>;
   #newest = 0;
   /** The newest file, while values are appended to it. Files of an earlier open are never continued. */
-  #handle: FileHandle | null = null;
+  #handle: WritableFile | null = null;
   /** Resolves when all files that were given to `remove` are deleted. */
   #removed: Promise<void> = Promise.resolve();
 
-  private constructor(store: StoreName, path: string, fileBytes: number, sizes: Map<number, number>) {
+  private constructor({ store, path, system }: ValueDirectory, fileBytes: number, sizes: Map<number, number>) {
+    this.#system = system;
     this.#store = store;
     this.#path = path;
     this.#fileBytes = fileBytes;
@@ -125,17 +130,18 @@ export class ValueFiles {
   }
 
   /** Finds the files in the directory of a store. A file gets no further values when it has `fileBytes` bytes. */
-  static async open(store: StoreName, path: string, fileBytes: number): Promise<ValueFiles> {
+  static async open(directory: ValueDirectory, fileBytes: number): Promise<ValueFiles> {
+    const { store, path, system } = directory;
     const sizes = new Map<number, number>();
     try {
-      for (const name of await readdir(path)) {
+      for (const name of await system.names(path)) {
         const file = NAME.exec(name)?.[1];
-        if (file) sizes.set(Number(file), (await stat(join(path, name))).size);
+        if (file) sizes.set(Number(file), await system.size(join(path, name)));
       }
     } catch (cause) {
       throw failed(store, "could not be looked at", cause);
     }
-    return new ValueFiles(store, path, fileBytes, sizes);
+    return new ValueFiles(directory, fileBytes, sizes);
   }
 
   /** The size of each file, by its number. */
@@ -171,7 +177,7 @@ export class ValueFiles {
         }
         this.#sizes.set(file, end);
         await writeAll(handle, parts, { begin, end });
-        await syncFile(handle);
+        await handle.sync();
         if (end >= this.#fileBytes) await this.#end();
       }
       return pointers;
@@ -183,8 +189,8 @@ export class ValueFiles {
 
   /** Returns true if the disk has room for a rewrite, or if the system does not report the free space. */
   async hasRoom(): Promise<boolean> {
-    const disk = await statfs(this.#path).catch(() => null);
-    return disk === null || disk.bavail * disk.bsize >= REWRITE_ROOM_BYTES;
+    const free = await this.#system.freeBytes(this.#path).catch(() => null);
+    return free === null || free >= REWRITE_ROOM_BYTES;
   }
 
   /** Deletes a file in the background, because this can take long. If it fails, the next open finds the file again. */
@@ -192,7 +198,7 @@ export class ValueFiles {
     const ended = file === this.growing ? this.#end().catch(() => undefined) : null;
     this.#sizes.delete(file);
     this.#removed = Promise.all([this.#removed, ended])
-      .then(() => rm(join(this.#path, valueFileName(file)), { force: true }))
+      .then(() => this.#system.remove(join(this.#path, valueFileName(file))))
       .catch(() => undefined);
   }
 
@@ -205,10 +211,10 @@ export class ValueFiles {
   async link(files: Iterable<number>, to: string): Promise<void> {
     let name = "";
     try {
-      await mkdir(to, { recursive: true, mode: 0o700 });
+      await this.#system.makeDirectory(to);
       for (const file of files) {
         name = valueFileName(file);
-        await linkOrCopy(join(this.#path, name), join(to, name));
+        await this.#system.link(join(this.#path, name), join(to, name));
       }
     } catch (cause) {
       if (name && isMissing(cause)) throw damaged(this.#store, `its file ${name} is missing`, {}, cause);
@@ -220,7 +226,9 @@ export class ValueFiles {
   async present(): Promise<boolean> {
     const file = this.growing;
     if (file === null) return true;
-    return (await exists(join(this.#path, valueFileName(file))).catch(() => true)) || !this.#sizes.has(file);
+    return (
+      (await this.#system.exists(join(this.#path, valueFileName(file))).catch(() => true)) || !this.#sizes.has(file)
+    );
   }
 
   async close(): Promise<void> {
@@ -228,12 +236,12 @@ export class ValueFiles {
     await this.#removed;
   }
 
-  async #begin(): Promise<FileHandle> {
+  async #begin(): Promise<WritableFile> {
     const file = ++this.#newest;
-    const handle = await open(join(this.#path, valueFileName(file)), "wx", 0o600);
+    const handle = await this.#system.create(join(this.#path, valueFileName(file)));
     this.#handle = handle;
     this.#sizes.set(file, 0);
-    await syncPath(this.#path);
+    await this.#system.syncDirectory(this.#path);
     return handle;
   }
 
@@ -244,13 +252,18 @@ export class ValueFiles {
   }
 
   #error(what: string, cause: unknown): QuorateError {
-    if (!existsSync(join(this.#path, "CURRENT"))) return damaged(this.#store, "its files are gone", {}, cause);
-    return systemError({ store: this.#store, path: this.#path, what }, cause);
+    if (!this.#system.existsSync(join(this.#path, "CURRENT")))
+      return damaged(this.#store, "its files are gone", {}, cause);
+    return this.#system.systemError({ store: this.#store, path: this.#path, what }, cause);
   }
 }
 
 /** Writes the parts to this range of a file. If the disk gets full, the system first writes only some bytes, and then reports the error. */
-async function writeAll(handle: FileHandle, parts: Uint8Array[], range: { begin: number; end: number }): Promise<void> {
+async function writeAll(
+  handle: WritableFile,
+  parts: Uint8Array[],
+  range: { begin: number; end: number },
+): Promise<void> {
   let left = parts;
   for (let at = range.begin; at < range.end; ) {
     let { bytesWritten } = await handle.writev(left, at);

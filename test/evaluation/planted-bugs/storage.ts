@@ -111,14 +111,16 @@ export const STORAGE_BUGS: readonly Mutation[] = [
   {
     name: "pointer-before-the-value-is-synced",
     rule: "6: a large value is synced before LevelDB points to it",
-    changes: [{ file: "storage/value-files.ts", find: "        await syncFile(handle);", replace: "" }],
+    changes: [{ file: "storage/value-files.ts", find: "        await handle.sync();", replace: "" }],
     suite: "unit",
     tests: SPLIT_TEST,
   },
   {
     name: "pointer-before-the-name-is-synced",
     rule: "6: the name of a value file is synced before LevelDB points to it",
-    changes: [{ file: "storage/value-files.ts", find: "    await syncPath(this.#path);", replace: "" }],
+    changes: [
+      { file: "storage/value-files.ts", find: "    await this.#system.syncDirectory(this.#path);", replace: "" },
+    ],
     suite: "unit",
     tests: SPLIT_TEST,
   },
