@@ -19,7 +19,7 @@ import type { Heap } from "../replica/heap.ts";
 import type { OpenIntakeStage } from "../requests/intake-stage/contract.ts";
 import type { RequestHooks } from "../requests/request-hooks.ts";
 import type { ServiceFactory } from "../service/contract.ts";
-import type { Executor } from "../service/executor.ts";
+import type { Executor, ExecutorOptions } from "../service/executor.ts";
 
 /**
  * The replicas to which this replica has links: the members of a view, and `others`. The others are former members that may lag behind, and
@@ -67,6 +67,8 @@ export interface HostParts {
   readonly checkpointPeriod: number;
   /** The newest level that this replica can execute. Default: the newest level of this release. Tests may set another one. */
   readonly levelNewest?: number;
+  /** Smaller limits of the client table, for the simulator. All replicas must have the same. */
+  readonly clientLimits?: ExecutorOptions["limits"];
   /** The UPGRADEs that a new cluster begins with (founding-upgrades.ts). */
   readonly foundingUpgrades?: readonly Request[];
   readonly clock: Clock;

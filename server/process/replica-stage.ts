@@ -102,8 +102,8 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
 
 /** Loads the state from the directory. */
 async function opened(parts: HostParts, storage: Storage): Promise<Recovered> {
-  const { crypto, cluster, service, levelNewest, heap, garbage } = parts;
-  const recovered = await recover({ crypto, cluster, storage, service, levelNewest, heap });
+  const { crypto, cluster, service, levelNewest, clientLimits, heap, garbage } = parts;
+  const recovered = await recover({ crypto, cluster, storage, service, levelNewest, clientLimits, heap });
   garbage?.collect();
   return recovered;
 }

@@ -47,6 +47,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     garbage,
     heap,
     levelNewest = LEVEL_NEWEST,
+    clientLimits,
   } = parts;
   const { view } = peers;
   const cluster: Cluster = { ...parts.cluster, view };
@@ -71,6 +72,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     storage,
     service,
     levelNewest,
+    clientLimits,
     fits: heap?.require,
     clock,
     verifier,

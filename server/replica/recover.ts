@@ -15,7 +15,7 @@ import type { View } from "../../protocol/view.ts";
 import type { InstanceRecord, Storage } from "../../storage/contract.ts";
 import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/restart.ts";
 import type { ServiceFactory } from "../service/contract.ts";
-import { Executor, foundingOf } from "../service/executor.ts";
+import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
 import type { Heap } from "./heap.ts";
 import { settledFrom } from "./settled.ts";
 
@@ -40,6 +40,7 @@ export async function recover(options: {
   storage: Storage;
   service: ServiceFactory;
   levelNewest?: number | undefined;
+  clientLimits?: ExecutorOptions["limits"];
   heap?: Pick<Heap, "require" | "cacheBytesMax"> | undefined;
 }): Promise<Recovered> {
   const { crypto, cluster, storage, service, levelNewest = LEVEL_NEWEST, heap } = options;
@@ -53,6 +54,7 @@ export async function recover(options: {
     applied,
     service,
     levelNewest,
+    limits: options.clientLimits,
     cacheBytesMax: heap?.cacheBytesMax,
   });
   const strays: string[] = [];

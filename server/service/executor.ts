@@ -81,7 +81,7 @@ export interface ExecutorOptions extends Founding {
   /** The greatest size of the cache of values. A cache inside the service is allowed to have the same size. */
   readonly cacheBytesMax?: number | undefined;
   /** Limits that must be the same on every replica. The defaults are those of the protocol. Only tests set other values. */
-  readonly limits?: Partial<Omit<ClientTableLimits, "maxClients">>;
+  readonly limits?: Partial<Omit<ClientTableLimits, "maxClients">> | undefined;
   /** The newest level that this replica can execute. The default is the newest level of this release. Only tests set another level. */
   readonly levelNewest?: number;
 }

@@ -24,7 +24,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { ProvenBatch, StagingReport } from "../recovery/transfer-contract.ts";
 import { noteSettled } from "../replica/settled.ts";
 import type { ServiceFactory } from "../service/contract.ts";
-import { Executor, foundingOf } from "../service/executor.ts";
+import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
 import { overlaid } from "./overlay.ts";
 import { Slices } from "./slices.ts";
 
@@ -38,6 +38,7 @@ export interface StagingOptions {
   readonly storage: Storage;
   readonly service: ServiceFactory;
   readonly levelNewest: number;
+  readonly clientLimits?: ExecutorOptions["limits"];
   /** Throws if the heap, which holds all keys, is too small for the loaded state. */
   readonly fits?: (() => void) | undefined;
   readonly clock: Clock;
@@ -114,14 +115,14 @@ export class Staging {
 
   /** Creates an executor with the entries of the state. With it, the next batches can be executed on this state. */
   async #load(state: StateStore): Promise<StagingReport | null> {
-    const { crypto, cluster, views, service, levelNewest } = this.#options;
+    const { crypto, cluster, views, service, levelNewest, clientLimits: limits } = this.#options;
     const { applied } = state;
     // A state contains the view in force only after the first change of the view. Before that, the executor needs the first view of the
     // cluster.
     const founding = foundingOf({ ...cluster, view: views.chain.genesis });
     let executor: Executor;
     try {
-      executor = new Executor({ crypto, ...founding, stored: state, applied, service, levelNewest });
+      executor = new Executor({ crypto, ...founding, stored: state, applied, service, levelNewest, limits });
     } catch (error) {
       return isLevelUnknown(error) ? { type: "levelUnknown", error } : { type: "unusable", error };
     }

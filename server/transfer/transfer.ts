@@ -25,7 +25,7 @@ import type {
 } from "../recovery/transfer-contract.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Pace } from "./pace.ts";
-import { Staging } from "./staging.ts";
+import { Staging, type StagingOptions } from "./staging.ts";
 
 const TICK_US = 100_000;
 const REPORT_US = 5_000_000;
@@ -39,6 +39,7 @@ export interface TransferParts {
   readonly storage: Storage;
   readonly service: ServiceFactory;
   readonly levelNewest: number;
+  readonly clientLimits?: StagingOptions["clientLimits"];
   /** Throws if the heap, which holds all keys, is too small for the loaded state. */
   readonly fits?: (() => void) | undefined;
   readonly clock: Clock;
@@ -88,11 +89,11 @@ export class Transfer {
 
   constructor(parts: TransferParts) {
     this.#parts = parts;
-    const { cluster, views, self, crypto, storage, service, clock, levelNewest, fits } = parts;
+    const { cluster, views, self, crypto, storage, service, clock, levelNewest, clientLimits, fits } = parts;
     const { genesis } = views.chain;
     const viewAt = (instance: number): View => views.chain.at(instance);
     this.#pure = new StateTransfer({ view: cluster.view, viewAt, genesis, self, crypto });
-    this.#staging = new Staging({ crypto, cluster, views, storage, service, clock, levelNewest, fits });
+    this.#staging = new Staging({ crypto, cluster, views, storage, service, clock, levelNewest, clientLimits, fits });
     this.#startedMs = clock.wallMs();
   }
 

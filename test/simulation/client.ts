@@ -17,10 +17,13 @@ import { QuorateError } from "../../protocol/errors.ts";
 import { clientIdOf } from "../../protocol/identity.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
 import { encodeChain, type ViewChain } from "../../protocol/view-chain.ts";
+import { FILED_BATCH_BYTES_MIN } from "../../storage/journal.ts";
+import { FILED_ENTRY_BYTES_MIN } from "../../storage/state-records.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { identityOf } from "./crypto.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 import { WALL_START_MS } from "./machine.ts";
+import { wasNotExecuted } from "./reported-kv.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Trace } from "./trace.ts";
 
@@ -45,6 +48,8 @@ export interface Workload {
   readonly readShare: number;
   readonly orderedReadShare: number;
   readonly timeoutMs: number;
+  /** The share of values that are so large that replicas keep them in value files. */
+  readonly largeShare?: number;
 }
 
 export interface ClientParts {
@@ -77,7 +82,7 @@ export function simulatedClientId(number: number): Digest {
 export class SimulatedClient {
   readonly id: Digest;
   readonly #parts: ClientParts;
-  readonly #numbers = new SessionNumbers();
+  readonly sessionNumbers = new SessionNumbers();
   readonly clock: Clock;
   readonly #revisions = new Map<string, number>();
   readonly #unresolved: Unresolved[] = [];
@@ -193,7 +198,7 @@ export class SimulatedClient {
           crypto,
           transport,
           clock: this.clock,
-          sessionNumbers: this.#numbers,
+          sessionNumbers: this.sessionNumbers,
           timeoutMs: 3_000,
           signed,
           views: this.#views,
@@ -240,9 +245,16 @@ export class SimulatedClient {
     }
     const revision = this.#revisions.get(name) ?? 0;
     if (random.chance(0.15)) return { type: "delete", key, ifRevision: random.chance(0.3) ? revision : null };
-    const value = utf8(`${number}.${++this.#values}`);
+    const value = utf8(`${number}.${++this.#values}`.padEnd(this.#valueBytes()));
     if (random.chance(0.3)) return { type: "cas", key, expect: revision, value };
     return { type: "put", key, value, ifRevision: random.chance(0.15) ? revision : null };
+  }
+
+  /** A few are large enough for the files of the journal, too. */
+  #valueBytes(): number {
+    const { scheduler, workload } = this.#parts;
+    if (!workload.largeShare || !scheduler.random.chance(workload.largeShare)) return 0;
+    return scheduler.random.chance(0.03) ? FILED_BATCH_BYTES_MIN : FILED_ENTRY_BYTES_MIN;
   }
 
   async #issue(kv: Kv<string>, command: Command, timeoutMs: number): Promise<CallRecord> {
@@ -262,6 +274,7 @@ export class SimulatedClient {
     const reads = command.type === "get" || command.type === "range";
     const ordered = !reads || scheduler.random.chance(workload.orderedReadShare);
     const bytes = encodeCommand(command);
+    observer.called?.({ client: this.id, command: bytes });
     try {
       const { service } = kv;
       const result = await (ordered
@@ -294,10 +307,10 @@ export class SimulatedClient {
 
   #failed(call: CallRecord, how: { reads: boolean; bytes: Uint8Array; error: QuorateError }): void {
     const { error, bytes, reads } = how;
-    const { trace, scheduler } = this.#parts;
+    const { trace, scheduler, observer } = this.#parts;
     trace.count(`client: ${error.code}`);
-    const { outcome } = error.detail;
-    const never = outcome === "not-sent" || outcome === "not-executed";
+    const never = wasNotExecuted(error);
+    if (never) observer.notExecuted?.({ client: this.id, command: bytes });
     call.outcome = reads || never ? "failed" : "unknown";
     call.returnUs = scheduler.nowUs;
     if (!reads && error instanceof UnknownOutcomeError) this.#unresolved.push({ call, bytes, error });
@@ -354,9 +367,13 @@ export class SimulatedClient {
   }
 }
 
+function beginningOf(value: Uint8Array): string {
+  return Buffer.from(value.subarray(0, 16)).toString().trimEnd();
+}
+
 function wordsOf(command: Command): string {
   const key = "key" in command ? Buffer.from(command.key).toString() : "";
-  const value = "value" in command ? ` = ${Buffer.from(command.value).toString()}` : "";
+  const value = "value" in command ? ` = ${beginningOf(command.value)}` : "";
   const condition =
     "expect" in command ? ` if ${command.expect}` : "ifRevision" in command ? ` if ${command.ifRevision}` : "";
   return `${command.type} ${key}${value}${condition}`;
@@ -364,7 +381,7 @@ function wordsOf(command: Command): string {
 
 function resultWords(result: Result | null): string {
   if (!result) return "";
-  if (result.type === "found") return `found ${Buffer.from(result.value).toString()} @${result.modRevision}`;
+  if (result.type === "found") return `found ${beginningOf(result.value)} @${result.modRevision}`;
   if (result.type === "written" || result.type === "conflict") return `${result.type} @${result.modRevision}`;
   return result.type;
 }

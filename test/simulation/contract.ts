@@ -3,6 +3,7 @@
  * send. The world (`world.ts`) calls both; checkers and attackers know nothing of the world.
  */
 import type { Digest } from "../../protocol/bytes.ts";
+import type { Reply } from "../../protocol/client-frames.ts";
 import type { Message } from "../../protocol/messages.ts";
 import type { Request } from "../../protocol/request.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
@@ -58,6 +59,14 @@ export interface Outgoing {
   readonly delayUs?: number;
 }
 
+/** One frame on its way from a Byzantine replica to a client, before it is encrypted. */
+export interface Answer {
+  readonly frame: Uint8Array;
+  readonly delayUs?: number;
+  /** A reply to this client, with the right MAC. */
+  authentic(reply: Reply): Uint8Array;
+}
+
 /** The mind of a Byzantine replica: correct code runs behind it; what leaves is what `rewrite` returns. */
 export interface Attacker {
   rewrite(outgoing: Outgoing, nowUs: number): readonly Outgoing[];
@@ -65,6 +74,10 @@ export interface Attacker {
   observe(from: ReplicaId, message: Message): void;
   /** Called now and then (every 50 ms of virtual time): what it sends unasked. */
   idle(nowUs: number): readonly Outgoing[];
+  /** What a client gets instead. */
+  answer?(answer: Answer): readonly Answer[];
+  /** The time that clients are told when they connect. */
+  toldTimeMs?(timeMs: number): number;
   /** What clients that watch are told about, instead of the history of the store. `lied` counts each kind of lie. */
   shown?(history: StoreHistory, lied: (kind: string) => void): StoreHistory;
 }

@@ -1,49 +1,48 @@
 /**
- * The cryptography of one simulated world: `fastCrypto` with key agreement by hashing and chance from the run's generator,
+ * The cryptography of one simulated world: real SHA-256, stand-ins for all else, and chance from the run's generator,
  * so that a world of identities costs nothing and the same seed gives the same nonces. Identities are the same in every
  * run.
  */
-import { bytesOf, concat, type Digest, latin1, utf8 } from "../../protocol/bytes.ts";
+import { bytesOf, type Digest, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/bytes.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/identity.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
 import type { Random } from "./random.ts";
+import { mixed, STAND_INS } from "./stand-ins.ts";
+
+const KEY_BYTES = 32;
+const SIGNATURE_BYTES = 64;
 
 /** The public key that belongs to a box secret here. */
 function boxKeyOf(boxSecret: Uint8Array): Uint8Array {
-  return bytesOf(fastCrypto.sha256(boxSecret));
+  return mixed(new Uint8Array(KEY_BYTES), boxSecret, EMPTY);
 }
 
-/** The same bytes for both sides: a hash of both public keys in a fixed order. */
+/** The same bytes for both sides: made of both public keys in a fixed order. */
 function agreed(mine: Uint8Array, theirs: Uint8Array): Uint8Array {
-  const pair = Buffer.compare(mine, theirs) < 0 ? [mine, theirs] : [theirs, mine];
-  return bytesOf(fastCrypto.sha256(concat(pair)));
+  const key = new Uint8Array(KEY_BYTES);
+  return Buffer.compare(mine, theirs) < 0 ? mixed(key, mine, theirs) : mixed(key, theirs, mine);
 }
 
-function expanded(parts: readonly Uint8Array[], lengthBytes: number): Uint8Array {
-  const blocks: Uint8Array[] = [];
-  for (let made = 0; made < lengthBytes; made += 32)
-    blocks.push(bytesOf(fastCrypto.sha256(concat([...parts, Uint8Array.of(made / 32)]))));
-  return concat(blocks).subarray(0, lengthBytes);
-}
-
-/** As `fastCrypto` signs, with the hashing of what does not change done once. */
+/** Made of the public key. Only who knows the seed calls `signer`, so honest code cannot forge. */
 function signer(seed: Uint8Array): Signer {
   const publicKey = fastPublicKey(seed);
-  return (data) => {
-    const half = bytesOf(fastCrypto.sha256(concat([publicKey, data])));
-    return concat([half, half]);
-  };
+  return (data) => mixed(new Uint8Array(SIGNATURE_BYTES), publicKey, data);
 }
+
+const expected = new Uint8Array(SIGNATURE_BYTES);
+const verify: Crypto["verify"] = (publicKey, data, signature) => sameBytes(mixed(expected, publicKey, data), signature);
 
 export function worldCrypto(random: Random): Crypto {
   return {
-    ...fastCrypto,
+    ...STAND_INS,
+    sha256: fastCrypto.sha256,
     signer,
+    verify,
+    verifyRelayed: verify,
     boxKeyOf,
     agree: (secret, theirs) => agreed(boxKeyOf(secret), theirs),
-    hkdf: (secret, salt, info, lengthBytes) => expanded([secret, salt, info], lengthBytes),
-    random: (lengthBytes) => Uint8Array.from({ length: lengthBytes }, () => random.below(256)),
+    random: (lengthBytes) => new Uint8Array(lengthBytes).map(() => random.below(256)),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * A disk in memory: the production journal and state store over bytes that survive crashes of the replica, with the faults
+ * A disk in memory: the production journal, state store and value files over bytes that survive crashes of the replica, with the faults
  * of real disks on demand. A write reaches the disk when the scheduler says so; a crash before that keeps or loses it
  * (docs/protocol.md sections 4 and 6). Deterministic: no clock, no randomness of its own.
  */
@@ -8,12 +8,9 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { assert, QuorateError } from "../../protocol/errors.ts";
 import {
-  type BareStore,
   type ByteSnapshot,
-  type Change,
   type Entry,
   failed,
-  isLarge,
   type KeyRange,
   type PlainChange,
   type StoreName,
@@ -23,6 +20,9 @@ import type { Directory, Place } from "../../storage/directory.ts";
 import type { KeptHistory } from "../../storage/kept-history.ts";
 import { openDirectory } from "../../storage/open.ts";
 import { QuietStore } from "../../storage/quiet-store.ts";
+import { SplitStore, type Tables } from "../../storage/split-store.ts";
+import { valueFileName } from "../../storage/value-files.ts";
+import { DiskFiles, FILE_BYTES, STORE_PATH } from "./disk-files.ts";
 
 const CHUNK_ENTRIES = 64;
 
@@ -33,6 +33,7 @@ const SINGLE_DELETIONS_MAX = 16;
 class Medium {
   keys: string[] = [];
   values = new Map<string, Uint8Array>();
+  files = new DiskFiles();
   /** Keys that the newest write put. */
   newest: ReadonlySet<string> = new Set();
   /** The generation that holds it open, or -1. */
@@ -47,6 +48,7 @@ class Medium {
     const copy = new Medium();
     copy.keys = [...this.keys];
     copy.values = new Map(this.values);
+    copy.files = this.files.durable();
     copy.newest = this.newest;
     copy.#older = new Map(this.#older);
     return copy;
@@ -80,7 +82,7 @@ class Medium {
   }
 
   get bytes(): number {
-    let bytes = 0;
+    let { bytes } = this.files;
     for (const [key, value] of this.values) bytes += key.length + value.length;
     return bytes;
   }
@@ -105,9 +107,8 @@ class Medium {
   }
 }
 
-/** This disk has no value files: it keeps a large value like any other. */
-function copyOf([key, value]: Change): PlainChange {
-  return [Buffer.from(key), isLarge(value) ? Buffer.concat([value.head, value.body]) : value && Buffer.from(value)];
+function copyOf([key, value]: PlainChange): PlainChange {
+  return [Buffer.from(key), value && Buffer.from(value)];
 }
 
 type FaultCode = "ENOSPC" | "EIO";
@@ -185,6 +186,7 @@ export class SimulatedDisk {
       if (keep === "all" || (keep !== "none" && keep(pending.number))) pending.reach();
     }
     this.#pending.clear();
+    for (const medium of this.#media.values()) medium.files = medium.files.durable();
     this.#generation++;
   }
 
@@ -254,8 +256,9 @@ export class SimulatedDisk {
   flipByte(options: { store: StoreName; record: number; byte: number; mask?: number }): void {
     const { medium, key } = this.#record(options);
     const value = Uint8Array.from(medium.values.get(key) as Uint8Array);
-    const at = options.byte % value.length;
-    value[at] = (value[at] as number) ^ (options.mask ?? 0xff);
+    const { byte, mask = 0xff } = options;
+    if (value.length > 0) value[byte % value.length] = (value[byte % value.length] as number) ^ mask;
+    else flipInFile(medium, key, { byte, mask });
     medium.values.set(key, value);
     this.#flipped.add(value);
   }
@@ -334,7 +337,19 @@ export class SimulatedDisk {
         this.#media.set(store, medium);
         medium.lockedBy = generation;
         medium.underWay.clear();
-        return new QuietStore(this.#storeOf(store, medium));
+        const system = medium.files.system({
+          alive: () => generation === this.#generation,
+          full: () => this.#full,
+          write: (reach) =>
+            generation === this.#generation ? this.#write(store, reach, { needsRoom: true }) : new Promise(() => {}),
+        });
+        const tables = this.#tablesOf(store, medium);
+        try {
+          return new QuietStore(await SplitStore.open(store, STORE_PATH, tables, { fileBytes: FILE_BYTES, system }));
+        } catch (error) {
+          await tables.close();
+          throw error;
+        }
       },
       move: (from, to) => change(move(from, to)),
       setAside: async (place) => {
@@ -360,7 +375,7 @@ export class SimulatedDisk {
     };
   }
 
-  #storeOf(store: StoreName, medium: Medium): BareStore {
+  #tablesOf(store: StoreName, medium: Medium): Tables {
     const generation = this.#generation;
     let closed = false;
     const assertAlive = () => {
@@ -380,11 +395,13 @@ export class SimulatedDisk {
         assertAlive();
         return snapshotOf(medium, assertAlive, () => failed(store, "snapshot is closed"));
       },
-      write: (changes) => {
+      write: async (changes, last) => {
         // A crashed replica hears nothing any more, not even an error.
         if (generation !== this.#generation) return new Promise(() => {});
         assertAlive();
         const all = Array.from(changes, copyOf);
+        if (last) all.push(...(await last()).map(copyOf));
+        if (generation !== this.#generation) return new Promise(() => {});
         const write = { readDuring: false };
         medium.underWay.add(write);
         const written = this.#write(store, () => medium.apply(all, write), { needsRoom: true });
@@ -416,6 +433,14 @@ export class SimulatedDisk {
       });
     });
   }
+}
+
+/** The pointer to a large value: docs/data-format.md, "Value files". */
+function flipInFile({ values, files }: Medium, key: string, { byte, mask }: { byte: number; mask: number }): void {
+  const pointer = Buffer.from(values.get(`\u00ff${key}`) ?? []);
+  if (pointer.length === 0) return;
+  const at = pointer.readUInt32BE(8) + (byte % pointer.readUInt32BE(12));
+  files.flipByte(valueFileName(Number(pointer.readBigUInt64BE(0))), at, mask);
 }
 
 const NO_ROOM = { code: "ENOSPC", reachesDisk: false } as const;

@@ -143,6 +143,7 @@ export class Faults {
     bridge: () => this.#wires.partition("bridge"),
     flapping: () => this.#wires.flap(),
     clog: () => this.#wires.clog(),
+    narrow: () => this.#wires.narrow(),
     crash: () => this.#crashOne(),
     ambush: () => this.#ambush(),
     power: () => this.#power(),

@@ -2,8 +2,9 @@
  * Clients and gateways over simulated streams: the production rules of a gateway (server/network/client-session.ts) on one
  * side, the SDK's `Transport` (client/ports.ts) on the other, real frames in between.
  */
+import { encrypting } from "../../client/encryption.ts";
 import type { Channel, ChannelEvents, Transport } from "../../client/ports.ts";
-import type { Digest } from "../../protocol/bytes.ts";
+import { copyOf, type Digest } from "../../protocol/bytes.ts";
 import type { Cluster } from "../../protocol/cluster.ts";
 import type { CollectorHint } from "../../protocol/collector-hint.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -18,6 +19,7 @@ import {
   type SessionTime,
 } from "../../server/network/client-session.ts";
 import type { ClientConnection, Gateway } from "../../server/network/contract.ts";
+import { altered } from "./altered-transport.ts";
 import { type Endpoint, type Network, Stream, type StreamEnd } from "./network.ts";
 
 /** What travels between client and gateway: a frame, or the gateway's goodbye. */
@@ -44,6 +46,8 @@ export interface GatewayPort {
   enter(run: () => void): void;
   admits(client: Digest): boolean;
   timeMs(): number;
+  /** Of a replica that lies: is given each frame for a client after HELLO, and sends what it likes. */
+  readonly lying: ((client: Digest, frame: Uint8Array, send: (frame: Uint8Array) => void) => void) | null;
   onAuthenticated(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
   onClosed(connection: ClientConnection): void;
@@ -56,9 +60,17 @@ export class GatewayHub {
   readonly #crypto: Crypto;
   readonly #listening = new Map<number, SimulatedGateway>();
   readonly #identities: readonly ReplicaId[];
+  readonly #encrypts: boolean;
 
-  /** `identities`: the member that each machine plays. */
-  constructor(options: { network: Network; cluster: Cluster; crypto: Crypto; identities: readonly ReplicaId[] }) {
+  /** `identities`: the member that each machine plays. Unless it `encrypts`, the wires count as encrypted, and nothing is. */
+  constructor(options: {
+    network: Network;
+    cluster: Cluster;
+    crypto: Crypto;
+    identities: readonly ReplicaId[];
+    encrypts: boolean;
+  }) {
+    this.#encrypts = options.encrypts;
     this.#network = options.network;
     this.#cluster = options.cluster;
     this.#crypto = options.crypto;
@@ -66,7 +78,12 @@ export class GatewayHub {
   }
 
   open(port: GatewayPort): SimulatedGateway {
-    const gateway = new SimulatedGateway({ port, cluster: this.#cluster, crypto: this.#crypto });
+    const gateway = new SimulatedGateway({
+      port,
+      cluster: this.#cluster,
+      crypto: this.#crypto,
+      encrypts: this.#encrypts,
+    });
     this.#listening.set(port.machine, gateway);
     return gateway;
   }
@@ -79,10 +96,14 @@ export class GatewayHub {
 
   /** The SDK's way to the replicas from this endpoint. */
   transport(client: Endpoint, onFrame: (frame: Uint8Array) => void = () => undefined): Transport {
-    return { open: (member, events) => this.#dial(client, member, events, onFrame) };
+    const wire: Transport = { open: (member, events) => this.#dial(client, member, events) };
+    return altered(this.#encrypts ? encrypting(wire, this.#crypto) : wire, (frame) => {
+      onFrame(frame);
+      return [frame];
+    });
   }
 
-  #dial(client: Endpoint, member: Member, events: ChannelEvents, onFrame: (frame: Uint8Array) => void): Channel {
+  #dial(client: Endpoint, member: Member, events: ChannelEvents): Channel {
     const { scheduler } = this.#network;
     let stream: Stream<Packet> | null = null;
     let closed = false;
@@ -104,7 +125,7 @@ export class GatewayHub {
       stream = gateway.accept(this.#network, client, {
         receive: (packet) => {
           if (closed) return;
-          if (packet instanceof Uint8Array) events.onFrame(Uint8Array.from(packet));
+          if (packet instanceof Uint8Array) events.onFrame(copyOf(packet));
           else {
             stream?.end(CLIENT, { linger: true });
             report(packet);
@@ -115,9 +136,7 @@ export class GatewayHub {
     });
     return {
       send(frame) {
-        if (closed) return;
-        onFrame(frame);
-        stream?.send(CLIENT, frame);
+        if (!closed) stream?.send(CLIENT, frame);
       },
       queuedBytes: 0,
       encrypted: true,
@@ -138,7 +157,7 @@ export class SimulatedGateway implements Gateway {
   readonly #streams = new Set<Stream<Packet>>();
   #gone = false;
 
-  constructor(options: { port: GatewayPort; cluster: Cluster; crypto: Crypto }) {
+  constructor(options: { port: GatewayPort; cluster: Cluster; crypto: Crypto; encrypts: boolean }) {
     const { port, cluster, crypto } = options;
     const { replica, identity, time } = port;
     this.#port = port;
@@ -160,6 +179,7 @@ export class SimulatedGateway implements Gateway {
         onFault: () => undefined,
       },
       limits: GATEWAY_LIMITS,
+      ...(options.encrypts ? { identity } : {}),
       time,
     });
   }
@@ -172,8 +192,9 @@ export class SimulatedGateway implements Gateway {
     return this.#sessions.queuedBytes;
   }
 
-  /** The SDK's end of every simulated connection counts as encrypted. */
-  requireEncryption(): void {}
+  requireEncryption(): void {
+    this.#sessions.requireEncryption();
+  }
 
   collectorChanged(): void {
     this.#sessions.collectorChanged();
@@ -209,7 +230,7 @@ export class SimulatedGateway implements Gateway {
       queuedBytes: 0,
       together: null,
       send(frame) {
-        stream.send(GATEWAY, Uint8Array.from(frame));
+        stream.send(GATEWAY, frame);
         return true;
       },
       end: (code, reason) => {
@@ -220,8 +241,19 @@ export class SimulatedGateway implements Gateway {
     };
     this.#enter(() => {
       session = this.#sessions.open(carrier);
+      this.#corrupt(session);
     });
     return stream;
+  }
+
+  #corrupt(session: ClientSession): void {
+    const { lying } = this.#port;
+    if (!lying) return;
+    const send = session.send.bind(session);
+    session.send = (frame) => {
+      lying(session.client, frame, (lie) => this.#enter(() => send(lie)));
+      return !session.closed;
+    };
   }
 
   kill(options: { linger: boolean }): void {

@@ -1,17 +1,20 @@
 /** The minds of the Byzantine replicas of one world: a character each, drawn from the seed, and one guild for all of them. */
-import { attackerOf, type Character, drawCharacter } from "./byzantine/attacker.ts";
+import { againstClients, attackerOf, type Character, drawCharacter } from "./byzantine/attacker.ts";
 import { Guild } from "./byzantine/guild.ts";
 import type { Attacker } from "./contract.ts";
 import type { AttackerParts } from "./world.ts";
 
 /** For one run: whoever is made by it knows the others. `drawn` hears of each character. */
-export function liars(drawn: (character: Character) => void = () => undefined): (parts: AttackerParts) => Attacker {
+export function liars(
+  options: { aboutClients?: boolean; drawn?: (character: Character) => void } = {},
+): (parts: AttackerParts) => Attacker {
   let guild: Guild | null = null;
   return ({ self, cluster, identity, crypto, random }) => {
     guild ??= new Guild(cluster.view, crypto);
     const sign = crypto.signer(identity.signSeed);
-    const character = drawCharacter(random, cluster.view.faultModel);
-    drawn(character);
+    const usual = drawCharacter(random, cluster.view.faultModel);
+    const character = options.aboutClients ? againstClients(usual, random) : usual;
+    options.drawn?.(character);
     return attackerOf({ self, sign, guild, random, character });
   };
 }
@@ -22,6 +25,7 @@ export function lyingOnce(begun: () => boolean, attacker: Attacker): Attacker {
     ...attacker,
     rewrite: (outgoing, nowUs) => (begun() ? attacker.rewrite(outgoing, nowUs) : [outgoing]),
     observe: (from, message) => attacker.observe(from, message),
+    answer: (answer) => (begun() && attacker.answer?.(answer)) || [answer],
     idle: (nowUs) => (begun() ? attacker.idle(nowUs) : []),
   };
 }

@@ -3,6 +3,8 @@
  * production replica composed as server/process/server.ts composes it. A process ends by a crash, by a clean stop or by halting; a
  * supervisor starts the next one. What a paused process would do is done when it goes on.
  */
+import type { Digest } from "../../protocol/bytes.ts";
+import { encodeReply, type Reply } from "../../protocol/client-frames.ts";
 import type { Cluster } from "../../protocol/cluster.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isRejection, QuorateError } from "../../protocol/errors.ts";
@@ -16,13 +18,13 @@ import type { Gateway, Links } from "../../server/network/contract.ts";
 import { VOCABULARY } from "../../server/network/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
 import { Host } from "../../server/process/host.ts";
-import type { LinkListener } from "../../server/process/host-contract.ts";
+import type { HostParts, LinkListener } from "../../server/process/host-contract.ts";
 import type { Driver } from "../../server/replica/driver.ts";
 import { RequestHooks, type RequestToVerify } from "../../server/requests/request-hooks.ts";
 import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
 import type { Founding, Storage } from "../../storage/contract.ts";
-import type { Attacker, Outgoing } from "./contract.ts";
+import type { Answer, Attacker, Outgoing } from "./contract.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";
 import type { GatewayHub, SimulatedGateway } from "./gateway.ts";
@@ -30,7 +32,7 @@ import type { LinkHub } from "./links.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { RootedService, rootOf } from "./state-root.ts";
 import { fingerprint, type Trace } from "./trace.ts";
-import { short } from "./words.ts";
+import { brief, short } from "./words.ts";
 
 /** What a machine reports while it is correct, and how its processes end. */
 export interface MachineWatcher {
@@ -60,6 +62,7 @@ export interface MachineParts {
   readonly gateways: GatewayHub;
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
+  readonly clientLimits: HostParts["clientLimits"];
   /** Its request verifier refuses one request in four. */
   readonly picky: boolean;
   readonly watcher: MachineWatcher;
@@ -196,6 +199,7 @@ export class Machine {
       },
       options,
       checkpointPeriod,
+      clientLimits: this.parts.clientLimits,
       levelNewest: this.levelNewest,
       foundingUpgrades: this.foundingUpgrades,
       clock: this.#clock(process),
@@ -278,7 +282,8 @@ export class Machine {
         every: (periodMs, run) => this.#every(process, periodMs * 1000, run),
       },
       admits: (client) => replica.admits(client),
-      timeMs: () => replica.core.time.nowMs,
+      timeMs: () => this.attacker?.toldTimeMs?.(replica.core.time.nowMs) ?? replica.core.time.nowMs,
+      lying: this.attacker?.answer ? (client, frame, send) => this.#answer(replica, { client, frame }, send) : null,
       collector: () => replica.collector,
       onAuthenticated: (connection, keys) => replica.authenticity.learn(connection.client, keys),
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
@@ -290,6 +295,34 @@ export class Machine {
       if (process === this.#process) gateways.kill(this.number, { linger: true });
     };
     return gateway;
+  }
+
+  #answer(
+    replica: Driver,
+    { client, frame }: { client: Digest; frame: Uint8Array },
+    send: (frame: Uint8Array) => void,
+  ): void {
+    const { crypto, cluster, scheduler, trace } = this.parts;
+    const authentic = (reply: Reply): Uint8Array => {
+      const keys = replica.authenticity.keysOf(client, null);
+      return keys ? encodeReply(crypto, keys.outgoing, { cluster: cluster.id, client }, reply) : frame;
+    };
+    const honest: Answer = { frame, authentic };
+    const answers = this.attacker?.answer?.(honest) ?? [honest];
+    if (answers.length !== 1 || answers[0] !== honest) {
+      trace.count("fault: lie to a client");
+      trace.event(
+        "fault",
+        this.number,
+        answers.length,
+        frame.length,
+        () => `${this.name} lies to client ${brief(client)}`,
+      );
+    }
+    for (const { frame: sent, delayUs = 0 } of answers) {
+      if (delayUs > 0) scheduler.after(delayUs, () => send(sent));
+      else send(sent);
+    }
   }
 
   /** Power is lost. `keep` says which of the writes not completed are on the disk. */

@@ -93,6 +93,8 @@ async function one(seed: number, { trace, odd }: { trace: boolean; odd: boolean 
 }
 
 async function many(batch: Batch): Promise<number> {
+  const { bundled, NODE_OPTIONS } = await import("./bundled.ts");
+  const worker = await bundled(new URL("./worker.ts", import.meta.url));
   const startedMs = performance.now();
   const totals = new Totals();
   const seconds = (): number => (performance.now() - startedMs) / 1000;
@@ -110,25 +112,27 @@ async function many(batch: Batch): Promise<number> {
     totals.add(done);
     for (const line of failureLines(done)) console.log(line);
   };
-  const sum = (): void => {
+  const finish = (): void => {
+    clearInterval(progress);
+    worker.remove();
     for (const line of totals.lines(seconds())) console.log(line);
   };
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.once(signal, () => {
-      sum();
+      finish();
       console.log(`ended by ${signal} before seed ${next}`);
       process.kill(process.pid, signal);
     });
   }
   await runPool<number, Report>({
-    script: new URL("./worker.ts", import.meta.url),
+    script: worker.script,
+    execArgv: NODE_OPTIONS,
     processes: batch.workers,
     take,
     done: (_, done) => report(done),
     died: (seed, why) => report(crashed(seed, why)),
   });
-  clearInterval(progress);
-  sum();
+  finish();
   return totals.failures.reduce((exit, { failure }) => Math.max(exit, failure?.exit ?? 0), 0);
 }
 

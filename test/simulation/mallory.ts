@@ -5,11 +5,12 @@
  */
 import type { Kv } from "../../client/kv.ts";
 import { open } from "../../client/open.ts";
-import type { Clock, Transport } from "../../client/ports.ts";
+import type { Clock } from "../../client/ports.ts";
 import { SessionNumbers } from "../../client/session-numbers.ts";
 import { decodeClientFrame, encodeRequestFrame } from "../../protocol/client-frames.ts";
 import { isRejection, QuorateError } from "../../protocol/errors.ts";
 import { AUTHENTICATOR_BYTES, decodeEnvelope, encodeEnvelope } from "../../protocol/request.ts";
+import { altered } from "./altered-transport.ts";
 import { identityOf } from "./crypto.ts";
 import { WALL_START_MS } from "./machine.ts";
 import { trespass } from "./mallory-store.ts";
@@ -79,45 +80,20 @@ export class Mallory {
   }
 
   #open(copy: number): Promise<Kv<string>> {
-    const { scheduler, file, crypto, options } = this.#world;
+    const { scheduler, clock, file, crypto, options } = this.#world;
     const transport = this.#world.transport(options.clients + copy);
     // At level 2 one copy sends everything as it is, in a session of its own, so that more of what it tries is ordered.
     const plain = options.store === true && copy > 0;
-    const clock: Clock = {
-      monotonicMs: () => scheduler.nowUs / 1000,
-      wallMs: () => WALL_START_MS + scheduler.nowUs / 1000,
-      after: (delayMs, run) => scheduler.after(delayMs * 1000, run),
-      turnEnd: (run) => void scheduler.after(0, run),
-      random: () => scheduler.random.next(),
-    };
     return open<string>({
       cluster: file,
       identity: identityOf(MALLORY_NAME),
       crypto,
-      transport: plain ? transport : this.#twisted(transport),
+      transport: plain ? transport : altered(transport, (frame, { id }) => this.#twist(frame, id)),
       clock,
       sessionNumbers: plain ? new SessionNumbers() : new SameNumber(),
       timeoutMs: TIMEOUT_MS,
       signed: scheduler.random.chance(0.2),
     });
-  }
-
-  #twisted(transport: Transport): Transport {
-    return {
-      open: (member, events) => {
-        const channel = transport.open(member, events);
-        return {
-          send: (frame) => {
-            for (const twisted of this.#twist(frame, member.id)) channel.send(twisted);
-          },
-          encrypted: true,
-          get queuedBytes() {
-            return channel.queuedBytes;
-          },
-          close: () => channel.close(),
-        };
-      },
-    };
   }
 
   /** What really goes to `replica` in place of this frame. */

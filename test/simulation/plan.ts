@@ -11,8 +11,8 @@ import { CALM, type Profile } from "./network.ts";
 import { type Random, seeded } from "./random.ts";
 import { RELEASE_CONSENSUS, RELEASE_PERIODS } from "./release.ts";
 
-/** Faults that come again and again while a run is in its safety phase. */
-export const RECURRING = [
+/** One more in this list would change what every kept seed stands for. */
+const OF_ODD_PLANS = [
   "split",
   "one-way",
   "partial",
@@ -36,6 +36,8 @@ export const RECURRING = [
   "skew",
   "client-restart",
 ] as const;
+/** Faults that come again and again while a run is in its safety phase. */
+export const RECURRING = [...OF_ODD_PLANS, "narrow"] as const;
 export type Recurring = (typeof RECURRING)[number];
 
 export interface Plan {
@@ -72,6 +74,14 @@ export interface Plan {
   readonly clockJumps: ClockJumps | null;
   /** Replicas that lie, of the f that may. */
   readonly byzantine: number;
+  /** Is the first leader among them, whatever else is drawn? */
+  readonly leaderLies: boolean;
+  /** Do they lie to clients, and about what clients sent? */
+  readonly liesAboutClients: boolean;
+  /** Do short programs come and go? */
+  readonly visitors: boolean;
+  /** How many sessions of one client replicas remember. Null: as many as in a release. */
+  readonly sessionsMax: number | null;
   /** Does one client lie as well? */
   readonly mallory: boolean;
   /** Do clients come that prove their requests to some replicas only, each under a new identity? */
@@ -102,14 +112,30 @@ const CROWDED_SALT = 0xc218;
 const CLOCKS_SALT = 0xdef0;
 
 const RELEASE_SALT = 0x7e1ea5e;
-const RELEASED_SHARE = 0.88;
+const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
 const LIAR_SHARE = 0.8;
 
 export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
-  return random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd;
+  return withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
+}
+
+function withClientTrouble(plan: Plan, random: Random): Plan {
+  const visitors = random.chance(0.3);
+  const everyUs = new Map(plan.everyUs);
+  if (random.chance(visitors ? 0.7 : 0.2)) everyUs.set("narrow", (0.5 + random.next() * 2) * SECOND_US);
+  return {
+    ...plan,
+    visitors,
+    everyUs,
+    leaderLies: random.chance(0.3),
+    liesAboutClients: random.chance(visitors ? 0.7 : 0.3),
+    sessionsMax: visitors && random.chance(plan.released ? 0.2 : 0.7) ? random.pick([1, 2, 4]) : null,
+    crowded: plan.crowded || (visitors && !plan.rights && random.chance(0.7)),
+    workload: { ...plan.workload, largeShare: plan.released && random.chance(0.2) ? random.pick([0.2, 0.6]) : 0 },
+  };
 }
 
 /** The same sizes and faults, in a cluster as users run it. */
@@ -178,9 +204,9 @@ function drawFaults(random: Random): Plan {
   const clients = 1 + random.below(3);
   const everyUs = new Map<Recurring, number>();
   // A quarter of all runs is calm apart from one kind of fault; the others draw each kind by itself.
-  const only = random.chance(0.25) ? random.pick(RECURRING) : null;
+  const only = random.chance(0.25) ? random.pick(OF_ODD_PLANS) : null;
   const share = 0.1 + random.next() * 0.5;
-  for (const kind of RECURRING) {
+  for (const kind of OF_ODD_PLANS) {
     const enabled = only ? only === kind : random.chance(share);
     const meanUs = (0.7 + random.next() * 6) * SECOND_US;
     if (enabled) everyUs.set(kind, meanUs * (SELDOM.has(kind) ? 3 : 1));
@@ -214,6 +240,10 @@ function drawFaults(random: Random): Plan {
     rights: random.chance(0.5),
     strangers: false,
     crowded: false,
+    leaderLies: false,
+    liesAboutClients: false,
+    visitors: false,
+    sessionsMax: null,
   };
   return random.chance(0.2) ? inCrashMode(plan, random) : plan;
 }

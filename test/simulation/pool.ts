@@ -9,6 +9,8 @@ const SILENCE_MS = 120_000;
 
 export interface PoolOptions<Task, Result> {
   readonly script: URL;
+  /** Options of Node. Default: those of this process. */
+  readonly execArgv?: readonly string[];
   readonly processes: number;
   /** The next task, or null when there is none (any more). */
   readonly take: () => Task | null;
@@ -21,11 +23,12 @@ export async function runPool<Task, Result>(options: PoolOptions<Task, Result>):
   await Promise.all(Array.from({ length: options.processes }, () => workOff(options)));
 }
 
-async function workOff<Task, Result>({ script, take, done, died }: PoolOptions<Task, Result>): Promise<void> {
+async function workOff<Task, Result>(options: PoolOptions<Task, Result>): Promise<void> {
+  const { script, execArgv = process.execArgv, take, done, died } = options;
   let child: ChildProcess | null = null;
   try {
     for (let task = take(); task !== null; task = take()) {
-      child ??= fork(script, { stdio: ["ignore", "inherit", "inherit", "ipc"] });
+      child ??= fork(script, { execArgv: [...execArgv], stdio: ["ignore", "inherit", "inherit", "ipc"] });
       const answer = await answerOf<Result>(child, task);
       if (typeof answer === "string") {
         child.kill("SIGKILL");

@@ -3,13 +3,11 @@
  * again, with the production SDK. Correct clients are founding ones and keep all rights.
  */
 import { Administration } from "../../client/administration.ts";
-import type { Clock } from "../../client/ports.ts";
 import { SessionNumbers } from "../../client/session-numbers.ts";
 import { hex } from "../../protocol/bytes.ts";
 import { QuorateError } from "../../protocol/errors.ts";
 import { clientIdOf, publicKeysBytes } from "../../protocol/identity.ts";
 import { identityOf } from "./crypto.ts";
-import { WALL_START_MS } from "./machine.ts";
 import { MALLORY_ENDPOINTS, MALLORY_NAME } from "./mallory.ts";
 import type { World } from "./world.ts";
 
@@ -67,14 +65,7 @@ export class Registrar {
 
 /** The administrator of a world, at an endpoint that is counted like those of clients. */
 export function administrationIn(world: World, endpoint: number): Promise<Administration> {
-  const { scheduler, file, crypto } = world;
-  const clock: Clock = {
-    monotonicMs: () => scheduler.nowUs / 1000,
-    wallMs: () => WALL_START_MS + scheduler.nowUs / 1000,
-    after: (delayMs, run) => scheduler.after(delayMs * 1000, run),
-    turnEnd: (run) => void scheduler.after(0, run),
-    random: () => scheduler.random.next(),
-  };
+  const { clock, file, crypto } = world;
   return Administration.open({
     cluster: file,
     administrators: [identityOf("administrator")],

@@ -1,5 +1,5 @@
 /**
- * The connection of a simulated client once more, as a `Kv` of which every answer is reported to the checkers, whichever method was called.
+ * The connection of a simulated client once more, as a `Kv` of which every call and answer is reported to the checkers, whichever method was called.
  * Its caller closes the connection.
  */
 import { utf8 as text } from "../../client/codecs.ts";
@@ -9,18 +9,22 @@ import { Leases } from "../../client/leases.ts";
 import type { Clock } from "../../client/ports.ts";
 import { Scope } from "../../client/scope.ts";
 import type { ServiceProxy } from "../../client/service-proxy.ts";
-
-export interface Answer {
-  readonly command: Uint8Array;
-  readonly result: Uint8Array;
-  readonly callUs: number;
-  readonly returnUs: number;
-}
+import type { Digest } from "../../protocol/bytes.ts";
+import { QuorateError } from "../../protocol/errors.ts";
+import type { RunObserver } from "./checkers/events.ts";
 
 export interface Reporting {
+  readonly client: Digest;
   readonly clock: Clock;
+  readonly observer: RunObserver;
   nowUs(): number;
-  answered(answer: Answer): void;
+}
+
+/** The SDK says that the call was not executed, and never will be. */
+export function wasNotExecuted(error: unknown): boolean {
+  return (
+    error instanceof QuorateError && (error.detail.outcome === "not-sent" || error.detail.outcome === "not-executed")
+  );
 }
 
 type Invoke = (command: Uint8Array, options?: object) => Promise<Uint8Array>;
@@ -32,14 +36,20 @@ export function reportedKv(kv: Kv<string>, reporting: Reporting): Kv<string> {
   return new Kv({ commands, leases: new Leases(commands, random), scope: new Scope(text) });
 }
 
-function reported(service: ServiceProxy, { nowUs, answered }: Reporting): ServiceProxy {
+function reported(service: ServiceProxy, { client, nowUs, observer }: Reporting): ServiceProxy {
   const reports =
     (invoke: Invoke): Invoke =>
     async (command, options) => {
       const callUs = nowUs();
-      const result = await invoke.call(service, command, options);
-      answered({ command, result, callUs, returnUs: nowUs() });
-      return result;
+      observer.called?.({ client, command });
+      try {
+        const result = await invoke.call(service, command, options);
+        observer.acknowledged?.({ client, command, result, callUs, returnUs: nowUs() });
+        return result;
+      } catch (error) {
+        if (wasNotExecuted(error)) observer.notExecuted?.({ client, command });
+        throw error;
+      }
     };
   const invocations: Readonly<Record<string, Invoke>> = {
     invokeOrderedHashed: reports(service.invokeOrderedHashed),

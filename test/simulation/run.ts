@@ -21,6 +21,7 @@ import { REGISTRAR_ENDPOINTS, Registrar } from "./registrar.ts";
 import { STRANGERS_AT_ONCE, Strangers } from "./strangers.ts";
 import { SEEDS_BY } from "./totals.ts";
 import { Upgrader } from "./upgrader.ts";
+import { VISITORS_AT_ONCE, Visitors } from "./visitors.ts";
 import { type AttackerParts, World } from "./world.ts";
 
 /** A healed world has this much virtual time to finish everything. */
@@ -97,21 +98,22 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     joining: plan.joining,
     released: plan.released,
     store: plan.storeUs !== null,
-    extraEndpoints:
-      extraEndpoints(plan) + (plan.strangers ? STRANGERS_AT_ONCE : 0) + (plan.crowded ? CROWDING_ENDPOINTS : 0),
+    clientLimits: limitsOf(plan),
+    extraEndpoints: endpointsOf(plan).end - clients,
     ...(listener ? { listener } : {}),
     observers: (made) => [checkersFor(made, plan), ...(options.observers?.(made) ?? [])],
   });
   const tactics = new Set<string>();
   const drawn = ({ rates }: Character): void => rates.forEach((_, name) => void tactics.add(name));
-  const { attackers = [liars(drawn)] } = options;
+  const { attackers = [liars({ aboutClients: plan.liesAboutClients, drawn })] } = options;
   // A first leader that lies could keep the cluster at level 0.
   let founded = !plan.released;
   const begun = (): boolean => (founded ||= world.level === LEVEL_NEWEST);
   for (let liar = 0; liar < plan.byzantine; liar++) {
     const { random } = world.scheduler;
     const honest = world.machines.filter((machine) => machine.trusted && memberOf(world.cluster.view, machine.self));
-    const [{ self }, make] = [random.pick(honest), random.pick(attackers)];
+    const { self } = random.pick(plan.leaderLies && liar === 0 ? honest.slice(0, 1) : honest);
+    const make = random.pick(attackers);
     world.corrupt(self, (parts) => lyingOnce(begun, make(parts)));
   }
   let failure: Failure | null = null;
@@ -138,20 +140,29 @@ export async function runSeed(options: RunOptions): Promise<Report> {
 }
 
 function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): string[] {
+  const settings = plan.released ? `of a release${plan.sessionsMax === null ? "" : " but for few sessions"}` : "odd";
   const liars = plan.mode === "cft" ? "crash mode" : plan.byzantine > 0 ? "with a liar" : "without a liar";
   return [
     `level: ${level} ${plan.released ? "from the start" : "at the end"}`,
-    `settings: ${plan.released ? "of a release" : "odd"}, ${liars}`,
+    `settings: ${settings}, ${liars}`,
+    ...(plan.workload.largeShare ? ["values: large"] : []),
     ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
-    ...(["mallory", "strangers", "crowded", "rights"] as const)
+    ...(["mallory", "strangers", "visitors", "crowded", "rights"] as const)
       .filter((kind) => plan[kind])
       .map((kind) => `clients: ${kind}`),
   ];
 }
 
-/** Of the client that lies, and of the administrator that grants it rights. */
-function extraEndpoints({ mallory, rights }: Plan): number {
-  return (mallory ? MALLORY_ENDPOINTS : 0) + (mallory && rights ? REGISTRAR_ENDPOINTS : 0);
+/** Where each kind of client begins, counted like clients. First come the one that lies and the administrator that grants it rights. */
+function endpointsOf(plan: Plan): Record<"strangers" | "crowding" | "visitors" | "end", number> {
+  const strangers = plan.clients + (plan.mallory ? MALLORY_ENDPOINTS + (plan.rights ? REGISTRAR_ENDPOINTS : 0) : 0);
+  const crowding = strangers + (plan.strangers ? STRANGERS_AT_ONCE : 0);
+  const visitors = crowding + (plan.crowded ? CROWDING_ENDPOINTS : 0);
+  return { strangers, crowding, visitors, end: visitors + (plan.visitors ? VISITORS_AT_ONCE : 0) };
+}
+
+function limitsOf({ sessionsMax }: Plan): { sessionsMax?: number } {
+  return sessionsMax === null ? {} : { sessionsMax };
 }
 
 function sorted(world: World): Record<string, number> {
@@ -162,11 +173,11 @@ function sorted(world: World): Record<string, number> {
 /** @returns the virtual time that the second phase took */
 async function phases(world: World, plan: Plan): Promise<number> {
   const faults = new Faults(world, plan);
+  const endpoints = endpointsOf(plan);
   const mallory = plan.mallory ? new Mallory(world) : null;
-  const strangers = plan.strangers ? new Strangers(world, plan.clients + extraEndpoints(plan)) : null;
-  const crowding = plan.crowded
-    ? new Crowding(world, plan.clients + extraEndpoints(plan) + (plan.strangers ? STRANGERS_AT_ONCE : 0))
-    : null;
+  const strangers = plan.strangers ? new Strangers(world, endpoints.strangers) : null;
+  const crowding = plan.crowded ? new Crowding(world, endpoints.crowding) : null;
+  const visitors = plan.visitors ? new Visitors(world, endpoints.visitors) : null;
   const registrar = plan.mallory && plan.rights ? new Registrar(world) : null;
   const reconfigurer = plan.joining > 0 ? new Reconfigurer(world) : null;
   world.start();
@@ -175,6 +186,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   strangers?.start();
   registrar?.start();
   crowding?.start();
+  visitors?.start();
   reconfigurer?.start();
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
@@ -192,6 +204,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   strangers?.stop();
   registrar?.stop();
   crowding?.stop();
+  visitors?.stop();
   reconfigurer?.stop();
   // Those who use level 2 wait for it.
   if (plan.storeUs === null) upgrader?.stop();
@@ -276,13 +289,15 @@ function stall(world: World, live: readonly Machine[]): Stall {
   return new Stall(`${who}; ${view}; ${live.map((machine) => world.standing(machine)).join("; ")}`);
 }
 
-function checkersFor(world: World, { checkpointPeriod, storeUs }: Plan): Checkers {
+function checkersFor(world: World, plan: Plan): Checkers {
+  const { checkpointPeriod, storeUs } = plan;
   const { crypto, cluster } = world;
   return new Checkers({
     crypto,
     cluster: cluster.id,
     genesis: cluster.genesis,
     maxClients: cluster.maxClients,
+    limits: limitsOf(plan),
     founding: foundingOf(cluster),
     view: cluster.view,
     views: () => world.views,

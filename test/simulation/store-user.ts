@@ -123,11 +123,7 @@ export class StoreUser {
       const of = client.kv;
       if (of && this.#connection?.of === of) return this.#connection.kv;
       if (of) {
-        const kv = reportedKv(of, {
-          clock: client.clock,
-          nowUs: () => scheduler.nowUs,
-          answered: (answer) => observer.acknowledged?.({ ...answer, client: client.id }),
-        });
+        const kv = reportedKv(of, { client: client.id, clock: client.clock, observer, nowUs: () => scheduler.nowUs });
         this.#connection = { of, kv };
         this.#leases = [];
         return kv;

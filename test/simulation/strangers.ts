@@ -3,12 +3,12 @@
  * ordered or not; it must harm nobody (docs/protocol.md section 4, "Who vouches").
  */
 import { open } from "../../client/open.ts";
-import type { Clock, Transport } from "../../client/ports.ts";
+import type { Transport } from "../../client/ports.ts";
 import { SessionNumbers } from "../../client/session-numbers.ts";
 import { decodeClientFrame } from "../../protocol/client-frames.ts";
 import { isRejection, QuorateError } from "../../protocol/errors.ts";
+import { altered } from "./altered-transport.ts";
 import { identityOf } from "./crypto.ts";
-import { WALL_START_MS } from "./machine.ts";
 import { spoiled } from "./mallory.ts";
 import type { World } from "./world.ts";
 
@@ -55,15 +55,8 @@ export class Strangers {
   }
 
   async #come(endpoint: number): Promise<void> {
-    const { scheduler, file, crypto, options, machines } = this.#world;
+    const { scheduler, clock, file, crypto, options, machines } = this.#world;
     const { random } = scheduler;
-    const clock: Clock = {
-      monotonicMs: () => scheduler.nowUs / 1000,
-      wallMs: () => WALL_START_MS + scheduler.nowUs / 1000,
-      after: (delayMs, run) => scheduler.after(delayMs * 1000, run),
-      turnEnd: (run) => void scheduler.after(0, run),
-      random: () => random.next(),
-    };
     const known = new Set(machines.map(({ self }) => self).filter(() => random.chance(0.4)));
     const kv = await open<string>({
       cluster: file,
@@ -85,21 +78,9 @@ export class Strangers {
 
 /** Requests go to these replicas alone, and no MAC for another one is good. */
 function provingTo(known: ReadonlySet<number>, transport: Transport): Transport {
-  return {
-    open: (member, events) => {
-      const channel = transport.open(member, events);
-      return {
-        send: (frame) => {
-          const decoded = decodeClientFrame(frame);
-          if (isRejection(decoded) || decoded.type !== "REQUEST") channel.send(frame);
-          else if (known.has(member.id)) channel.send(spoiled(decoded, (position) => !known.has(position)));
-        },
-        encrypted: true,
-        get queuedBytes() {
-          return channel.queuedBytes;
-        },
-        close: () => channel.close(),
-      };
-    },
-  };
+  return altered(transport, (frame, { id }) => {
+    const decoded = decodeClientFrame(frame);
+    if (isRejection(decoded) || decoded.type !== "REQUEST") return [frame];
+    return known.has(id) ? [spoiled(decoded, (position) => !known.has(position))] : [];
+  });
 }

@@ -57,6 +57,27 @@ export class WireFaults {
     }
   }
 
+  /** For a while, one replica alone hears some clients in time: often one that lies, because liars have a say in the network. */
+  narrow(): void {
+    const { scheduler, network, trace, machines, endpoints } = this.#world;
+    const { random } = scheduler;
+    const liars = machines.filter(({ trusted }) => !trusted);
+    const hearing = random.pick(liars.length > 0 && random.chance(0.5) ? liars : machines);
+    const untilUs = scheduler.nowUs + random.next() * 2 * this.#troubleUs;
+    trace.count("fault: narrow");
+    for (let client = machines.length; client < endpoints; client++) {
+      if (!random.chance(0.4)) continue;
+      trace.event(
+        "fault",
+        client,
+        hearing.number,
+        0,
+        () => `only ${hearing.name} hears ${client} until ${untilUs / SECOND_US}`,
+      );
+      for (const { number } of machines) if (number !== hearing.number) network.clog(client, number, untilUs);
+    }
+  }
+
   /** One pair, or everything around one machine, comes and goes. */
   flap(): void {
     const { scheduler, network, trace, machines } = this.#world;

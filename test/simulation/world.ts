@@ -2,8 +2,8 @@
  * A world: machines, clients and wires under one scheduler, with the checkers listening. It knows no faults of its own;
  * `faults.ts` steers it through what is public here.
  */
-import type { Transport } from "../../client/ports.ts";
-import { concat, type Digest, hex, utf8 } from "../../protocol/bytes.ts";
+import type { Clock, Transport } from "../../client/ports.ts";
+import { concat, copyOf, type Digest, hex, utf8 } from "../../protocol/bytes.ts";
 import { decodeClientFrame } from "../../protocol/client-frames.ts";
 import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/cluster.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -20,7 +20,7 @@ import { type Attacker, Stall, Violation } from "./contract.ts";
 import { identityOf, worldCrypto } from "./crypto.ts";
 import { GatewayHub } from "./gateway.ts";
 import { LinkHub } from "./links.ts";
-import { Machine, type MachineWatcher } from "./machine.ts";
+import { Machine, type MachineParts, type MachineWatcher, WALL_START_MS } from "./machine.ts";
 import { Network } from "./network.ts";
 import type { Random } from "./random.ts";
 import { foundingUpgradesOf } from "./release.ts";
@@ -60,8 +60,9 @@ export interface WorldOptions {
   readonly twins?: readonly ReplicaId[];
   /** Endpoints beyond machines and clients, for whatever drives the wires by itself (Byzantine clients). */
   readonly extraEndpoints?: number;
-  /** As `kv init` makes it: the cluster orders the UPGRADEs to the newest level first, and has room for as many clients. */
+  /** As `kv init` makes it: the cluster orders the UPGRADEs to the newest level first, and clients encrypt. */
   readonly released?: boolean;
+  readonly clientLimits?: MachineParts["clientLimits"];
   /** Clients use what level 2 brings, as soon as it is in force. */
   readonly store?: boolean;
   readonly observers: (world: World) => readonly RunObserver[];
@@ -88,6 +89,10 @@ export class World {
   readonly storeUsers: readonly StoreUser[];
   readonly gateways: GatewayHub;
   readonly calls: CallRecord[] = [];
+  /** What correct clients report to. */
+  readonly observer: RunObserver = this.#guarded();
+  /** For clients whose clock is right. */
+  readonly clock: Clock;
   /** The highest instance that a correct replica decided. */
   decided = 0;
   /** The highest regency that a correct replica installed, by view. */
@@ -123,14 +128,27 @@ export class World {
     const endpoints = firstClient + options.clients + (options.extraEndpoints ?? 0);
     this.endpoints = endpoints;
     const { scheduler, trace, crypto, cluster } = this;
+    this.clock = {
+      monotonicMs: () => scheduler.nowUs / 1000,
+      wallMs: () => WALL_START_MS + scheduler.nowUs / 1000,
+      after: (delayMs, run) => scheduler.after(delayMs * 1000, run),
+      turnEnd: (run) => void scheduler.after(0, run),
+      random: () => scheduler.random.next(),
+    };
     this.network = new Network({ scheduler, trace, endpoints });
     const links = new LinkHub(this.network, identities);
-    this.gateways = new GatewayHub({ network: this.network, cluster, crypto, identities });
+    this.gateways = new GatewayHub({
+      network: this.network,
+      cluster,
+      crypto,
+      identities,
+      encrypts: options.released === true,
+    });
     const watcher = this.#watcher();
     const { gateways } = this;
     const { consensus, checkpointPeriod } = options;
     const parts = { cluster, crypto, scheduler, trace, links, gateways, watcher };
-    const shared = { ...parts, options: consensus, checkpointPeriod };
+    const shared = { ...parts, options: consensus, checkpointPeriod, clientLimits: options.clientLimits };
     this.machines = identities.map(
       (self, number) => new Machine({ ...shared, number, self, picky: self === options.picky }),
     );
@@ -145,7 +163,7 @@ export class World {
         scheduler,
         trace,
         transport: this.transport(number),
-        observer: this.#guarded(),
+        observer: this.observer,
         workload: options.workload,
         calls: this.calls,
         signed: options.signedRequests,
@@ -153,7 +171,7 @@ export class World {
     });
     const { thinkUs } = options.workload;
     this.storeUsers = (options.store ? this.clients : []).map((client, number) => {
-      return new StoreUser({ number, seed, client, scheduler, trace, observer: this.#guarded(), thinkUs });
+      return new StoreUser({ number, seed, client, scheduler, trace, observer: this.observer, thinkUs });
     });
   }
 
@@ -323,7 +341,7 @@ export class World {
   #sent(frame: Uint8Array): void {
     const decoded = decodeClientFrame(frame);
     if (isRejection(decoded) || decoded.type !== "REQUEST") return;
-    this.issue(decodeRequest(this.crypto, Uint8Array.from(decoded.request)));
+    this.issue(decodeRequest(this.crypto, copyOf(decoded.request)));
   }
 
   /** Observers must not throw into product code, which would take it for its own fault. */
@@ -335,10 +353,11 @@ export class World {
     }
   }
 
-  /** What clients report to. */
   #guarded(): RunObserver {
     return {
       pending: (event) => this.#told((observer) => observer.pending?.(event)),
+      called: (event) => this.#told((observer) => observer.called?.(event)),
+      notExecuted: (event) => this.#told((observer) => observer.notExecuted?.(event)),
       finished: (event) => this.#told((observer) => observer.finished?.(event)),
       acknowledged: (event) => this.#told((observer) => observer.acknowledged?.(event)),
       watched: (event) => this.#told((observer) => observer.watched?.(event)),

@@ -4,19 +4,34 @@
  */
 import type { Message } from "../../../protocol/messages.ts";
 import type { FaultModel, ReplicaId } from "../../../protocol/view.ts";
-import type { Attacker, Outgoing } from "../contract.ts";
+import type { Answer, Attacker, Outgoing } from "../contract.ts";
 import type { Random } from "../random.ts";
 import { falseChanges } from "./false-changes.ts";
 import type { Guild, Sign } from "./guild.ts";
 import { encodable } from "./mutate.ts";
 import type { Liar, Tactic } from "./tactic.ts";
+import { falseCollected, falseHints, falseReplies, lateReplies, mutedReplies } from "./tactics-answers.ts";
+import { falseEnvelopes, falseRepliers, falseReplyMacs } from "./tactics-envelopes.ts";
 import { delaying, falseHistory, falseStatus, mutation, replaying, swapping, withholding } from "./tactics-general.ts";
 import { censoring, slowLeading } from "./tactics-leading.ts";
 import { falseStopData, falseSyncs, stopStorm } from "./tactics-synchronization.ts";
 import { badDonor, falseImages, falseOffers, falsePrevious, falseRoots } from "./tactics-transfer.ts";
 import { equivocation, fabrication, favours, forgery, lateVotes } from "./tactics-voting.ts";
 
+/** Lies to clients, and about what clients sent. */
+const ABOUT_CLIENTS = {
+  falseRepliers,
+  falseEnvelopes,
+  falseReplyMacs,
+  falseCollected,
+  falseReplies,
+  falseHints,
+  lateReplies,
+  mutedReplies,
+} as const;
+
 export const TACTICS = {
+  ...ABOUT_CLIENTS,
   equivocation,
   fabrication,
   favours,
@@ -45,7 +60,7 @@ export type TacticName = keyof typeof TACTICS;
 const NAMES = Object.keys(TACTICS) as TacticName[];
 /** What a leader can do in its turn. */
 const LEADING: readonly TacticName[] = ["censoring", "slowLeading"];
-const ANYWHERE = NAMES.filter((name) => !LEADING.includes(name));
+const ANYWHERE = NAMES.filter((name) => !LEADING.includes(name) && !(name in ABOUT_CLIENTS));
 /** More than so many messages for one that correct code wanted to send would drown the run. */
 const MULTIPLIED_MAX = 16;
 
@@ -76,6 +91,24 @@ export function drawCharacter(random: Random, faultModel: FaultModel): Character
   for (let trick = 0; trick < tricks; trick++) rates.set(random.pick(ANYWHERE), random.pick([0.05, 0.3, 0.7, 1]));
   if (faultModel === "malicious" && random.chance(0.5)) rates.set(random.pick(LEADING), random.pick([0.5, 1]));
   return { rates, consistency: random.pick([0, 0.5, 0.9, 1]) };
+}
+
+const CLIENT_SCHEMES: readonly (readonly TacticName[])[] = [
+  ["falseRepliers", "mutedReplies"],
+  ["falseRepliers", "falseReplies"],
+  ["falseHints", "mutedReplies"],
+  ["falseCollected", "falseReplyMacs"],
+];
+
+/** With lies that concern clients. Half of these liars tell no others, so that they stay leaders for long. */
+export function againstClients({ rates: before, consistency }: Character, random: Random): Character {
+  const rates = new Map(random.chance(0.5) ? before : []);
+  const scheme = random.chance(0.5) ? random.pick(CLIENT_SCHEMES) : [];
+  const tricks = scheme.length > 0 ? random.below(2) : 1 + random.below(3);
+  const names = Object.keys(ABOUT_CLIENTS) as TacticName[];
+  for (let trick = 0; trick < tricks; trick++) rates.set(random.pick(names), random.pick([0.1, 0.5, 1]));
+  for (const name of scheme) rates.set(name, random.pick([0.7, 1, 1]));
+  return { rates, consistency };
 }
 
 /** In words, for traces. */
@@ -117,6 +150,10 @@ class Habit {
     const same = tactic.personal !== true && (lies?.every((lie) => lie.to === to) ?? true);
     this.#told = same ? { likeness, lies: lies?.map((lie) => lie.message) ?? null } : null;
     return lies ?? [outgoing];
+  }
+
+  answer(answer: Answer): readonly Answer[] {
+    return (this.tactic.answer && this.#random.chance(this.rate) && this.tactic.answer(answer)) || [answer];
   }
 
   idle(): readonly Outgoing[] {
@@ -167,6 +204,8 @@ export function attackerOf({ self, sign, guild, random, character }: AttackerOpt
         null,
       );
     },
+    answer: (answer) => habits.reduce((sent, habit) => sent.flatMap((one) => habit.answer(one)), [answer]),
+    toldTimeMs: (timeMs) => habits.reduce((told, { tactic }) => tactic.toldTimeMs?.(told) ?? told, timeMs),
     shown: (history, lied) => falseChanges(history, { liar: self, lied }),
   };
 }

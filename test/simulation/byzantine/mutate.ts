@@ -69,7 +69,7 @@ function bytes(value: Uint8Array, random: Random): Uint8Array {
   return random.chance(0.8) || value.length === 0 ? flipped(value, random) : value.slice(0, random.below(value.length));
 }
 
-function flipped(value: Uint8Array, random: Random): Uint8Array {
+export function flipped(value: Uint8Array, random: Random): Uint8Array {
   const copy = Uint8Array.from(value);
   if (copy.length === 0) return copy;
   const at = random.below(copy.length);

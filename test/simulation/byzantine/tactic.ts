@@ -1,7 +1,7 @@
 /** One way to lie: what it makes of a message on its way out, what it learns, and what it sends unasked. */
 import type { Message } from "../../../protocol/messages.ts";
 import type { ReplicaId } from "../../../protocol/view.ts";
-import type { Outgoing } from "../contract.ts";
+import type { Answer, Outgoing } from "../contract.ts";
 import type { Random } from "../random.ts";
 import type { Guild } from "./guild.ts";
 
@@ -20,6 +20,9 @@ export interface Tactic {
   rewrite?(outgoing: Outgoing): readonly Outgoing[] | null;
   observe?(from: ReplicaId, message: Message): void;
   idle?(): readonly Outgoing[];
+  /** Null: the client gets this frame as it is. */
+  answer?(answer: Answer): readonly Answer[] | null;
+  toldTimeMs?(timeMs: number): number;
 }
 
 /** Some of the others, at least one. */

@@ -7,8 +7,9 @@ import type { Message } from "../../../protocol/messages.ts";
 import type { Request } from "../../../protocol/request.ts";
 import type { ReplicaId, View } from "../../../protocol/view.ts";
 import { AgreementChecker } from "./agreement.ts";
+import { CallsOnceChecker } from "./calls-once.ts";
 import { DurabilityChecker } from "./durability.ts";
-import type { Acknowledged, Pending, RunObserver, Watched } from "./events.ts";
+import type { Acknowledged, Called, Pending, RunObserver, Watched } from "./events.ts";
 import { ExactlyOnceChecker } from "./exactly-once.ts";
 import { ImagesChecker } from "./images.ts";
 import { LeasesChecker } from "./leases.ts";
@@ -52,6 +53,8 @@ export class Checkers implements RunObserver {
     const durability = new DurabilityChecker(options.views ?? (() => [view]));
     this.#replay = new Replay(options);
     this.#replay.listen(exactlyOnce);
+    const callsOnce = new CallsOnceChecker();
+    this.#replay.listen(callsOnce);
     this.#replay.listen(durability);
     const watches = new WatchesChecker();
     this.#replay.listen(watches);
@@ -66,6 +69,7 @@ export class Checkers implements RunObserver {
       new ImagesChecker(options),
       new VotesChecker(crypto),
       exactlyOnce,
+      callsOnce,
       durability,
       this.memoryChecker,
       this.liveness,
@@ -118,6 +122,14 @@ export class Checkers implements RunObserver {
 
   unnoticed(event: { readonly replica: ReplicaId }): void {
     for (const checker of this.#all) checker.unnoticed?.(event);
+  }
+
+  called(event: Called): void {
+    for (const checker of this.#all) checker.called?.(event);
+  }
+
+  notExecuted(event: Called): void {
+    for (const checker of this.#all) checker.notExecuted?.(event);
   }
 
   acknowledged(event: Acknowledged): void {

@@ -6,6 +6,12 @@ import type { Digest } from "../../../protocol/bytes.ts";
 import type { ReplicaId } from "../../../protocol/view.ts";
 import type { SimulationObserver } from "../contract.ts";
 
+/** A correct client's caller gave this command to the SDK, encoded as on the wire. */
+export interface Called {
+  readonly client: Digest;
+  readonly command: Uint8Array;
+}
+
 /** A correct client's caller got this result for its command: encoded as on the wire, one command of a bundle. */
 export interface Acknowledged {
   readonly client: Digest;
@@ -59,6 +65,9 @@ export interface RunObserver extends SimulationObserver {
   promised?(event: { readonly replica: ReplicaId; readonly view: number; readonly regency: number }): void;
   /** An older disk was put back, nobody could show the replica so, and by now nothing it had said matters any more. */
   unnoticed?(event: { readonly replica: ReplicaId }): void;
+  called?(event: Called): void;
+  /** The SDK told the caller that this call was not executed, and never will be. */
+  notExecuted?(event: Called): void;
   /** Reported before anything else happens in the run: what a client knows, the replicas have done already. */
   acknowledged?(event: Acknowledged): void;
   /** A watch has ended. */

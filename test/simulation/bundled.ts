@@ -1,0 +1,49 @@
+/**
+ * A script of the simulator as one file, made as the programs are (build/faster-code.ts). It runs much faster than under tsx, which names
+ * each closure when it is created, and reaches each import through an object.
+ */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { build, type Plugin } from "esbuild";
+import { withConstants, withPlainMembers } from "../../build/faster-code.ts";
+
+/** Nearly all that a run allocates dies young, and all cores are busy with runs. */
+export const NODE_OPTIONS: readonly string[] = [
+  "--min-semi-space-size=32",
+  "--max-semi-space-size=32",
+  "--single-threaded-gc",
+];
+
+const sources: Plugin = {
+  name: "sources",
+  setup(builder) {
+    builder.onResolve({ filter: /^(classic-level|sodium-native|uWebSockets\.js)$/ }, ({ path }) => {
+      return { path: createRequire(import.meta.url).resolve(path), external: true };
+    });
+    builder.onLoad({ filter: /\.ts$/ }, ({ path }) => {
+      const text = readFileSync(path, "utf8").replaceAll("import.meta.url", JSON.stringify(pathToFileURL(path).href));
+      return { contents: withPlainMembers(text), loader: "ts" };
+    });
+  },
+};
+
+/** The file exists until `remove`. */
+export async function bundled(script: URL): Promise<{ readonly script: URL; remove(): void }> {
+  const { outputFiles } = await build({
+    entryPoints: [fileURLToPath(script)],
+    bundle: true,
+    write: false,
+    platform: "node",
+    format: "cjs",
+    banner: { js: '"use strict";' },
+    tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } },
+    plugins: [sources],
+  });
+  const directory = mkdtempSync(join(tmpdir(), "quorate-sim-"));
+  const file = join(directory, "worker.cjs");
+  writeFileSync(file, withConstants(outputFiles[0]?.text ?? ""));
+  return { script: pathToFileURL(file), remove: () => rmSync(directory, { recursive: true, force: true }) };
+}
