@@ -16,6 +16,7 @@ import { RESTART_BUGS } from "./restart.ts";
 import { RIGHTS_BUGS } from "./rights.ts";
 import { ROOM_BUGS } from "./room.ts";
 import { SERVICE_BUGS } from "./service.ts";
+import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
 import { STORAGE_BUGS } from "./storage.ts";
 import { STORE_BUGS } from "./store.ts";
@@ -41,6 +42,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...TURN_BUGS,
   ...SERVICE_BUGS,
   ...STORE_BUGS,
+  ...SIMULATED_CLIENT_BUGS,
   ...SIMULATED_STORE_BUGS,
   ...CRASH_MODE_BUGS,
   ...LOAD_BUGS,

@@ -2,8 +2,10 @@ import { describe, expect, it } from "vitest";
 import { encodeBatch } from "../../../protocol/batch.ts";
 import { utf8 } from "../../../protocol/bytes.ts";
 import { certificateChecks } from "../../../protocol/certificate.ts";
+import { encodeCollectedReply, encodeLinks, encodeReply } from "../../../protocol/client-frames.ts";
+import { COLLECTOR_ASKED, encodeCollectorHint } from "../../../protocol/collector-hint.ts";
 import { encodeMessage, type Message, type StopData } from "../../../protocol/messages.ts";
-import { encodeRequest } from "../../../protocol/request.ts";
+import { encodeEnvelope, encodeRequest } from "../../../protocol/request.ts";
 import { attackerOf, TACTICS, type TacticName } from "../../simulation/byzantine/attacker.ts";
 import { Guild } from "../../simulation/byzantine/guild.ts";
 import { mutated } from "../../simulation/byzantine/mutate.ts";
@@ -28,6 +30,35 @@ const request = encodeRequest({
   commands: [utf8("command")],
 });
 const withRequest = encodeBatch({ instance: 1, timestampMs: 8, requests: [request] });
+
+const mac = "0123456789abcdef";
+const envelope = encodeEnvelope({
+  view: 0,
+  replier: 0,
+  keys: null,
+  authenticator: { type: "vector", macs: mac.repeat(4) },
+});
+const asked = { view: 0, session: 2, sequence: 1, kind: "ordered", requestDigest: digest } as const;
+const reply = {
+  ...asked,
+  replica: 3,
+  status: "OK",
+  position: 1,
+  resultDigest: digest,
+  body: "full",
+  result: utf8("digest"),
+} as const;
+const authentic = (fields: Parameters<typeof encodeReply>[3]): Uint8Array =>
+  encodeReply(fastCrypto, fastCrypto.macKey(signature), { cluster: CLUSTER, client: digest }, fields);
+const frames = [
+  authentic(reply),
+  encodeCollectedReply(
+    reply,
+    mac,
+    [0, 1].map((replica) => ({ replica, mac: utf8(mac) })),
+  ),
+  encodeLinks(COLLECTOR_ASKED, [encodeCollectorHint({ view: 0, regency: 0, collects: false, full: false })]),
+];
 
 /** A guild of replica 3 alone, which has heard of the genesis. */
 function guildOf3(): Guild {
@@ -141,8 +172,15 @@ describe("what liars do", () => {
           guild.status(3, { view: 0, regency: 1, decided: 2, digest, abstainingUntil: 0 }),
           { type: "STOPDATA", view: 0, regency: 2, record: { ...place, digest, votes: [] }, signature },
           { type: "HISTORY", view: 0, regency: 0, from: 1, previous: digest, batches: [batch], proof: null },
+          { type: "FORWARD", view: 0, regency: 0, request, envelope },
+          { type: "REPLY_MACS", view: 0, regency: 0, instance: 1, macs: utf8(mac) },
           ...recoveryMessages,
         ];
+        for (const frame of frames) {
+          const honest = { frame, authentic };
+          const [sent, ...more] = attacker.answer?.(honest) ?? [];
+          if (sent !== honest || more.length > 0) marks++;
+        }
         for (const from of [0, 1, 2]) attacker.observe(from, { type: "WRITE", ...place, digest, signature });
         for (const data of [0, 1])
           attacker.observe(data, { type: "STOPDATA", view: 0, regency: 3, record: null, signature });
