@@ -188,7 +188,7 @@ describe("what liars do", () => {
           const [sent, ...more] = attacker.rewrite({ to: 1, message }, 0);
           if (sent?.message !== message || more.length > 0 || sent.delayUs) marks++;
         }
-        marks += attacker.idle(0).length;
+        for (let times = 0; times < 10; times++) marks += attacker.idle(0).length;
       }
       expect(marks, name).toBeGreaterThan(0);
     }
