@@ -25,11 +25,15 @@ const MAGIC = 0x5142_5431; // "QBT1"
 const UPGRADE_MAGIC = 0x5142_5432;
 /** "QBT3" marks a batch whose digest is the hash of its outline (`batchDigestOf`). Such batches exist from level 5 on. */
 const OUTLINED_MAGIC = 0x5142_5433;
-/** Malformed bytes that begin with "QBT3" have no outline. Their digest is a hash that includes the prefix "QBT!". No batch may begin with it. */
+/** "QBT4" is like "QBT3", and also states the elapsed time (u32) after the timestamp. Such batches exist from level 6 on. */
+const TIMED_MAGIC = 0x5142_5434;
+/** Malformed bytes that begin with "QBT3" or "QBT4" have no outline. Their digest is a hash that includes the prefix "QBT!". No batch may begin with it. */
 const BROKEN_MAGIC = 0x5142_5421;
 /** The outline of a batch has the digest of each request with at least this size. To hash a shorter request again costs very little. */
 const OUTLINED_BYTES_MIN = 512;
-/** The size of a batch without requests. */
+/** The most time that a batch stands for if it does not state the elapsed time. */
+export const UNSTATED_MS_MAX = 1_000;
+/** The size of a batch without requests and without an elapsed time. */
 export const BATCH_HEADER_BYTES = 24;
 /** The size of the length field that comes before each request in a batch. */
 export const BATCH_REQUEST_HEADER_BYTES = 4;
@@ -44,8 +48,15 @@ export interface Batch {
   readonly requests: readonly Request[];
   /** The new level, if the batch has an UPGRADE. Undefined in a batch without an UPGRADE. */
   readonly upgrade?: number | undefined;
-  /** True if the batch begins with "QBT3". */
+  /** True if the batch begins with "QBT3" or "QBT4". */
   readonly outlined?: boolean | undefined;
+  /** The time for which the cluster has run since the previous batch. Only "QBT4" states it. */
+  readonly elapsedMs?: number | undefined;
+}
+
+/** The elapsed time that a batch stands for. `lastMs` is the timestamp of the previous batch. */
+export function elapsedMsOf(batch: Pick<Batch, "timestampMs" | "elapsedMs">, lastMs: number): number {
+  return batch.elapsedMs ?? Math.min(batch.timestampMs - lastMs, UNSTATED_MS_MAX);
 }
 
 const writer = new Writer(64 * 1024);
@@ -58,15 +69,16 @@ export function encodeBatch(batch: {
   upgrades?: boolean;
   /** True for a batch that begins with "QBT3". It has no effect together with `upgrades`. */
   outlined?: boolean | undefined;
+  /** Turns "QBT3" into "QBT4". The other formats leave it out. */
+  elapsedMs?: number | undefined;
 }): Uint8Array {
-  let bytes = BATCH_HEADER_BYTES;
+  const outlinedMagic = batch.elapsedMs === undefined ? OUTLINED_MAGIC : TIMED_MAGIC;
+  const magic = batch.upgrades ? UPGRADE_MAGIC : batch.outlined ? outlinedMagic : MAGIC;
+  let bytes = BATCH_HEADER_BYTES + (magic === TIMED_MAGIC ? 4 : 0);
   for (const request of batch.requests) bytes += BATCH_REQUEST_HEADER_BYTES + request.length;
-  writer
-    .reset(bytes)
-    .u32(batch.upgrades ? UPGRADE_MAGIC : batch.outlined ? OUTLINED_MAGIC : MAGIC)
-    .u53(batch.instance)
-    .u53(batch.timestampMs)
-    .u32(batch.requests.length);
+  writer.reset(bytes).u32(magic).u53(batch.instance).u53(batch.timestampMs);
+  if (magic === TIMED_MAGIC) writer.u32(batch.elapsedMs ?? 0);
+  writer.u32(batch.requests.length);
   for (const request of batch.requests) writer.bytes(request);
   return writer.finish();
 }
@@ -76,9 +88,10 @@ export function holdsUpgrade(bytes: Uint8Array): boolean {
   return magicOf(bytes) === UPGRADE_MAGIC;
 }
 
-/** Returns true if these bytes begin with "QBT3". Releases that do not know level 5 compute a wrong digest for such a batch. */
+/** Returns true if these bytes begin with "QBT3" or "QBT4". Releases that do not know level 5 compute a wrong digest for such a batch. */
 export function isOutlined(bytes: Uint8Array): boolean {
-  return magicOf(bytes) === OUTLINED_MAGIC;
+  const magic = magicOf(bytes);
+  return magic === OUTLINED_MAGIC || magic === TIMED_MAGIC;
 }
 
 function magicOf(bytes: Uint8Array): number | null {
@@ -99,9 +112,11 @@ export function decodeBatch(
   if (bytes.length > BATCH_BYTES_MAX) throw new Malformed("BATCH_TOO_LARGE");
   const reader = new Reader(bytes);
   const magic = reader.u32();
-  if (magic !== MAGIC && magic !== UPGRADE_MAGIC && magic !== OUTLINED_MAGIC) throw new Malformed("BATCH_MAGIC");
+  const outlined = isOutlined(bytes);
+  if (magic !== MAGIC && magic !== UPGRADE_MAGIC && !outlined) throw new Malformed("BATCH_MAGIC");
   const instance = reader.u53();
   const timestampMs = reader.u53();
+  const elapsedMs = magic === TIMED_MAGIC ? reader.u32() : undefined;
   const count = reader.u32();
   if (count > BATCH_REQUESTS_MAX) throw new Malformed("BATCH_REQUESTS");
   const requests: Request[] = [];
@@ -114,12 +129,13 @@ export function decodeBatch(
     if (keys.has(request.key)) throw new Malformed("BATCH_DUPLICATE");
     keys.add(request.key);
     if (count > 1 && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
-    if (magic === OUTLINED_MAGIC && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
+    if (outlined && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
     requests.push(request);
   }
   reader.end();
   if (magic === MAGIC) return { instance, timestampMs, requests };
-  if (magic === OUTLINED_MAGIC) return { instance, timestampMs, requests, outlined: true };
+  if (magic === OUTLINED_MAGIC) return { instance, timestampMs, requests, outlined };
+  if (magic === TIMED_MAGIC) return { instance, timestampMs, requests, outlined, elapsedMs };
   const [request] = requests;
   const upgrade = request && requests.length === 1 ? upgradeIn(request) : null;
   if (upgrade === null) throw new Malformed("BATCH_UPGRADE");
@@ -129,7 +145,7 @@ export function decodeBatch(
 const outline = new Writer(64 * 1024);
 
 /**
- * Computes the digest of a batch, or of any other bytes. This is the SHA-256 of the bytes, unless they begin with "QBT3". Then it is the
+ * Computes the digest of a batch, or of any other bytes. This is the SHA-256 of the bytes, unless they begin with "QBT3" or "QBT4". Then it is the
  * SHA-256 of their *outline*: the same bytes, but with the digest of each large request in the place of this request. The length before
  * each request stays, so the outline says which requests were replaced. A caller that has the digests of requests passes `digestOf`.
  */
@@ -156,7 +172,7 @@ export function batchDigestOf(
 /** Finds the requests that the outline replaces. @throws Malformed if the count and the lengths do not fit the bytes */
 function largeRequests(bytes: Uint8Array): { index: number; from: number; to: number }[] {
   const reader = new Reader(bytes);
-  reader.skip(BATCH_HEADER_BYTES - 4);
+  reader.skip(magicOf(bytes) === TIMED_MAGIC ? BATCH_HEADER_BYTES : BATCH_HEADER_BYTES - 4);
   const count = reader.u32();
   if (count > BATCH_REQUESTS_MAX) throw new Malformed("BATCH_REQUESTS");
   const large = [];

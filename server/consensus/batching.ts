@@ -10,7 +10,7 @@
  */
 
 import { reconfigures, upgradeIn } from "../../protocol/administration.ts";
-import { BATCH_REQUEST_HEADER_BYTES, encodeBatch } from "../../protocol/batch.ts";
+import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import { FOUNDING_LEVEL, SPEED_LEVEL } from "../../protocol/levels.ts";
 import type { Request } from "../../protocol/request.ts";
@@ -113,7 +113,7 @@ export class Batching {
   }
 
   /** Returns the batch for this instance and timestamp, its requests, and their envelopes in the same order. `level` is that of the instance. */
-  take(at: { readonly instance: number; readonly timestampMs: number }, nowUs: number, level = FOUNDING_LEVEL): Taken {
+  take(at: Pick<Batch, "instance" | "timestampMs" | "elapsedMs">, nowUs: number, level = FOUNDING_LEVEL): Taken {
     this.#emptyWanted = false;
     this.#proposedUs = nowUs;
     const waitInstances = this.#waitInstances + (this.#full ? WAIT_STEP : -WAIT_STEP);

@@ -10,7 +10,7 @@
  *  4. Once an UPGRADE is decided, nothing more is decided before it is executed. An UPGRADE to a level that this release does not know is
  *     not decided at all.
  */
-import { type BatchDigests, decodeBatch } from "../../protocol/batch.ts";
+import { type BatchDigests, decodeBatch, elapsedMsOf } from "../../protocol/batch.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../protocol/errors.ts";
 import { FOUNDING_LEVEL, levelUnknown } from "../../protocol/levels.ts";
@@ -21,6 +21,7 @@ import { leaderOf, type ReplicaId } from "../../protocol/view.ts";
 import { AgreedTime } from "./agreed-time.ts";
 import type { CoreContext } from "./context.ts";
 import type { InputOf } from "./contract.ts";
+import { ElapsedTime } from "./elapsed-time.ts";
 import { LastBatch } from "./last-batch.ts";
 import type { Milestones } from "./milestones.ts";
 import { candidateOf, type Known, viewAfter } from "./proposal.ts";
@@ -75,6 +76,7 @@ export class Chain {
   #previous: RunningInstance | null;
   readonly #lastBatch: LastBatch;
   readonly agreedTime: AgreedTime;
+  readonly elapsedTime: ElapsedTime;
   #executionUs = 0;
   /** The last decided instance with an UPGRADE. */
   #upgradedAt = 0;
@@ -104,6 +106,7 @@ export class Chain {
     this.#previous = this.#previousOf(start);
     this.#lastBatch = new LastBatch(context, queue);
     this.agreedTime = new AgreedTime(context, start.lastDecided.timestampMs);
+    this.elapsedTime = new ElapsedTime(context);
   }
 
   get running(): RunningInstance {
@@ -162,8 +165,9 @@ export class Chain {
     return this.upgrading || this.#milestones.executionLag > this.#context.options.executionLagMax;
   }
 
-  /** Returns true if this replica accepts the timestamp of this proposal as the next agreed time. */
+  /** Returns true if this replica accepts the timestamp of this proposal as the next agreed time, and its elapsed time. */
   isTimely({ sinceWallMs }: RunningInstance, { candidate }: Proposal): boolean {
+    if (!this.elapsedTime.allows(candidate.batch, this.lastDecided.timestampMs)) return false;
     return this.agreedTime.allows(candidate.batch.timestampMs, { sinceWallMs, leader: this.leader });
   }
 
@@ -262,10 +266,11 @@ export class Chain {
       return;
     }
     if (upgrade !== undefined) this.#upgradedAt = instance;
-    const below = this.#milestones.lastDecided.digest;
+    const { digest: below, timestampMs: lastMs } = this.#milestones.lastDecided;
     this.#milestones.decide({ instance, digest, timestampMs }, batch.requests);
     const leader = leaderOf(this.#context.view, this.#regency.number, instance);
     this.agreedTime.decided(timestampMs, this.#movesTime(leader) ? leader : null);
+    this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self });
     this.#queue.decided(batch.requests, this.#context.nowUs);
     // The driver executes the batch only after the effect `durable` (`#durable`).
     const { proposal } = decided.ballot;

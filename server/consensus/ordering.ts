@@ -265,7 +265,12 @@ export class Ordering {
   freeBatch(): Taken {
     const { instance } = this.#running;
     const { nowUs, level } = this.#context;
-    return this.#batching.take({ instance, timestampMs: this.chain.agreedTime.next() }, nowUs, level());
+    const { agreedTime, elapsedTime } = this.chain;
+    return this.#batching.take(
+      { instance, timestampMs: agreedTime.next(), elapsedMs: elapsedTime.next() },
+      nowUs,
+      level(),
+    );
   }
 
   /**

@@ -9,7 +9,7 @@ import { type Batch, type BatchDigests, batchDigestOf, decodeBatch, historyDiges
 import { type Digest, sameBytes } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decoded, isRejection, type Rejection, reject } from "../../protocol/errors.ts";
-import { SPEED_LEVEL } from "../../protocol/levels.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../protocol/levels.ts";
 import type { MessageOf } from "../../protocol/messages.ts";
 import { nextView } from "../../protocol/next-view.ts";
 import type { Position } from "../../protocol/position.ts";
@@ -97,6 +97,7 @@ export function invalidity(
   if (batch.requests.some((request) => request.cluster !== context.cluster)) return reject("ignore", "PROPOSE_CLUSTER");
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
   if (batch.outlined && context.level() < SPEED_LEVEL) return reject("ignore", "PROPOSE_LEVEL");
+  if (batch.elapsedMs !== undefined && context.level() < HARDENING_LEVEL) return reject("ignore", "PROPOSE_LEVEL");
   return null;
 }
 

@@ -7,16 +7,15 @@
  *  1. If a service names no time, this file has no effect: it causes no message, no tick and no suspicion.
  *  2. The time that the service names depends only on the executed batches, so it is the same at all replicas and after a restart. While a
  *     replica has not yet executed a decided batch, it does not know this time.
- *  3. Only an idle leader orders an empty batch. It orders none while a proposal waits for its decision, and none before the named time.
+ *  3. Only an idle leader orders an empty batch. It orders none while a proposal waits for its decision, and none before the named time,
+ *     unless it must report elapsed time that earlier batches left out (elapsed-time.ts).
  *  4. A correct leader never counts as late, whatever the clocks show (`AgreedTime.patienceMs`).
  *  5. A leader is blamed only for the time in which Q members, this one included, show that they are alive and have decided no further
  *     batch. So a replica does not blame the leader if it was itself paused or disconnected, or if it missed a batch.
  */
 import type { CoreContext } from "./context.ts";
+import { ALIVE_HEARTBEATS } from "./elapsed-time.ts";
 import type { Ordering } from "./ordering.ts";
-
-/** A member sends its STATUS at regular intervals. It is alive if its last STATUS is at most this many intervals old. */
-const ALIVE_HEARTBEATS = 4;
 
 /** The newest STATUS of each member (recovery/claims.ts). */
 export interface Heights {
@@ -53,11 +52,20 @@ export class WakeTime {
     const { chain, proposal } = this.#ordering;
     if (chain.leader !== this.#context.self || proposal) return null;
     const wantedMs = this.#wantedMs;
-    return wantedMs === null ? null : chain.agreedTime.msUntil(wantedMs);
+    if (wantedMs === null) return null;
+    return chain.elapsedTime.lags ? 0 : chain.agreedTime.msUntil(wantedMs);
+  }
+
+  /** Returns true if Q members, this one included, are alive and have decided nothing above this instance. */
+  #quorumAt(instance: number): boolean {
+    const { nowUs, view, options } = this.#context;
+    const aliveUs = nowUs - ALIVE_HEARTBEATS * options.statusIntervalMs * 1_000;
+    return 1 + this.#heights.countUpTo(instance, aliveUs) >= view.quorum;
   }
 
   /** Makes this replica propose an empty batch if the service wants a batch now. Call this before this replica proposes. */
   tick(): void {
+    this.#ordering.chain.elapsedTime.look(this.#quorumAt(Number.POSITIVE_INFINITY));
     const leftMs = this.#leftMs;
     if (leftMs === 0) this.#ordering.wantEmptyBatch();
     else this.#wakeIn(leftMs);
@@ -76,23 +84,20 @@ export class WakeTime {
   }
 
   /**
-   * Returns the time since which the leader has been late with a batch that the service wants, or null. Call it regularly, because it
-   * measures the time between two calls.
+   * Returns the time since which the leader has been late with a batch that the service wants, or with elapsed time, or null. Call it
+   * regularly, because it measures the time between two calls.
    */
   lateSinceUs(): number | null {
-    const { nowUs, view, options } = this.#context;
-    const { lastDecided, agreedTime } = this.#ordering.chain;
+    const { nowUs } = this.#context;
+    const { lastDecided, agreedTime, elapsedTime } = this.#ordering.chain;
     const wantedMs = this.#wantedMs;
     if (lastDecided.instance !== this.#instance) this.#waitedUs = 0;
-    else if (wantedMs !== null) {
-      const aliveUs = nowUs - ALIVE_HEARTBEATS * options.statusIntervalMs * 1_000;
-      const waiting = 1 + this.#heights.countUpTo(lastDecided.instance, aliveUs);
-      if (waiting >= view.quorum) this.#waitedUs += nowUs - this.#lookedUs;
-    }
+    else if (wantedMs !== null && this.#quorumAt(lastDecided.instance)) this.#waitedUs += nowUs - this.#lookedUs;
     this.#instance = lastDecided.instance;
     this.#lookedUs = nowUs;
-    if (wantedMs === null) return null;
+    const { overdueSinceUs } = elapsedTime;
+    if (wantedMs === null) return overdueSinceUs;
     const lateUs = this.#waitedUs - agreedTime.patienceMs(wantedMs) * 1_000;
-    return lateUs > 0 ? nowUs - lateUs : null;
+    return lateUs > 0 ? Math.min(nowUs - lateUs, overdueSinceUs ?? nowUs) : overdueSinceUs;
   }
 }

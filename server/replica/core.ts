@@ -14,6 +14,7 @@ import type { AgreedTime } from "../consensus/agreed-time.ts";
 import { Care } from "../consensus/care.ts";
 import { type ContextOptions, CoreContext } from "../consensus/context.ts";
 import type { Effect, Input, OfferFacts } from "../consensus/contract.ts";
+import type { ElapsedTime } from "../consensus/elapsed-time.ts";
 import { Forwarding } from "../consensus/forwarding.ts";
 import { LeaderRecord, type LedInstance } from "../consensus/leader-record.ts";
 import { LeaderWatch } from "../consensus/leader-watch.ts";
@@ -214,6 +215,10 @@ export class Core {
   /** The agreed time (the timestamp of the newest decided batch), and how far it differs from this replica's clock. */
   get time(): AgreedTime {
     return this.#ordering.chain.agreedTime;
+  }
+
+  get elapsedTime(): ElapsedTime {
+    return this.#ordering.chain.elapsedTime;
   }
 
   get lastDecided(): number {

@@ -96,6 +96,11 @@ export interface OrderedBatch {
   readonly instance: number;
   /** Agreed time, in milliseconds since 1970. */
   readonly timestampMs: number;
+  /**
+   * For how many milliseconds the cluster has run since the previous batch, whatever the clocks of the day show. Leaders state it from level
+   * 6 on, while the service names a `wakeMs`.
+   */
+  readonly elapsedMs?: number | undefined;
   /** The id of the cluster. A cluster that was founded from a snapshot has another id than the cluster of the snapshot. */
   readonly cluster?: Digest | undefined;
   /**

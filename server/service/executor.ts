@@ -402,10 +402,10 @@ export class Executor {
   }
 
   /** Passes the batch to the service, but leaves out the requests that the service does not execute: RESOLVEs and statements. */
-  #beginBatch({ instance, timestampMs, requests }: Batch): void {
+  #beginBatch({ instance, timestampMs, elapsedMs, requests }: Batch): void {
     if (!this.#service.beginBatch) return;
     const ordered = requests.filter(({ kind }) => kind === "ordered");
-    this.#service.beginBatch({ instance, timestampMs, cluster: this.#cluster, requests: ordered });
+    this.#service.beginBatch({ instance, timestampMs, elapsedMs, cluster: this.#cluster, requests: ordered });
   }
 
   #answer(request: Request, place: BatchPlace, context: Context, roomBytes: number): Answer {

@@ -59,12 +59,13 @@ function isProposal(message: Message): message is Proposal {
 
 /** Another batch of the same requests: any replica that sees only it takes it for the leader's. */
 function otherBatch(bytes: Uint8Array): Uint8Array {
-  const { instance, timestampMs, requests, outlined } = decodeBatch(nodeCrypto, Uint8Array.from(bytes));
+  const { instance, timestampMs, requests, outlined, elapsedMs } = decodeBatch(nodeCrypto, Uint8Array.from(bytes));
   return encodeBatch({
     instance,
     timestampMs: timestampMs + 1,
     requests: requests.map((request) => request.bytes),
     outlined,
+    elapsedMs,
   });
 }
 

@@ -287,7 +287,7 @@ export class CoreCluster {
   }
 
   #decided(replica: SimulatedReplica, { instance, digest, batch }: Decision): void {
-    const { requests, timestampMs, upgrade, outlined } = batch;
+    const { requests, timestampMs, upgrade, outlined, elapsedMs } = batch;
     replica.toExecute.push({ instance, digest, timestampMs, requests });
     if (!this.trusted(replica.slot)) return;
     const known = this.decided.get(instance);
@@ -295,7 +295,16 @@ export class CoreCluster {
       throw new Violation("agreement", `instance ${instance} decided twice, at ${replica.id}`);
     this.decided.set(instance, digest);
     this.#observe(replica.slot, (observer) =>
-      observer.decided?.({ replica: replica.id, instance, digest, requests, timestampMs, upgrade, outlined }),
+      observer.decided?.({
+        replica: replica.id,
+        instance,
+        digest,
+        requests,
+        timestampMs,
+        upgrade,
+        outlined,
+        elapsedMs,
+      }),
     );
   }
 

@@ -439,7 +439,7 @@ export class World {
 
   #decided(machine: Machine, effect: Extract<Effect, { type: "decide" }>): void {
     const { instance, digest, batch } = effect.decision;
-    const { requests, timestampMs, upgrade, outlined } = batch;
+    const { requests, timestampMs, upgrade, outlined, elapsedMs } = batch;
     this.trace.event(
       "decide",
       machine.number,
@@ -449,7 +449,7 @@ export class World {
     );
     if (!machine.trusted) return;
     this.decided = Math.max(this.decided, instance);
-    const decided = { replica: machine.self, instance, digest, requests, timestampMs, upgrade, outlined };
+    const decided = { replica: machine.self, instance, digest, requests, timestampMs, upgrade, outlined, elapsedMs };
     this.#told((observer) => observer.decided?.(decided));
   }
 

@@ -1,17 +1,18 @@
 /**
- * The clock that decides when leases end (docs/store.md, "Leases"). It follows agreed time, but advances by at most one second in each
- * batch. So if the cluster stops for a while, a machine is suspended or all clocks jump, a lease loses only one second of its time.
+ * The clock that decides when leases end (docs/store.md, "Leases"). Each batch advances it by its elapsed time. So if the cluster stops for
+ * a while, a machine is suspended or all clocks jump, a lease loses only one second of its time.
  *
  * Invariants
  *  1. The clock never goes back.
  *  2. The clock stops while there is no lease. So a cluster without leases does not have to write the time of this clock to disk.
  */
+import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/batch.ts";
 
 /**
- * In one batch, the clock for leases advances by at most this time. With a longer time between two batches, the clock would fall behind,
- * and leases would last too long. So while there are leases, the service requests the next batch after this time at the latest.
+ * While there are leases, the service requests the next batch after this time at the latest. With a longer time between two batches that do
+ * not state the elapsed time, the clock would fall behind.
  */
-export const LEASE_STEP_MS_MAX = 1_000;
+export const LEASE_STEP_MS_MAX = UNSTATED_MS_MAX;
 
 export class LeaseClock {
   #nowMs: number;
@@ -36,13 +37,10 @@ export class LeaseClock {
     return this.#batchMs;
   }
 
-  /**
-   * Advances the clock at the beginning of a batch with this agreed time. If `runs` is false, there are no leases, and the clock stands
-   * still.
-   */
-  beginBatch(timestampMs: number, runs: boolean): void {
-    if (runs) this.#nowMs += Math.min(timestampMs - this.#batchMs, LEASE_STEP_MS_MAX);
-    this.#batchMs = timestampMs;
+  /** If `runs` is false, there are no leases, and the clock stands still. */
+  beginBatch(batch: Pick<Batch, "timestampMs" | "elapsedMs">, runs: boolean): void {
+    if (runs) this.#nowMs += elapsedMsOf(batch, this.#batchMs);
+    this.#batchMs = batch.timestampMs;
   }
 
   /**

@@ -30,7 +30,7 @@ const OWNER_BYTES = 32;
 const LEASE_BYTES = 180;
 
 /** The data about a batch that leases need. */
-export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs" | "cluster">;
+export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs" | "elapsedMs" | "cluster">;
 
 /** Writes and deletes the entries of leases by their full names. */
 export type LeaseEntries = Pick<ServiceState, "set" | "delete">;
@@ -114,11 +114,12 @@ export class LeaseTable {
     return this.#clock.batchMs;
   }
 
-  beginBatch({ instance, timestampMs, cluster }: BatchTime): void {
+  beginBatch(batch: BatchTime): void {
+    const { instance, cluster } = batch;
     this.#cluster = cluster ?? this.#cluster;
     this.#instance = instance;
     this.#changed = this.size > 0;
-    this.#clock.beginBatch(timestampMs, this.#changed);
+    this.#clock.beginBatch(batch, this.#changed);
   }
 
   /** If there were leases in this batch, writes the time of the lease clock to the state. */

@@ -5,11 +5,13 @@ const CLOCK = "server/service/store/lease-clock.ts";
 const TABLE = "server/service/store/lease-table.ts";
 const LEASES = "server/service/store/leases.ts";
 const WAKE_TIME = "server/consensus/wake-time.ts";
+const ELAPSED_TIME = "server/consensus/elapsed-time.ts";
 const AGREED_TIME = "server/consensus/agreed-time.ts";
 
 const LEASE_TESTS = ["test/unit/service/store/leases.test.ts"];
 const MODEL_TESTS = ["test/unit/service/store/leases-model.test.ts"];
 const ID_TESTS = ["test/unit/service/store/lease-ids.test.ts"];
+const ELAPSED_TESTS = ["test/unit/consensus/elapsed-time.test.ts"];
 const WAKE_TESTS = ["test/unit/consensus/wake-time.test.ts"];
 
 function unit(name: string, rule: string, tests: readonly string[], changes: Mutation["changes"]): Mutation {
@@ -36,8 +38,8 @@ export const LEASE_BUGS: readonly Mutation[] = [
     [
       {
         file: CLOCK,
-        find: "Math.min(timestampMs - this.#batchMs, LEASE_STEP_MS_MAX)",
-        replace: "timestampMs - this.#batchMs",
+        find: "elapsedMsOf(batch, this.#batchMs)",
+        replace: "batch.timestampMs - this.#batchMs",
       },
     ],
   ),
@@ -75,7 +77,7 @@ export const LEASE_BUGS: readonly Mutation[] = [
     ],
   ),
   unit("cut-off-replica-blames-the-leader", "4: only time counts in which a quorum waits", WAKE_TESTS, [
-    { file: WAKE_TIME, find: "if (waiting >= view.quorum) ", replace: "if (waiting > 0) " },
+    { file: WAKE_TIME, find: " && this.#quorumAt(lastDecided.instance)", replace: "" },
   ]),
   unit(
     "time-ahead-needs-no-batches",
@@ -89,11 +91,47 @@ export const LEASE_BUGS: readonly Mutation[] = [
       },
     ],
   ),
+  unit("any-elapsed-time-gets-votes", "4, elapsed 2: a replica approves only the time that has passed", ELAPSED_TESTS, [
+    {
+      file: ELAPSED_TIME,
+      find: "elapsedMsOf(batch, lastMs) <= this.#creditMs",
+      replace: "elapsedMsOf(batch, lastMs) >= 0",
+    },
+  ]),
+  unit("credit-without-a-bound", "4, elapsed 2: a standstill saves up no more than the largest credit", ELAPSED_TESTS, [
+    { file: ELAPSED_TIME, find: "Math.min(creditMs, this.#gapMsMax + RESERVE_MS)", replace: "creditMs" },
+  ]),
+  unit("no-credit-after-catching-up", "4, elapsed 2: a replica that has caught up can vote at once", ELAPSED_TESTS, [
+    { file: ELAPSED_TIME, find: "this.#creditMs += this.#spareMs;", replace: "" },
+  ]),
+  unit("unreported-time-is-no-fault", "4, elapsed 3: a leader that reports too little is replaced", ELAPSED_TESTS, [
+    { file: ELAPSED_TIME, find: "overUs > 0 ? Math.min(", replace: "overUs > 1e12 ? Math.min(" },
+  ]),
+  unit("unreported-time-is-forgotten", "4, elapsed 1: the next leader reports the missing time", ELAPSED_TESTS, [
+    {
+      file: ELAPSED_TIME,
+      find: "Math.min(this.#dueMs, this.#creditMs",
+      replace: "Math.min(this.#dueMs - this.#lagMs, this.#creditMs",
+    },
+  ]),
+  unit("time-without-a-quorum-counts", "4, elapsed 1: a standstill counts as a second", ELAPSED_TESTS, [
+    { file: ELAPSED_TIME, find: "this.#stoodStill || gapMs", replace: "gapMs" },
+  ]),
+  unit("clocks-must-run-equally-fast", "4, elapsed 4: small differences of speed do not add up", ELAPSED_TESTS, [
+    { file: ELAPSED_TIME, find: "SPEED_TOLERANCE = 1e-4", replace: "SPEED_TOLERANCE = 0" },
+  ]),
+  unit("elapsed-time-below-level-6", "9.9: below level 6, a proposal with QBT4 is invalid", ELAPSED_TESTS, [
+    {
+      file: "server/consensus/proposal.ts",
+      find: "context.level() < HARDENING_LEVEL) return",
+      replace: "context.level() < 0) return",
+    },
+  ]),
   unit("time-without-leases-counts", "store 1: the lease clock stands still while there is no lease", LEASE_TESTS, [
     {
       file: CLOCK,
-      find: "    this.#batchMs = timestampMs;\n  }",
-      replace: "    if (runs) this.#batchMs = timestampMs;\n  }",
+      find: "    this.#batchMs = batch.timestampMs;\n  }",
+      replace: "    if (runs) this.#batchMs = batch.timestampMs;\n  }",
     },
   ]),
   unit("a-lease-id-is-chosen-twice", "store 3: replicas never choose the same id twice", LEASE_TESTS, [

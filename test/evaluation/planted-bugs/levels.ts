@@ -282,9 +282,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
   {
     name: "outlined-reconfigure-accepted",
     rule: "9.9: a batch with a RECONFIGURE is malformed unless it begins with QBT1",
-    changes: [
-      { file: "protocol/batch.ts", find: "magic === OUTLINED_MAGIC && reconfigures(request)", replace: "false" },
-    ],
+    changes: [{ file: "protocol/batch.ts", find: "outlined && reconfigures(request)", replace: "false" }],
     suite: "unit",
     tests: ["test/unit/protocol/next-view.test.ts"],
   },

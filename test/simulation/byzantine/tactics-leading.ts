@@ -42,11 +42,11 @@ export function censoring(liar: Liar): Tactic {
 }
 
 function without({ guild }: Liar, victim: Digest, batch: Batch, { envelopes }: Proposed): KnownBatch | null {
-  const { instance, timestampMs, requests, outlined } = batch;
+  const { instance, timestampMs, requests, outlined, elapsedMs } = batch;
   const kept = requests.map(({ client }) => client !== victim);
   const left = requests.filter((_, at) => kept[at]).map(({ bytes }) => bytes);
   return guild.learnBatch(
-    encodeBatch({ instance, timestampMs, requests: left, outlined }),
+    encodeBatch({ instance, timestampMs, requests: left, outlined, elapsedMs }),
     envelopes.filter((_, at) => kept[at]),
   );
 }

@@ -23,13 +23,13 @@ export function validVariant(liar: Liar, { batch: bytes, envelopes }: Proposed):
   const { guild, random } = liar;
   const batch = batchOf(liar, bytes);
   if (!batch) return null;
-  const { instance, timestampMs, outlined } = batch;
+  const { instance, timestampMs, outlined, elapsedMs } = batch;
   const requests = batch.requests.map((request) => request.bytes);
   const how = random.below(3);
   const kept = how === 0 ? requests : how === 1 ? requests.slice(1) : requests.toReversed();
   const beside = how === 0 ? envelopes : how === 1 ? envelopes.slice(1) : envelopes.toReversed();
   const moved = how === 0 || random.chance(0.5) ? timestampMs + 1 : timestampMs;
-  return guild.learnBatch(encodeBatch({ instance, timestampMs: moved, requests: kept, outlined }), beside);
+  return guild.learnBatch(encodeBatch({ instance, timestampMs: moved, requests: kept, outlined, elapsedMs }), beside);
 }
 
 /** With words in it that no client said, under an envelope that was for others; or in a format that is too new. */
@@ -38,7 +38,7 @@ export function fabricatedVariant(liar: Liar, { batch: bytes, envelopes }: Propo
   const batch = batchOf(liar, bytes);
   if (!batch || batch.requests.length === 0) return null;
   const victim = random.below(batch.requests.length);
-  const { instance, timestampMs, outlined } = batch;
+  const { instance, timestampMs, outlined, elapsedMs } = batch;
   const how = random.below(3);
   if (!outlined && batch.upgrade === undefined && timestampMs % 8 === 0) {
     // The true requests, but in the format of a level that is probably not in force.
@@ -46,7 +46,7 @@ export function fabricatedVariant(liar: Liar, { batch: bytes, envelopes }: Propo
     return guild.learnBatch(encodeBatch({ instance, timestampMs, requests, outlined: true }), envelopes);
   }
   const requests = batch.requests.map((request, at) => (at === victim ? fabricated(request, how) : request.bytes));
-  return guild.learnBatch(encodeBatch({ instance, timestampMs, requests, outlined }), envelopes);
+  return guild.learnBatch(encodeBatch({ instance, timestampMs, requests, outlined, elapsedMs }), envelopes);
 }
 
 /** A batch of one request that no client made, for the next instance or the one after it. */

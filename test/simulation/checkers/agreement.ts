@@ -33,6 +33,7 @@ interface Decided {
   readonly timestampMs?: number;
   readonly upgrade?: number | undefined;
   readonly outlined?: boolean | undefined;
+  readonly elapsedMs?: number | undefined;
 }
 
 function contentOf({ requests, timestampMs }: Decided): string {
@@ -88,13 +89,20 @@ export class AgreementChecker implements RunObserver {
   }
 
   #checkChain(event: Decided): void {
-    const { instance, digest, requests, timestampMs, upgrade, outlined } = event;
+    const { instance, digest, requests, timestampMs, upgrade, outlined, elapsedMs } = event;
     if (this.#chain === null || timestampMs === undefined) return;
     const { crypto, cluster, genesis } = this.#chain;
     const previous = instance === 1 ? genesis : this.digestOf(instance - 1);
     if (previous === undefined) return;
     const bytes = requests.map((request) => request.bytes);
-    const batch = encodeBatch({ instance, timestampMs, requests: bytes, upgrades: upgrade !== undefined, outlined });
+    const batch = encodeBatch({
+      instance,
+      timestampMs,
+      requests: bytes,
+      upgrades: upgrade !== undefined,
+      outlined,
+      elapsedMs,
+    });
     const batchDigest = batchDigestOf(crypto, batch);
     if (historyDigest(crypto, { cluster, instance, previous, batchDigest }) === digest) return;
     throw new Violation(

@@ -1,6 +1,6 @@
 /**
  * Leases (docs/store.md, "Leases"), by a clock and a table of their own beside the log: a lease lives as long as it was granted or kept for, on a
- * clock that goes on by at most a second in each batch. Its keys exist as long, and no command is needed to delete them.
+ * clock that goes on by the elapsed time of each batch. Its keys exist as long, and no command is needed to delete them.
  */
 import { hex, latin1 } from "../../../protocol/bytes.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store-commands.ts";
@@ -35,8 +35,8 @@ export class LeasesChecker implements ReplayListener {
     else this.#leases.delete(key);
   }
 
-  batchEnded({ instance, timestampMs, commands }: ReplayedBatch): void {
-    if (this.#ends.size > 0) this.#nowMs += Math.min(timestampMs - this.#batchMs, STEP_MS_MAX);
+  batchEnded({ instance, timestampMs, elapsedMs, commands }: ReplayedBatch): void {
+    if (this.#ends.size > 0) this.#nowMs += elapsedMs ?? Math.min(timestampMs - this.#batchMs, STEP_MS_MAX);
     this.#batchMs = timestampMs;
     for (const executed of commands) this.#executed(executed);
     for (const [lease, endMs] of this.#ends) if (endMs <= this.#nowMs) this.#ends.delete(lease);

@@ -47,6 +47,7 @@ export interface DecidedInstance {
   readonly requests: readonly Request[];
   readonly upgrade?: number | undefined;
   readonly outlined?: boolean | undefined;
+  readonly elapsedMs?: number | undefined;
 }
 
 /** One command that the service ran. */
@@ -72,6 +73,7 @@ export interface ExecutedChange {
 export interface ReplayedBatch {
   readonly instance: number;
   readonly timestampMs: number;
+  readonly elapsedMs?: number | undefined;
   /** What the service ran, in order. */
   readonly commands: readonly ExecutedCommand[];
 }
@@ -158,17 +160,17 @@ export class Replay {
   }
 
   #execute(event: DecidedInstance): void {
-    const { instance, digest, requests, timestampMs, upgrade } = event;
+    const { instance, digest, requests, timestampMs, elapsedMs, upgrade } = event;
     if (event.outlined && this.#executor.level < SPEED_LEVEL) {
       throw new Violation("agreement", `the batch of instance ${instance} begins with QBT3 below level 5`);
     }
     if (timestampMs === undefined) throw new Error("a decided instance without its batch's time cannot be replayed");
     this.#ran = new Map();
-    const replies = this.#executor.execute({ instance, timestampMs, requests, upgrade }, digest);
+    const replies = this.#executor.execute({ instance, timestampMs, elapsedMs, requests, upgrade }, digest);
     this.#tellChanges(null);
     for (const listener of this.#listeners) {
       listener.before?.(this.#service);
-      listener.batchEnded?.({ instance, timestampMs, commands: [...this.#ran.values()] });
+      listener.batchEnded?.({ instance, timestampMs, elapsedMs, commands: [...this.#ran.values()] });
     }
     for (const reply of replies) {
       const ran = reply.request.commands.map((command) => this.#ran.get(command));
