@@ -18,7 +18,7 @@ import type { Executor } from "../service/executor.ts";
 import type { SnapshotSource } from "../snapshot/access.ts";
 import { type CheckpointStatus, Checkpoints } from "./checkpoints.ts";
 import { ImageServer } from "./image-server.ts";
-import { LogServer } from "./log-server.ts";
+import { LogServer, type LogServerPort } from "./log-server.ts";
 import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
 
@@ -48,6 +48,7 @@ export interface ArchiveParts {
 
 /** The methods of the running replica (replica/driver.ts) that the archive uses. */
 export interface ArchivingReplica {
+  readonly audience: Pick<LogServerPort, "lastFor">;
   /** Returns the current view and regency, which every message contains. */
   place(): { readonly view: number; readonly regency: number };
   /**
@@ -101,7 +102,7 @@ export class Archive {
       busy,
       failed,
     };
-    this.log = new LogServer(journal, serving);
+    this.log = new LogServer(journal, { lastFor: (to) => replica.audience.lastFor(to), ...serving });
     this.#roots = new Roots({
       view,
       self,

@@ -22,6 +22,8 @@ export interface LogServerPort {
   /** Returns the current view and regency, which every message contains. */
   place(): { readonly view: number; readonly regency: number };
   send(to: ReplicaId, message: Message): void;
+  /** The last instance about which this replica may learn anything. */
+  lastFor(to: ReplicaId): number;
   /**
    * Checks the signatures of a certificate, and resolves to true if they are valid. This is necessary because a certificate is written to
    * the journal while its signatures are still being checked (section 4.3). If this replica sent an invalid certificate, the other replicas
@@ -66,14 +68,15 @@ export class LogServer {
   }
 
   history(to: ReplicaId, from: number, upTo: number): void {
-    this.#serve(to, () => this.segment(from, upTo));
+    const last = this.#port.lastFor(to);
+    if (from <= last) this.#serve(to, () => this.segment(from, Math.min(upTo, last), last));
   }
 
   /**
    * Returns a HISTORY message with as many batches as fit, beginning with the instance `from`, and a proof for them. The message has no
-   * batches if the log does not contain `from` any more.
+   * batches if the log does not contain `from` any more. The proof names no instance after `proofUpTo`.
    */
-  async segment(from: number, upTo: number): Promise<MessageOf<"HISTORY">> {
+  async segment(from: number, upTo: number, proofUpTo = Number.POSITIVE_INFINITY): Promise<MessageOf<"HISTORY">> {
     const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: HISTORY_BYTES_MAX };
     const found = await this.#journal.range({ from, to: upTo, ...limits });
     const records = found.slice(0, sendableCount(found.map((record) => record.batch)));
@@ -82,7 +85,7 @@ export class LogServer {
     if (records.length === 0 || previous === null) {
       return { type: "HISTORY", ...place, from, previous: NO_DIGEST, batches: [], proof: null };
     }
-    const proof = await this.#proof(records);
+    const proof = await this.#proof(records, proofUpTo);
     return { type: "HISTORY", ...place, from, previous, batches: records.map((record) => record.batch), proof };
   }
 
@@ -90,10 +93,10 @@ export class LogServer {
    * Returns the best proof for a range of records. This is the nearest valid certificate after the range or, if there is none, the last
    * valid one within the range.
    */
-  async #proof(records: readonly InstanceRecord[]): Promise<HistoryProof | null> {
+  async #proof(records: readonly InstanceRecord[], upTo: number): Promise<HistoryProof | null> {
     const last = records.at(-1) as InstanceRecord;
     const links: Digest[] = [];
-    for (let instance = last.instance + 1; links.length < LOOK_AHEAD; instance++) {
+    for (let instance = last.instance + 1; links.length < LOOK_AHEAD && instance <= upTo; instance++) {
       const beyond = await this.#journal.read(instance);
       if (!beyond) break;
       links.push(beyond.batchDigest);

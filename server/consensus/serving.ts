@@ -1,7 +1,7 @@
 /**
  * Answers the requests of other replicas for data (docs/protocol.md sections 4 and 6): batches, log, checkpoints, and the votes of the
  * asking replica that this replica remembers. Every replica that may connect gets answers, whatever view it is in: present, former and
- * future members.
+ * future members. membership/audience.ts limits what former members get.
  *
  * Invariant: a replica does not get the same answer more often than a correct replica would ask for it, because a question is small and its
  * answer is large.

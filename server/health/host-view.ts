@@ -18,6 +18,8 @@ export interface HostView {
    * Refuses commands that add keys while the heap is almost full. Ends this replica when the state of the cluster does not fit in the heap.
    */
   lookAtHeap(): void;
+  /** Closes the links to replicas whose invitations have ended. */
+  lookAtInvitations(): void;
   /** Ends a replica whose stores were deleted from the disk. */
   lookAtStores(): Promise<void>;
   diskUse(): Promise<DiskUse>;

@@ -62,6 +62,7 @@ export class Monitor {
   #look(): void {
     this.#looks++;
     this.#host.lookAtHeap();
+    this.#host.lookAtInvitations();
     this.#founding.check(this.#host);
     if (this.#looks % 2 === 0) this.#lookEverySecond();
     if (this.#looks % 4 === 0) void this.#lookAtDisk();

@@ -5,7 +5,7 @@
  *
  * Invariants:
  * 1. A replica is accepted only with valid signatures of enough administrators of the newest view, and only until the time that the
- *    invitation names. An invitation ends early if too few of its signers are still administrators.
+ *    invitation names. An invitation ends early if too few of its signers are still administrators, or if a view has used its id.
  * 2. There are at most `INVITED_MAX` invited replicas at a time. No earlier member had the id of an invited replica.
  */
 import { administered, administratorsOf, decodeSignedStatement } from "../../protocol/administration.ts";
@@ -41,10 +41,10 @@ export class Invitations {
    * Returns the replicas that are invited at the time `nowMs`. The second argument must be the newest view, because an invitation ends when
    * too few of the people who signed it are still administrators.
    */
-  at(nowMs: number, { administrators, administratorThreshold }: View): readonly Member[] {
+  at(nowMs: number, { administrators, administratorThreshold, idsBelow }: View): readonly Member[] {
     for (const [id, { notAfterMs, signers }] of [...this.#invited]) {
       const left = signers.filter((signer) => administrators.some((key) => sameBytes(key, signer))).length;
-      if (notAfterMs < nowMs || left < administratorThreshold) this.#invited.delete(id);
+      if (notAfterMs < nowMs || id < idsBelow || left < administratorThreshold) this.#invited.delete(id);
     }
     return [...this.#invited.values()].map(({ member }) => member);
   }

@@ -2,9 +2,11 @@
  * This file ends a replica that the cluster has removed (docs/protocol.md section 7). The removed replica still sends view links, log and
  * checkpoints to others until enough members of the next view have reached that view. Then the other replicas do not need the removed
  * replica any more. If a replica was down when the cluster removed it, it learns of its removal after it has started again.
+ * If it cannot get the log up to its removal, it retires without this log.
  */
+import type { Message } from "../../protocol/messages.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import type { ViewChain } from "../../protocol/view-chain.ts";
+import type { Link, ViewChain } from "../../protocol/view-chain.ts";
 import type { Clock } from "../ports/clock.ts";
 
 const INTERVAL_US = 500_000;
@@ -22,14 +24,22 @@ interface Leaving {
   leave(ending: { readonly type: "retired" }): void;
 }
 
-/** Returns true if this replica was a member of an earlier view but is not a member of `view`. */
-export function isFormer(chain: ViewChain, view: View, self: ReplicaId): boolean {
-  if (memberOf(view, self)) return false;
+export interface Removal {
+  /** The first view without the member. */
+  readonly view: View;
+  /** The view link to that view. Its instance is the member's last one. */
+  readonly link: Link;
+}
+
+/** Returns the replicas that were members of an earlier view but are not members of `view`. */
+export function removalsUpTo(chain: ViewChain, view: View): ReadonlyMap<ReplicaId, Removal> {
+  const removals = new Map<ReplicaId, Removal>();
   for (let id = 0; id < view.id; id++) {
-    const earlier = chain.of(id);
-    if (earlier && memberOf(earlier, self)) return true;
+    const [before, link, next] = [chain.of(id), chain.linkFrom(id), chain.of(id + 1)];
+    if (!before || !link || !next) break;
+    for (const member of before.members) if (!memberOf(next, member.id)) removals.set(member.id, { view: next, link });
   }
-  return false;
+  return removals;
 }
 
 /**
@@ -60,4 +70,22 @@ export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void
     if (arrived.length >= view.reachable) replica.leave({ type: "retired" });
     else retireWhenDone(replica, view, clock);
   });
+}
+
+/**
+ * Like `retireWhenDone`, for a replica that fetches a state from the members of `view`. They give none to a removed replica. `retired`
+ * resolves when enough of them have shown by a STATUS that they know of the removal. It never resolves if this replica is not removed.
+ */
+export function retirementWithoutState(chain: ViewChain, view: View, self: ReplicaId) {
+  const removal = removalsUpTo(chain, view).get(self);
+  const arrived = new Set<ReplicaId>();
+  let retire: (ending: "retired") => void = () => undefined;
+  const retired = new Promise<"retired">((resolve) => {
+    retire = resolve;
+  });
+  const heard = (from: ReplicaId, message: Message): void => {
+    if (!removal || message.type !== "STATUS" || message.view < removal.view.id || !memberOf(view, from)) return;
+    if (arrived.add(from).size >= view.reachable) retire("retired");
+  };
+  return { retired, heard };
 }

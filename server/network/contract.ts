@@ -42,6 +42,8 @@ export interface Links {
   punish(peer: ReplicaId, code: string): void;
   /** Also allows links with `member`, which is not in the view. Without this function, the allowed replicas are fixed from the start. */
   admit?(member: Member): void;
+  /** Closes the link to an admitted replica, and allows no new one. */
+  dismiss?(replica: ReplicaId): void;
   connected(): readonly ReplicaId[];
   /**
    * Returns true if both ends of the link to this peer know this message type. Other types must not be sent to it. Returns false while

@@ -150,6 +150,11 @@ class TcpLinks implements Links {
     if (slot.dials) this.#dial(slot);
   }
 
+  dismiss(replica: ReplicaId): void {
+    const slot = this.#slots.get(replica);
+    if (slot) this.#forget(slot);
+  }
+
   #forget(slot: Slot): void {
     const { link, member } = slot;
     this.#slots.delete(member.id);

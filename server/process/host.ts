@@ -19,7 +19,7 @@
 import { type Digest, sameBytes } from "../../protocol/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/errors.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/identity.ts";
-import { memberOf, type View } from "../../protocol/view.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
 import type { DiskUse, Repair, Storage } from "../../storage/contract.ts";
 import { DiskWatch, ROOM_INTERVAL_US } from "../health/disk-watch.ts";
 import type { HostView, Stage } from "../health/host-view.ts";
@@ -69,6 +69,8 @@ export class Host implements HostView {
   #diskUse: DiskUse = { journalBytes: 0, stateBytes: 0, asideBytes: 0, stagingBytes: 0 };
   readonly #views: Views;
   readonly #invitations: Invitations;
+  /** The invited replicas to which links may be open. */
+  readonly #guests = new Set<ReplicaId>();
   /** Ends the transfer, or the wait for free space, that runs at the moment. */
   readonly #interruption: Interruption;
   #loop: Promise<void> | null = null;
@@ -433,6 +435,20 @@ export class Host implements HostView {
     const member = this.#invitations.take(bytes, this.#views.chain.newest, this.#parts.clock.wallMs());
     const stage = this.#stage;
     if (member && (stage.type === "replica" || stage.type === "transfer")) stage.links.admit?.(member);
+    if (member) this.#guests.add(member.id);
     return member !== null;
+  }
+
+  lookAtInvitations(): void {
+    const stage = this.#stage;
+    if (stage.type !== "replica" && stage.type !== "transfer") return;
+    const { newest } = this.#views.chain;
+    const invited = this.#invitations.at(this.#parts.clock.wallMs(), newest);
+    for (const guest of this.#guests) {
+      if (invited.some(({ id }) => id === guest)) continue;
+      this.#guests.delete(guest);
+      // A lower id may be that of a member by now. If it is not, the next view has no link to it.
+      if (guest >= newest.idsBelow) stage.links.dismiss?.(guest);
+    }
   }
 }

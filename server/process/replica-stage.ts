@@ -15,7 +15,7 @@ import {
 } from "../consensus/restart.ts";
 import type { DiskWatch } from "../health/disk-watch.ts";
 import type { Stage } from "../health/host-view.ts";
-import { isFormer, retireWhenDone } from "../membership/retirement.ts";
+import { removalsUpTo, retireWhenDone } from "../membership/retirement.ts";
 import type { Views } from "../membership/views.ts";
 import type { Gateway, Links } from "../network/contract.ts";
 import { Driver } from "../replica/driver.ts";
@@ -86,7 +86,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     }
     replica.run(links, gateway);
     options.running({ type: "replica", replica, executor, storage, links, gateway });
-    if (isFormer(views.chain, view, self)) retireWhenDone(replica, view, clock);
+    if (removalsUpTo(views.chain, view).has(self)) retireWhenDone(replica, view, clock);
     const ending = await replica.ended;
     if (ending.type !== "view") return ending;
     const { forgotten: before, carefulUntilUs } = replica.core;

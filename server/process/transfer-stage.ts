@@ -9,6 +9,7 @@ import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
 import { decodeMessage, type Message } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
 import type { Storage } from "../../storage/contract.ts";
+import { removalsUpTo, retirementWithoutState } from "../membership/retirement.ts";
 import type { Views } from "../membership/views.ts";
 import type { Links } from "../network/contract.ts";
 import { say } from "../network/say.ts";
@@ -31,7 +32,7 @@ export interface TransferStageOptions {
 
 /**
  * Resolves with "installed" when the fetched state is installed. Resolves with "needless" when the other members have no checkpoint, or
- * none is needed. This replica then fetches the missing log instead. Otherwise resolves with "stopped".
+ * none is needed. This replica then fetches the missing log instead. Resolves with "retired" if this replica was removed. Otherwise resolves with "stopped".
  */
 export async function transferStage(options: TransferStageOptions): Promise<StageEnding> {
   const { parts, views, storage, peers, interrupted } = options;
@@ -80,11 +81,14 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     send,
     fault,
   });
+  const removals = removalsUpTo(views.chain, view);
+  const retirement = retirementWithoutState(views.chain, view, self);
   const received = (from: ReplicaId, message: Message): void => {
     const { answer, longer } = views.receive(from, message, view.id);
     if (answer) send(from, answer);
     if (longer) options.viewsGrew();
-    if (message.type === "FETCH_OFFER" && memory) send(from, memory(from));
+    retirement.heard(from, message);
+    if (message.type === "FETCH_OFFER" && memory && !removals.has(from)) send(from, memory(from));
     transfer.onMessage(from, message);
   };
   // This read can find damage in the store, so it comes before the links are open.
@@ -111,7 +115,8 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
   let installed = false;
   try {
     for (const peer of links.connected()) transfer.onConnected(peer);
-    const accepted = await Promise.race([transfer.start(), interrupted]);
+    const accepted = await Promise.race([transfer.start(), retirement.retired, interrupted]);
+    if (accepted === "retired") return { type: "retired" };
     if (!accepted) return { type: transfer.needless ? "needless" : "stopped" };
     // `install` also closes the staged state. So `transfer.stop` must close it only if `install` was not successful.
     await storage.install(accepted.certificate);

@@ -19,9 +19,9 @@ import type { StateSnapshot } from "../../storage/contract.ts";
 import { Archive } from "../archive/archive.ts";
 import type { Authenticate, CoreRecord, Effect, Input, Ticket } from "../consensus/contract.ts";
 import { resultCosts } from "../consensus/debts.ts";
+import { Audience } from "../membership/audience.ts";
 import { ViewChange } from "../membership/view-change.ts";
 import type { ClientConnection, Gateway, Links } from "../network/contract.ts";
-import { broadcast, say } from "../network/say.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
 import { Room } from "../requests/room.ts";
@@ -46,6 +46,7 @@ export class Driver {
   readonly authenticity: Authenticity;
   readonly intake: Intake;
   readonly archive: Archive;
+  readonly audience: Audience;
   readonly room: Room;
   readonly wakeUp: WakeUp;
   readonly steps: StepRecorder;
@@ -88,6 +89,7 @@ export class Driver {
         : this.authenticity.authenticate(request, envelope),
     );
     const signer = crypto.signer(identity.signSeed);
+    this.audience = new Audience({ ...parts, signer }, () => this.#links);
     this.core = new Core(
       {
         view: cluster.view,
@@ -237,13 +239,15 @@ export class Driver {
 
   /** Takes one message of an authenticated replica. */
   onMessage(from: ReplicaId, payload: Uint8Array): void {
-    const message = decodeMessage(keepable(payload));
-    if (isRejection(message)) {
-      this.#parts.observer.fault("message", from, message.code);
-      this.#links?.punish(from, message.code);
+    const decoded = decodeMessage(keepable(payload));
+    if (isRejection(decoded)) {
+      this.#parts.observer.fault("message", from, decoded.code);
+      this.#links?.punish(from, decoded.code);
       return;
     }
-    if (this.#viewChange.receive(from, message)) return;
+    if (this.#viewChange.receive(from, decoded)) return;
+    const message = this.audience.heard(from, decoded);
+    if (!message) return;
     if (message.type === "REPLY_MACS") this.#collect(from, message);
     else {
       this.steps.received(from, message);
@@ -355,11 +359,11 @@ export class Driver {
       case "send":
         if (effect.message.type === "FETCH_BATCH") this.#parts.observer.fetched("batch");
         if (effect.message.type === "FETCH_HISTORY") this.#parts.observer.fetched("history");
-        say(this.#links, [effect.to], effect.message);
+        this.audience.send(effect.to, effect.message);
         return;
       case "broadcast":
         this.steps.sent(effect.message);
-        broadcast(this.#links, this.#parts, effect.message);
+        this.audience.broadcast(effect.message);
         return;
       case "journal":
         this.#journal(effect.ticket, effect.records);
@@ -386,7 +390,7 @@ export class Driver {
         this.archive.log.batch(effect.to, effect.instance, effect.digest);
         return;
       case "offer":
-        say(this.#links, [effect.to], this.archive.offer(effect.facts, effect.rootsFrom));
+        this.audience.send(effect.to, this.archive.offer(effect.facts, effect.rootsFrom));
         return;
       case "serveImage":
         this.archive.serve(effect.to, effect.message);
@@ -505,7 +509,7 @@ export class Driver {
     const { leader, regency } = this.core;
     const macs = this.intake.replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
     const { id: view } = this.#parts.cluster.view;
-    if (macs) say(this.#links, [leader], { type: "REPLY_MACS", view, regency, instance, macs });
+    if (macs) this.audience.send(leader, { type: "REPLY_MACS", view, regency, instance, macs });
   }
 
   /** Asks for a snapshot of the state after the last executed instance. Returns false if `then` will not be called. */
@@ -516,12 +520,12 @@ export class Driver {
   // ---- messages that do not come from the core. They are sent in the next turn of the event loop
 
   send(to: ReplicaId, message: Message): void {
-    say(this.#links, [to], message);
+    this.audience.send(to, message);
     this.schedule();
   }
 
   broadcast(message: Message): void {
-    broadcast(this.#links, this.#parts, message);
+    this.audience.broadcast(message);
     this.schedule();
   }
 

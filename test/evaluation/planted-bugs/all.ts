@@ -12,6 +12,7 @@ import { LOAD_BUGS } from "./load.ts";
 import type { Mutation } from "./mutation.ts";
 import { ONE_ANSWER_BUGS } from "./one-answer.ts";
 import { RECOVERY_BUGS } from "./recovery.ts";
+import { REMOVED_MEMBER_BUGS } from "./removed-members.ts";
 import { RESTART_BUGS } from "./restart.ts";
 import { RIGHTS_BUGS } from "./rights.ts";
 import { ROOM_BUGS } from "./room.ts";
@@ -48,6 +49,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...LOAD_BUGS,
   ...ROOM_BUGS,
   ...VIEW_BUGS,
+  ...REMOVED_MEMBER_BUGS,
   ...TIME_BUGS,
   ...LEASE_BUGS,
   ...ADMINISTRATOR_BUGS,

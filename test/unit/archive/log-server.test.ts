@@ -18,6 +18,7 @@ async function proofOf(range: { from: number; upTo: number }, certified: readonl
   journal.digestAt = async (instance) =>
     journal.records.find((one) => one.instance === instance)?.digest ?? journal.base.digest;
   const server = new LogServer(journal, {
+    lastFor: () => Number.POSITIVE_INFINITY,
     place: () => ({ view: 0, regency: 0 }),
     send: () => undefined,
     holds: async ({ instance }) => valid.includes(instance),
@@ -62,7 +63,7 @@ it("9.9: an answer ends between an UPGRADE and a QBT3 batch", async () => {
   journal.grow(LAST);
   journal.digestAt = async (instance) => journal.records[instance - 1]?.digest ?? null;
   const port = { place: () => ({ view: 0, regency: 0 }), send() {}, holds: async () => true, failed() {} };
-  const server = new LogServer(journal, port);
+  const server = new LogServer(journal, { ...port, lastFor: () => Number.POSITIVE_INFINITY });
   journal.records = journal.records.map((record) => {
     const { view, instance, regency, digest } = record;
     const batch = encodeBatch({

@@ -12,6 +12,7 @@ function monitored() {
   const host = {
     stage: { type: "full" },
     recovery: null,
+    lookAtInvitations: () => undefined,
     lookAtHeap: () => void seen.heap++,
     lookAtStores: () => new Promise<void>((resolve) => seen.stores.push(resolve)),
     set diskLow(_low: boolean) {

@@ -66,3 +66,10 @@ test("an invitation ends with the administrators who signed it: whoever stole a 
   expect(invitations.at(NOW_MS, next)).toEqual([]);
   expect(invitations.at(NOW_MS, view)).toEqual([]);
 });
+
+test("an invitation ends when a view has used its id", () => {
+  const { view, invitations, member, invitation, take } = worldOfInvitations();
+  const [passedOver, later] = [member(view.idsBelow), member(view.idsBelow + 2)];
+  for (const guest of [passedOver, later]) expect(take(invitation(guest))).toEqual(guest);
+  expect(invitations.at(NOW_MS, { ...view, idsBelow: view.idsBelow + 2 })).toEqual([later]);
+});

@@ -476,6 +476,23 @@ describe.each<[string, () => Uint8Array]>([
     }
   });
 
+  test("who is dismissed loses its link, and gets no new one", async () => {
+    const meeting = new TcpHarness([HONEST, LIAR, VICTIM]);
+    const hostSeen = new Recorder();
+    const host = await meeting.start(VICTIM, hostSeen, { members: [meeting.member(HONEST), meeting.member(VICTIM)] });
+    try {
+      host.admit?.(meeting.member(LIAR));
+      await meeting.start(LIAR, new Recorder());
+      await until(() => host.connected().includes(LIAR), "linked");
+      const faults = hostSeen.codes().length;
+      host.dismiss?.(LIAR);
+      await until(() => hostSeen.codes().length > faults, "its next attempt to be refused");
+      expect(host.connected()).toEqual([]);
+    } finally {
+      await meeting.stop();
+    }
+  });
+
   test("a port in use is PORT_IN_USE with what to do", async () => {
     const again = harness.start(VICTIM, new Recorder());
     const message = expect.stringMatching(/change peerPort of replica \d+ with kv view set-address$/);

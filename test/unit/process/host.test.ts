@@ -1,8 +1,11 @@
 /** What a host does about its disk, one replica of four whose peers are silent (docs/protocol.md sections 6 and 8). */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { encodeSignedStatement, signStatement } from "../../../protocol/administration.ts";
 import type { Cluster } from "../../../protocol/cluster.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { QuorateError } from "../../../protocol/errors.ts";
+import { encodeInvitation } from "../../../protocol/reconfiguration.ts";
+import { type Member, viewOf } from "../../../protocol/view.ts";
 import type { Gateway, Links } from "../../../server/network/contract.ts";
 import { Host } from "../../../server/process/host.ts";
 import type { Driver } from "../../../server/replica/driver.ts";
@@ -11,9 +14,10 @@ import type { Storage } from "../../../storage/contract.ts";
 import { SimulatedDisk } from "../../simulation/disk.ts";
 import { CLUSTER, FakeClock, GENESIS, identityOf, viewOfSize } from "../archive/fixture.ts";
 
+const ADMINISTRATOR = identityOf(9);
 const cluster: Cluster = {
   id: CLUSTER,
-  view: viewOfSize(4),
+  view: viewOf(nodeCrypto, { ...viewOfSize(4), administrators: [ADMINISTRATOR.signKey], administratorThreshold: 1 }),
   genesis: GENESIS,
   clients: "open",
   signedRequests: false,
@@ -58,6 +62,7 @@ class World {
   readonly disk = new SimulatedDisk();
   readonly fatal: unknown[] = [];
   readonly said: { level: string; detail: Record<string, unknown>; message: string }[] = [];
+  readonly dismissed: number[] = [];
   repairs = 0;
   /** So often the directory was opened, or tried to be. */
   opened = 0;
@@ -92,7 +97,7 @@ class World {
         this.storage = await this.disk.open({ founding });
         return this.storage;
       },
-      openLinks: async () => noLinks,
+      openLinks: async () => ({ ...noLinks, dismiss: (replica) => void this.dismissed.push(replica) }),
       openGateway: async (replica) => {
         this.driver = replica;
         await this.gatewayGate;
@@ -365,5 +370,27 @@ describe("a founder without what its cluster begins with", () => {
     await world.restart();
     expect(world.host.stage.type).toBe("replica");
     expect(world.alarms).toEqual([]);
+  });
+});
+
+describe("the link to an invited replica", () => {
+  it("ends with its newest invitation", async () => {
+    await world.start();
+    const invite = (number: number): boolean => {
+      const body = encodeInvitation(viewOfSize(5).members[4] as Member);
+      const statement = { type: "invite", number, notAfterMs: Math.ceil(world.clock.wallMs()) + 2_000, body } as const;
+      const signer = { signKey: ADMINISTRATOR.signKey, sign: nodeCrypto.signer(ADMINISTRATOR.signSeed) };
+      return world.host.invite(encodeSignedStatement(signStatement(CLUSTER, statement, [signer])));
+    };
+    const dismissedAfter = async (ms: number) => {
+      await world.clock.run(ms * 1_000);
+      world.host.lookAtInvitations();
+      return world.dismissed;
+    };
+    for (const number of [1, 2]) {
+      expect(invite(number)).toBe(true);
+      expect(await dismissedAfter(1_500)).toEqual([]);
+    }
+    expect(await dismissedAfter(1_000)).toEqual([4]);
   });
 });

@@ -1,0 +1,104 @@
+/**
+ * Sends the messages of a running replica, and decides what a removed member gets of them (docs/protocol.md section 7, "Removed members").
+ *
+ * Invariant: apart from view links, a removed member gets nothing that depends on an instance after its last one.
+ */
+import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
+import { type Message, type MessageOf, statusStatement } from "../../protocol/messages.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
+import { decidedBy, type ViewChain } from "../../protocol/view-chain.ts";
+import type { Links } from "../network/contract.ts";
+import { say } from "../network/say.ts";
+import { type Removal, removalsUpTo } from "./retirement.ts";
+
+interface Parts {
+  readonly crypto: Crypto;
+  readonly cluster: { readonly view: View };
+  readonly views: { readonly chain: ViewChain };
+  readonly self: ReplicaId;
+  readonly signer: Signer;
+}
+
+export class Audience {
+  readonly #parts: Parts;
+  readonly #links: () => Links | null;
+  readonly #otherMembers: readonly ReplicaId[];
+  readonly #removals: ReadonlyMap<ReplicaId, Removal>;
+  readonly #statuses = new Map<ReplicaId, MessageOf<"STATUS">>();
+
+  constructor(parts: Parts, links: () => Links | null) {
+    const { view } = parts.cluster;
+    this.#parts = parts;
+    this.#links = links;
+    this.#otherMembers = view.members.map(({ id }) => id).filter((id) => id !== parts.self);
+    this.#removals = removalsUpTo(parts.views.chain, view);
+  }
+
+  /** The last instance of the log that this replica may get. */
+  lastFor(replica: ReplicaId): number {
+    return this.#removals.get(replica)?.link.instance ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Returns the message as this replica should handle it, or null. A removed member cannot make it read or take checkpoints. */
+  heard(from: ReplicaId, message: Message): Message | null {
+    if (!this.#removals.has(from)) return message;
+    if (message.type === "FETCH_OFFER") return { ...message, rootsFrom: 0 };
+    return message.type === "FETCH_HISTORY" || message.type === "FETCH_BATCH" ? message : null;
+  }
+
+  send(to: ReplicaId, message: Message): void {
+    const removal = this.#removals.get(to);
+    const shown = removal ? this.#shownTo(to, removal, message) : message;
+    if (shown) say(this.#links(), [to], shown);
+  }
+
+  /** Sends a message to all other members. A STATUS also goes to future members, which follow the cluster by it, and to former ones. */
+  broadcast(message: Message): void {
+    say(this.#links(), this.#otherMembers, message);
+    if (message.type !== "STATUS") return;
+    for (const id of this.#links()?.connected() ?? []) {
+      if (!memberOf(this.#parts.cluster.view, id)) this.send(id, message);
+    }
+  }
+
+  #shownTo(to: ReplicaId, removal: Removal, message: Message): Message | null {
+    const last = removal.link.instance;
+    switch (message.type) {
+      case "LINKS":
+      case "FETCH_LINKS":
+      // The log server ends a HISTORY at `lastFor`.
+      case "HISTORY":
+        return message;
+      case "BATCH":
+        return message.instance <= last ? message : null;
+      case "STATUS":
+        return this.#statusFor(to, removal);
+      case "OFFER":
+        return emptyOffer(message.view, last);
+      default:
+        return null;
+    }
+  }
+
+  /** The STATUS at the beginning of the first view without this member. Earlier releases retire only on a STATUS of exactly that view. */
+  #statusFor(to: ReplicaId, { view, link }: Removal): MessageOf<"STATUS"> {
+    const known = this.#statuses.get(to);
+    if (known) return known;
+    const { crypto, signer } = this.#parts;
+    const digest = decidedBy(crypto, view.cluster, link);
+    const statement = { view: view.id, regency: 0, decided: link.instance, digest, abstainingUntil: 0 };
+    const status = {
+      type: "STATUS",
+      ...statement,
+      signature: signer(statusStatement(view.cluster, statement)),
+    } as const;
+    this.#statuses.set(to, status);
+    return status;
+  }
+}
+
+/** On this OFFER, a removed member stops waiting for a checkpoint and fetches the log. */
+function emptyOffer(view: number, decided: number): MessageOf<"OFFER"> {
+  const nothing = { newest: null, yourWrite: null, logFirst: 0, logBytes: 0, checkpoints: [], roots: [] };
+  return { type: "OFFER", view, regency: 0, wanted: 0, decided, ...nothing };
+}

@@ -1,0 +1,28 @@
+/** A removed member of the released package retires beside members of today (docs/protocol.md section 7, "Removed members"). */
+import { expect, test } from "vitest";
+import { freeBasePort } from "./cluster.ts";
+import { change } from "./joining.ts";
+import { clusterMadeBy, releasedPrograms } from "./released.ts";
+import { MISSING } from "./released-package.ts";
+
+test.skipIf(MISSING).each([0, 2])(
+  "a released replica that was down at its removal retires, after %i further views",
+  async (furtherViews) => {
+    const released = releasedPrograms();
+    const sizes = { mode: "bft", replicas: 5, basePort: await freeBasePort(5), checkpointPeriod: 1_000 } as const;
+    const cluster = await clusterMadeBy(released, sizes);
+    await Promise.all(cluster.ids.map((id) => cluster.startOne(id, id === 4 ? { program: released.server } : {})));
+    const put = async () => expect(await cluster.kv(["put", "k", "v", "--timeout", "60s"])).toMatchObject({ code: 0 });
+    await put();
+    await cluster.kill(4, "SIGTERM");
+    await put();
+    await change(cluster, ["remove", "4"]);
+    for (let view = 0; view < furtherViews; view++) {
+      await change(cluster, ["set-address", "3", "--admin-port", `${await freeBasePort(1)}`]);
+    }
+    await put();
+    expect(await cluster.launch(4, { program: released.server }).exited).toMatchObject({ code: 0 });
+    expect(cluster.log(4).some(({ msg }) => String(msg).startsWith("removed from the cluster"))).toBe(true);
+  },
+  180_000,
+);
