@@ -21,9 +21,18 @@ const counts = new WeakMap<Uint8Array, number>();
  * a request has an upper limit. A command that cannot be decoded counts as one command.
  */
 export function countCommands(commands: readonly Uint8Array[]): number {
+  return Math.min(countAll(commands), REQUEST_COMMANDS_MAX);
+}
+
+/** The commands beyond that limit. Their client pays for them after the execution. */
+export function uncountedCommands(commands: readonly Uint8Array[]): number {
+  return Math.max(0, countAll(commands) - REQUEST_COMMANDS_MAX);
+}
+
+function countAll(commands: readonly Uint8Array[]): number {
   let count = 0;
   for (const command of commands) count += isTransaction(command) ? partsOf(command) : 1;
-  return Math.min(count, REQUEST_COMMANDS_MAX);
+  return count;
 }
 
 function isTransaction(command: Uint8Array): boolean {

@@ -223,16 +223,17 @@ export const ROUND_COST = 2 * REQUEST_COST;
  * have more requests for this batch (batch-filling.ts).
  */
 export const BATCH_COST_EACH_MIN = 8 * REQUEST_COST;
-/**
- * Replicas assume that they can send results of this cost in one millisecond. This is 40 MB in one second. After a client got large
- * results, its next requests wait for as long as the replicas need to send as much to every client.
- */
+/** The costs of what only the execution shows: a key that a command looks at, an entry that it returns, and the bytes of values that it reads. */
+export const KEY_COST = 8;
+export const ENTRY_COST = 64;
+export const READ_BYTES_PER_COST = 16;
+/** Replicas assume that they do work of this cost in one millisecond. For results, this is 40 MB in one second. */
 export const RESULTS_PACE = 10_000;
-/** The longest time for which the next requests of a client wait because it got large results. */
+/** Beside other clients, the wait of a client with debts is at least this many times as long as its work took at `RESULTS_PACE`. */
+export const DEBT_TIMES_MIN = 4;
+/** The longest time for which the next requests of a client wait because of its debts. */
 export const DEBT_MS_MAX = 2_000;
-/**
- * If the results of a client in one batch cost at most this much, the client's next requests do not have to wait because of these results.
- */
+/** Work and results of one client in one batch that cost at most this much cause no debts. */
 export const RESULTS_FREE_COST = (64 * KIB) / BYTES_PER_COST;
 /** A replica looks at this many recent batches to find out how many clients are active. */
 export const LATE_BATCHES = 32;

@@ -11,15 +11,14 @@
 
 import { reconfigures, upgradeIn } from "../../protocol/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../protocol/batch.ts";
-import type { Digest } from "../../protocol/bytes.ts";
 import { FOUNDING_LEVEL, SPEED_LEVEL } from "../../protocol/levels.ts";
 import type { Request } from "../../protocol/request.ts";
 import type { ConsensusOptions } from "./contract.ts";
 import { Founding, type Taken } from "./founding.ts";
+import { lowerMedian } from "./median.ts";
 import type { RequestQueue } from "./request-queue.ts";
+import { Returning } from "./returning.ts";
 
-/** The leader waits for requests from this percentage of the sessions, and of the clients, that had requests in the last two batches. */
-const FILL_PERCENT = 80;
 /**
  * The leader waits at most this many times the duration of the last instance. The number grows by `WAIT_STEP` with each full
  * batch, and becomes smaller by `WAIT_STEP` with each batch that is not full after the wait.
@@ -27,23 +26,21 @@ const FILL_PERCENT = 80;
 const WAIT_INSTANCES_MIN = 2;
 const WAIT_INSTANCES_MAX = 4;
 const WAIT_STEP = 0.25;
+/** One client may come later than the others by this part of an instance. */
+const LATE_SHARE = 1 / 4;
+const RETURNS_KEPT = 7;
 
 export class Batching {
   readonly #queue: RequestQueue;
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
-  /** The sessions with requests in the last batch. */
-  #sessions: ReadonlySet<number> = new Set();
-  /** The number of different sessions in the last two batches. The leader expects the next requests of these sessions soon. */
-  #returning = 0;
-  /**
-   * The clients with requests in the last batch. The leader waits for most of these clients, and not only for most of the sessions.
-   * Otherwise one client with many sessions could fill the batch before the other clients have sent again.
-   */
-  #clients: ReadonlySet<Digest> = new Set();
-  /** The number of different clients in the last two batches. The leader expects the next requests of these clients soon. */
-  #returningClients = 0;
+  readonly #returning: Returning;
+  /** How long after the last decision all clients but one were back; null while they are not. */
+  #othersBackUs: number | null = null;
+  /** How long clients took to come back for the last batches. */
+  #backUs: number[] = [];
+  #decidedUs = 0;
   #proposedUs = 0;
   #instanceUs = 0;
   #waitInstances = WAIT_INSTANCES_MIN;
@@ -52,6 +49,7 @@ export class Batching {
   /** `rotation` is that of the view; 0 means that the leader does not change without a reason. */
   constructor(queue: RequestQueue, options: ConsensusOptions, rotation: number, founding = new Founding([], 0)) {
     this.#queue = queue;
+    this.#returning = new Returning(queue);
     this.#founding = founding;
     this.#options = options;
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
@@ -81,16 +79,9 @@ export class Batching {
    */
   decided(requests: readonly Request[], nowUs: number): void {
     this.#founding.decided(requests);
-    const sessions = new Set<number>();
-    for (const { session } of requests) sessions.add(session);
-    this.#returning = sessions.size;
-    for (const session of this.#sessions) if (!sessions.has(session)) this.#returning++;
-    this.#sessions = sessions;
-    const clients = new Set<Digest>();
-    for (const { client } of requests) clients.add(client);
-    this.#returningClients = clients.size;
-    for (const client of this.#clients) if (!clients.has(client)) this.#returningClients++;
-    this.#clients = clients;
+    this.#returning.decided(requests);
+    this.#decidedUs = nowUs;
+    this.#othersBackUs = null;
     this.#instanceUs = this.#proposedUs === 0 ? 0 : nowUs - this.#proposedUs;
     // Another leader's batch was decided. That is as good as the empty batch that was wanted from this replica.
     if (this.#proposedUs === 0) this.#emptyWanted = false;
@@ -102,21 +93,39 @@ export class Batching {
     if (this.#founding.waits) return 0;
     const readyUs = this.#queue.readyUs(nowUs);
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
-    const untilUs = sinceUs + Math.min(this.#waitInstances * this.#instanceUs, this.#options.batchWaitUs);
-    return !this.#full && nowUs < untilUs ? untilUs : 0;
+    if (this.#returning.back) return 0;
+    if (this.#othersBackUs === null && this.#returning.backButOne) this.#othersBackUs = nowUs - sinceUs;
+    const untilUs = sinceUs + Math.min(this.#longestWaitUs, this.#waitForOneUs);
+    return nowUs < untilUs ? untilUs : 0;
   }
 
-  /** True if most of the sessions, and most of the clients, that should return have sent a request. */
-  get #full(): boolean {
-    const { waiting, clients } = this.#queue;
-    return waiting >= share(this.#returning) && clients >= share(this.#returningClients);
+  get #longestWaitUs(): number {
+    return Math.min(this.#waitInstances * this.#instanceUs, this.#options.batchWaitUs);
+  }
+
+  /** One client gets little more time than clients usually need. Otherwise all others would write at its pace. */
+  get #waitForOneUs(): number {
+    if (this.#othersBackUs === null) return Number.POSITIVE_INFINITY;
+    return Math.max(this.#othersBackUs, lowerMedian(this.#backUs) ?? 0) + LATE_SHARE * this.#instanceUs;
+  }
+
+  #measureReturn(nowUs: number): void {
+    const othersUs = this.#othersBackUs ?? 0;
+    const allUs = nowUs - this.#decidedUs;
+    // One client must not move the usual time, neither by coming early nor by coming a little later each time.
+    const usualUs = this.#returning.back ? Math.min(allUs, lowerMedian(this.#backUs) ?? 0) : 0;
+    // Requests that were there at the decision say nothing about the time that a client needs to come back.
+    const backUs = othersUs > LATE_SHARE * this.#instanceUs ? Math.max(othersUs, usualUs) : allUs;
+    this.#backUs.push(Math.min(backUs, this.#longestWaitUs));
+    if (this.#backUs.length > RETURNS_KEPT) this.#backUs.shift();
   }
 
   /** Returns the batch for this instance and timestamp, its requests, and their envelopes in the same order. `level` is that of the instance. */
   take(at: Pick<Batch, "instance" | "timestampMs" | "elapsedMs">, nowUs: number, level = FOUNDING_LEVEL): Taken {
     this.#emptyWanted = false;
     this.#proposedUs = nowUs;
-    const waitInstances = this.#waitInstances + (this.#full ? WAIT_STEP : -WAIT_STEP);
+    this.#measureReturn(nowUs);
+    const waitInstances = this.#waitInstances + (this.#returning.back ? WAIT_STEP : -WAIT_STEP);
     this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), this.#waitInstancesMax);
     const first = this.#founding.take(at);
     if (first) return first;
@@ -136,8 +145,4 @@ export class Batching {
     });
     return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };
   }
-}
-
-function share(returning: number): number {
-  return Math.ceil((returning * FILL_PERCENT) / 100);
 }

@@ -38,6 +38,11 @@ export interface PendingRequest {
   state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
   /** The time at which this replica last forwarded the request to all members. */
   forwardedUs: number;
+  /** When this replica first forwarded the request to all members, and when to the leader alone (relay.ts). */
+  announcedUs: number | null;
+  relayedUs: number | null;
+  /** Since when enough members have forwarded the request, so that a correct leader has it and can get it ordered. */
+  witnessedUs: number | null;
   /** True if the client sent the request again, so the client still waits for the answer. */
   asked: boolean;
   /** Members that forwarded this request. */

@@ -1,12 +1,11 @@
 /**
- * Decides which clients must wait because they got large results (docs/protocol.md section 8, "Results"). The cost of a result is known
- * only after the execution. So the client pays afterwards: it has *debts*, and batches take none of its requests for a while. This wait is
- * the time in which the replicas could send results of the same cost to every client. For example, if there are four clients and one of
- * them got 1 MB, this client waits for the time in which the replicas can send 4 MB.
+ * Decides which clients must wait because their commands caused much work or had large results (docs/protocol.md section 8, "Work and
+ * results"). This cost is known only after the execution. So the client pays afterwards: it has *debts*, and batches take none of its
+ * requests for the time in which the replicas could do as much for every client, but at least `DEBT_TIMES_MIN` times as much.
  *
  * Invariants
  *  1. If there is only one client, it never waits. No client waits for longer than `DEBT_MS_MAX`.
- *  2. If a client's results in a batch cost at most `RESULTS_FREE_COST`, they cause no debts.
+ *  2. If a client's work and results in a batch cost at most `RESULTS_FREE_COST`, they cause no debts.
  *  3. How long a client waits depends on the executed requests and on the timestamps of their batches. So all replicas compute nearly the
  *     same wait. Only its beginning differs, because each replica executes the batch at a different time. If the lengths differed much, a
  *     replica could blame the leader because the client waits for longer at the leader.
@@ -16,6 +15,7 @@ import type { Digest } from "../../protocol/bytes.ts";
 import {
   BYTES_PER_COST,
   DEBT_MS_MAX,
+  DEBT_TIMES_MIN,
   LATE_BATCHES,
   LATE_MS,
   PRESENT_SHARE,
@@ -34,7 +34,7 @@ export interface ExecutedBatch {
   readonly timestampMs: number;
 }
 
-/** The cost of the results of one batch, for each client that had large ones. */
+/** The cost of the work and the results of one batch, for each client that had any. */
 export type ResultCosts = ReadonlyMap<Digest, number>;
 
 export const NO_COSTS: ResultCosts = new Map();
@@ -48,10 +48,14 @@ interface Answered {
 
 /**
  * Returns the cost of the results that the instance `executed` really produced. A leader may order a request again that was executed
- * earlier. Such a request is answered with the stored result, which costs nothing.
+ * earlier. Such a request is answered with the stored result, which costs nothing. `work` is added.
  */
-export function resultCosts(replies: Iterable<Answered>, executed: number): ResultCosts {
-  let costs: Map<Digest, number> | null = null;
+export function resultCosts(
+  replies: Iterable<Answered>,
+  executed: number,
+  work: ResultCosts | null = null,
+): ResultCosts {
+  let costs = work && new Map(work);
   for (const { request, instance, result } of replies) {
     if (!result || result.length < SMALL_RESULT_BYTES) continue;
     if (instance !== executed || request.kind !== "ordered") continue;
@@ -107,10 +111,8 @@ export class Debts {
 
   #charge(client: Digest, cost: number, at: { timestampMs: number; nowUs: number; others: number }): void {
     const { timestampMs, nowUs, others } = at;
-    // The client waits for as long as the replicas need to give every client results of the same cost. A client that sends only rarely has
-    // a weight below 1 (`Presence`). `others` is the sum of the weights of all other clients. This client has the weight 1, but never a
-    // higher one than `others`. So if the others send only rarely, this client waits only for a short time.
-    const shares = others + Math.min(1, others);
+    // `others` is the sum of the weights of all other clients (`Presence`). If they send only rarely, it is below 1, and the wait is short.
+    const shares = Math.max(others + Math.min(1, others), DEBT_TIMES_MIN * Math.min(1, others));
     const before = this.#debtors.get(client);
     // `left` is how much of the client's earlier wait is left. It is measured with batch timestamps and with this replica's clock. While
     // this replica catches up, the timestamps rise much faster than its clock. While agreed time is ahead of the clocks, they rise more

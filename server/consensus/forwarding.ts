@@ -92,6 +92,8 @@ export class Forwarding {
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
     const { digest } = request;
     this.#voices.take(digest, (replica, kind) => this.#queue.voice(digest, replica, kind));
+    const entry = this.#queue.authentic(digest);
+    if (entry && entry.voices.size + 1 >= this.#context.view.witnesses) entry.witnessedUs = this.#context.nowUs;
     this.#vouching.proven(digest);
     // If this replica holds a proposal because of this request, it may now be able to vote for that proposal.
     this.#ordering.vouched(digest);
@@ -115,6 +117,7 @@ export class Forwarding {
     const pending = this.#queue.find(request.key);
     if (pending && !this.#givesWay(pending, digest, from)) {
       this.#queue.voice(digest, from);
+      if (pending.voices.size + 1 >= view.witnesses) pending.witnessedUs ??= this.#context.nowUs;
       // This tells the members that sent an ASK (vouching.ts) that this replica has the request, too.
       if (pending.request.digest === digest) this.#vouching.proven(digest);
       return null;

@@ -110,6 +110,15 @@ export class Lateness {
     return Math.min(this.dueUs(entry), Math.max(entry.dueUs, entry.arrivedUs + TURN_US_MAX));
   }
 
+  /** Yields the oldest requests that a batch could take, and that were due at this time. */
+  *waitingDueBefore(us: number): Generator<PendingRequest> {
+    let left = OLDEST_SCAN_MAX;
+    for (const entry of this.#arrivals) {
+      if (entry.arrivedUs > us || left-- <= 0) return;
+      if (entry.state === "waiting" && this.dueUs(entry) <= us) yield entry;
+    }
+  }
+
   /**
    * Returns since when a request has been due. If there are several requests, the earliest time counts. Returns null if there is none. A
    * request is ignored if fewer than `witnesses` replicas have it, this one included. Perhaps too few correct replicas would vote for such
@@ -156,4 +165,19 @@ export class Lateness {
       yield entry;
     }
   }
+}
+
+/**
+ * Returns since when the leader is to blame that a request waits, for the judgement of its speed. The leader may not have had the request:
+ * its client decides who gets it, and for whom its MACs are right. So once this replica has had to forward it, the time counts only from
+ * when enough members have done the same. The time from a relay to that forwarding counts, too, which gives a slow leader no more than one
+ * excuse for each session and relay period.
+ */
+export function blamedSinceUs(
+  { arrivedUs, announcedUs, relayedUs, witnessedUs }: PendingRequest,
+  nowUs: number,
+): number {
+  if (announcedUs === null) return relayedUs ?? arrivedUs;
+  const beforeUs = Math.max(0, announcedUs - (relayedUs ?? announcedUs));
+  return Math.max(announcedUs, witnessedUs ?? nowUs) - beforeUs;
 }

@@ -388,7 +388,7 @@ export class Ordering {
       return reject("ignore", invalid?.code ?? "PROPOSE_INVALID");
     }
     this.#running.candidates.set(candidate.digest, candidate);
-    const waitingSinceUs = this.#queue.waitingSinceUs(candidate.batch.requests);
+    const waitingSinceUs = this.#queue.waitingSinceUs(candidate.batch.requests, this.#context.nowUs);
     ballot.executionUs = this.chain.executionUs;
     if (waitingSinceUs !== null) {
       const sinceUs = Math.max(waitingSinceUs, this.#running.sinceUs) + ballot.executionUs;
@@ -515,7 +515,7 @@ export class Ordering {
   #ledInstance({ ballot, sinceUs, instance }: RunningInstance, { requests }: Batch): LedInstance | null {
     const { proposal, regency, executionUs } = ballot;
     if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
-    const waitingUs = this.#queue.waitingSinceUs(requests, requests.length);
+    const waitingUs = this.#queue.waitingSinceUs(requests, proposal.sinceUs, requests.length);
     return {
       leader: leaderOf(this.#context.view, regency, instance),
       startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,

@@ -76,6 +76,7 @@ export class OverdueRequests {
       if (forwarded >= FORWARDED_PER_CLIENT_MAX) continue;
       ofClient.set(client, forwarded + 1);
       entry.forwardedUs = nowUs;
+      entry.announcedUs ??= nowUs;
       late.push(entry);
     }
     return late;

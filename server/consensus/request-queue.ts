@@ -37,7 +37,7 @@ import {
   sourceOf,
 } from "./client-queue.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
-import { Lateness } from "./lateness.ts";
+import { blamedSinceUs, Lateness } from "./lateness.ts";
 import { OverdueRequests } from "./overdue-requests.ts";
 import { OverdueUpgrades } from "./overdue-upgrades.ts";
 import { Rooms } from "./rooms.ts";
@@ -146,6 +146,10 @@ export class RequestQueue {
     return this.#clientsSeen;
   }
 
+  pendingOf(client: Digest): number {
+    return this.#clients.get(client)?.seen ?? 0;
+  }
+
   /** The total cost of the pending requests that are not unseen. */
   get pendingCost(): number {
     return this.#cost;
@@ -219,6 +223,9 @@ export class RequestQueue {
       fairTime: this.lateness.fairTimeOf(queue, cost),
       state: "waiting",
       forwardedUs: Number.NEGATIVE_INFINITY,
+      announcedUs: null,
+      relayedUs: null,
+      witnessedUs: null,
       asked: false,
       voices: NOBODY,
       had: NOBODY,
@@ -524,11 +531,10 @@ export class RequestQueue {
   }
 
   /**
-   * Returns since when requests of this batch have waited for the leader, or null if this replica has none of the requests. A request
-   * begins to wait when it arrives at this replica. If its client must still wait because of large results (debts.ts), the request begins
-   * to wait after that. The earliest of these times counts.
+   * Returns since when requests of this batch have waited for the leader, or null if this replica has none of the requests. The time
+   * in which the leader may have lacked a request (`blamedSinceUs`), or in which its client had debts, does not count.
    */
-  waitingSinceUs(requests: readonly Request[], sampled = ARRIVALS_SAMPLED): number | null {
+  waitingSinceUs(requests: readonly Request[], nowUs: number, sampled = ARRIVALS_SAMPLED): number | null {
     let earliest: number | null = null;
     let found = 0;
     for (const { digest } of requests) {
@@ -537,7 +543,7 @@ export class RequestQueue {
       // could put them first in the batch to hide how long it lets the other requests wait.
       if (!entry) continue;
       if (found++ === sampled) break;
-      const sinceUs = Math.max(entry.arrivedUs, this.#clients.get(entry.request.client)?.paidUs ?? 0);
+      const sinceUs = Math.max(blamedSinceUs(entry, nowUs), this.#clients.get(entry.request.client)?.paidUs ?? 0);
       if (earliest === null || sinceUs < earliest) earliest = sinceUs;
     }
     return earliest;

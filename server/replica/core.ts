@@ -23,6 +23,7 @@ import { Ordering } from "../consensus/ordering.ts";
 import { Recollection } from "../consensus/recollection.ts";
 import { statusMessage } from "../consensus/records.ts";
 import { Regency } from "../consensus/regency.ts";
+import { Relay } from "../consensus/relay.ts";
 import { RequestQueue } from "../consensus/request-queue.ts";
 import type { Forgotten, Start } from "../consensus/restart.ts";
 import { Serving } from "../consensus/serving.ts";
@@ -77,6 +78,7 @@ export class Core {
   readonly #leaderWatch: LeaderWatch;
   readonly #catchUp: CatchUp;
   readonly #forwarding: Forwarding;
+  readonly #relay: Relay;
   readonly #vouching: Vouching;
   readonly #care: Care;
   readonly #wakeTime: WakeTime;
@@ -124,6 +126,7 @@ export class Core {
     this.#vouching = new Vouching(context, this.queue, regency, voices, this.#ordering);
     this.#care = new Care(context, this.queue, this.#vouching, options.carefulUntilUs ?? Number.NEGATIVE_INFINITY);
     this.#forwarding = new Forwarding(context, this.queue, regency, voices, this.#ordering, this.#vouching);
+    this.#relay = new Relay(context, this.queue, regency, this.#ordering);
     this.#catchUp = new CatchUp({
       view: context.view,
       viewAt: context.viewAt,
@@ -280,6 +283,7 @@ export class Core {
       }
       case "request":
         this.#forwarding.add(input.request, input.envelope, input.replier);
+        this.#relay.arrived(input.request);
         return;
       case "tick":
       case "time":
@@ -499,6 +503,7 @@ export class Core {
     this.#catchUp.tick();
     this.#ordering.tick();
     this.#forwarding.tick(this.#suspicion.timeoutUs, this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs));
+    this.#relay.tick();
     if (this.#ordering.unprovenClients.length > 0) this.#vouching.ask();
     if (this.queue.keptOutByUnseen(nowUs)) this.#care.deceived();
     this.#leaderWatch.tick();
@@ -526,6 +531,7 @@ export class Core {
   /** Called when ordering has decided an instance. It may be the last one of the view. */
   #onDecided(led: LedInstance | null): void {
     this.#leaderWatch.decided(led);
+    this.#relay.decided();
     this.#provenEnd.onDecided();
   }
 

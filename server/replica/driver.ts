@@ -497,7 +497,9 @@ export class Driver {
     this.#requireEncryption();
     if (!this.#execution.aheadOfLinks && !this.room.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });
-    this.#step({ type: "executed", instance, tookUs, timestampMs, costs: resultCosts(replies, instance) });
+    this.intake.pauses.ordered(requests);
+    const costs = resultCosts(replies, instance, this.#parts.executor.work);
+    this.#step({ type: "executed", instance, tookUs, timestampMs, costs });
     this.#viewChange.leaveIfOver();
   }
 

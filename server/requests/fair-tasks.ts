@@ -13,14 +13,19 @@ interface Waiting<T> {
   readonly lane: TaskLane<T>;
 }
 
+/** Returns the end of a client's pause, or null if its tasks may run. */
+type PauseEnd = (client: Digest) => number | null;
+
 class TaskLane<T> implements Lane<Waiting<T>> {
   credit = 0;
   readonly client: Digest;
   readonly #tasks: Waiting<T>[] = [];
+  readonly #pauseEndUs: PauseEnd;
   #head = 0;
 
-  constructor(client: Digest) {
+  constructor(client: Digest, pauseEndUs: PauseEnd) {
     this.client = client;
+    this.#pauseEndUs = pauseEndUs;
   }
 
   get size(): number {
@@ -32,7 +37,7 @@ class TaskLane<T> implements Lane<Waiting<T>> {
   }
 
   next(): Waiting<T> | undefined {
-    return this.#tasks[this.#head];
+    return this.#pauseEndUs(this.client) === null ? this.#tasks[this.#head] : undefined;
   }
 
   advance(): void {
@@ -46,8 +51,23 @@ class TaskLane<T> implements Lane<Waiting<T>> {
 
 export class FairTasks<T> {
   readonly #lanes = new Map<Digest, TaskLane<T>>();
+  readonly #pauseEndUs: PauseEnd;
   #size = 0;
   #bytes = 0;
+
+  constructor(pauseEndUs: PauseEnd = () => null) {
+    this.#pauseEndUs = pauseEndUs;
+  }
+
+  /** When the next task may run: 0 for now, Infinity if none waits. */
+  get dueUs(): number {
+    let dueUs = Number.POSITIVE_INFINITY;
+    for (const client of this.#lanes.keys()) {
+      dueUs = Math.min(dueUs, this.#pauseEndUs(client) ?? 0);
+      if (dueUs === 0) break;
+    }
+    return dueUs;
+  }
 
   get size(): number {
     return this.#size;
@@ -62,7 +82,7 @@ export class FairTasks<T> {
   add(client: Digest, task: T, size: { cost: number; bytes: number }): void {
     let lane = this.#lanes.get(client);
     if (!lane) {
-      lane = new TaskLane(client);
+      lane = new TaskLane(client, this.#pauseEndUs);
       this.#lanes.set(client, lane);
     }
     lane.push({ task, lane, ...size });

@@ -28,6 +28,7 @@ import type { Authenticity } from "./authenticity.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
 import { FairTasks } from "./fair-tasks.ts";
 import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-stage/contract.ts";
+import { ReadPauses } from "./read-pauses.ts";
 import { Replies } from "./replies.ts";
 import type { RequestHooks } from "./request-hooks.ts";
 import { ResultDigests } from "./result-digests.ts";
@@ -42,7 +43,7 @@ export interface IntakeParts {
   readonly crypto: Crypto;
   readonly cluster: Cluster;
   readonly self: ReplicaId;
-  readonly executor: Pick<Executor, "applied" | "lookup" | "query" | "takes" | "history" | "rightsOf">;
+  readonly executor: Pick<Executor, "applied" | "lookup" | "query" | "queryCost" | "takes" | "history" | "rightsOf">;
   /** Until this instance is executed, it is not certain that the state is right. So the intake does not take answers from the state. */
   readonly settledFrom: number;
   readonly hooks: Pick<RequestHooks, "leaves" | "refusal">;
@@ -113,6 +114,7 @@ export class Intake {
   readonly counts: IntakeCounts = { admitted: 0, unordered: 0, repeated: 0, busy: 0, shed: 0, refused: 0 };
   readonly replies: Replies;
   readonly watches: Watches;
+  readonly pauses: ReadPauses;
   readonly #parts: IntakeParts;
   readonly #replica: ServingReplica;
   readonly #stage: IntakeStage;
@@ -121,7 +123,7 @@ export class Intake {
   /** For each connection: how many requests were answered since its client lost its rights. */
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
-  readonly #reads = new FairTasks<Received>();
+  readonly #reads = new FairTasks<Received>((client) => this.pauses.endUs(client));
   /** The total cost of the reads that this replica may still answer in this turn of the event loop. */
   #readsLeft = READS_TURN_COST;
 
@@ -129,7 +131,8 @@ export class Intake {
     this.#parts = parts;
     this.#replica = replica;
     this.replies = new Replies(parts, replica);
-    this.watches = new Watches(parts, replica, this.replies);
+    this.pauses = new ReadPauses(parts.clock);
+    this.watches = new Watches(parts, replica, this.replies, this.pauses);
     const { crypto, cluster, verifier } = parts;
     const { authenticity } = replica;
     this.#emptyDigest = crypto.sha256(EMPTY);
@@ -322,7 +325,7 @@ export class Intake {
    */
   #read(received: Received): void {
     const { request } = received;
-    if (this.#reads.size === 0 && this.#readsLeft > 0) {
+    if (this.#reads.size === 0 && this.#readsLeft > 0 && this.pauses.endUs(request.client) === null) {
       this.#readsLeft -= costOf(request) + this.#answerUnordered(received);
       return;
     }
@@ -348,7 +351,10 @@ export class Intake {
         return more;
       },
     );
-    if (this.#reads.size > 0) this.#replica.schedule();
+    if (this.#reads.size === 0) return;
+    const { dueUs } = this.#reads;
+    if (dueUs === 0) this.#replica.schedule();
+    else this.#replica.wakeUp.by(dueUs);
   }
 
   /** Answers an unordered request. Returns the cost of the answer, without the cost of the request. */
@@ -360,20 +366,25 @@ export class Intake {
       else if (watch === "NOT_READY") this.#advise(connection, request, watch);
       return 0;
     }
-    const answer = this.#replica.answersReads ? this.#parts.executor.query(request) : null;
-    if (!answer) {
-      this.#advise(connection, request, "NOT_READY");
-      return 0;
+    const { executor, clock } = this.#parts;
+    const sinceUs = clock.nowUs();
+    const { answersReads } = this.#replica;
+    const answer = answersReads ? executor.query(request) : null;
+    if (answer === null) this.#advise(connection, request, "NOT_READY");
+    else {
+      const { result, revision: position } = answer;
+      const resultDigest = this.#resultDigests.of(result);
+      this.replies.send(connection, request, {
+        status: "OK",
+        position,
+        resultDigest,
+        result,
+        replier: envelope.replier,
+      });
     }
-    const { result, revision, cost } = answer;
-    this.replies.send(connection, request, {
-      status: "OK",
-      position: revision,
-      resultDigest: this.#resultDigests.of(result),
-      result,
-      replier: envelope.replier,
-    });
-    return Math.max(requestCost(result.length, 0), cost);
+    const cost = requestCost(answer?.result.length ?? 0, 0) + (answersReads ? executor.queryCost : 0);
+    this.pauses.read(request.client, { cost: costOf(request) + cost, sinceUs });
+    return cost;
   }
 
   /**

@@ -157,6 +157,11 @@ export interface Service {
    */
   readonly queryCost?: number | undefined;
   /**
+   * The same for the last call of `execute`. A client whose commands cost much waits longer for its next turn. The cost must be counted, not
+   * measured, so that it is the same on every replica.
+   */
+  readonly executionCost?: number | undefined;
+  /**
    * Returns true if this command would need more of the resource than the service uses now. The resource is the disk for the state, or the
    * memory for the service's own data. The library calls this function only while the resource is nearly exhausted. For malformed commands
    * it returns false. If a service does not have this function, the library assumes that every ordered command needs more of the resource.

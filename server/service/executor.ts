@@ -13,13 +13,14 @@ import {
 import type { Batch } from "../../protocol/batch.ts";
 import { type Digest, latin1Part } from "../../protocol/bytes.ts";
 import type { Cluster } from "../../protocol/cluster.ts";
+import { uncountedCommands } from "../../protocol/command-count.ts";
 import { encodeResults } from "../../protocol/commands.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { assert, assertNever, decoded, InvariantViolation, Malformed, QuorateError } from "../../protocol/errors.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/grants.ts";
 import { ENCRYPTION_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/levels.ts";
-import { BYTES_PER_COST } from "../../protocol/limits.ts";
+import { BYTES_PER_COST, COMMAND_COST } from "../../protocol/limits.ts";
 import type { Position } from "../../protocol/position.ts";
 import type { Request } from "../../protocol/request.ts";
 import type { View } from "../../protocol/view.ts";
@@ -127,6 +128,8 @@ export class Executor {
   #applied: Position;
   /** The last instance whose changes `takeGroup` has returned. */
   #takenInstance: number;
+  #work: Map<Digest, number> | null = null;
+  #queryCost = 0;
 
   /** @throws QuorateError LEVEL_UNKNOWN if a later release wrote the state, with a level that this release does not know */
   constructor(options: ExecutorOptions) {
@@ -198,6 +201,11 @@ export class Executor {
     return this.#applied;
   }
 
+  /** For each client, the cost of the work that its commands in the last batch caused beyond the cost of its requests. Null if there was none. */
+  get work(): ReadonlyMap<Digest, number> | null {
+    return this.#work;
+  }
+
   get revision(): number {
     return this.#service.revision ?? this.#applied.instance;
   }
@@ -264,6 +272,7 @@ export class Executor {
     if (upgrade !== undefined) this.#level.requireKnown(upgrade);
     assert(instance === this.#applied.instance + 1, "batches are executed in order, each once");
     assert(timestampMs >= this.#applied.timestampMs, "agreed time never goes back: the voters have checked it");
+    this.#work = null;
     this.#clients.beginBatch(timestampMs);
     const place: MutablePlace = { instance, timestampMs, index: 0, upgrades: upgrade !== undefined };
     const context: Context = { instance, timestampMs, client: "" as Digest, allRights: false, replyFull: false };
@@ -330,24 +339,32 @@ export class Executor {
   /**
    * Answers all commands of an unordered request from the last executed state. Returns null if the client may not use the service. Also
    * returns null if the request must be ordered instead, because a command is not a query, the results do not fit into one reply, or the
-   * commands cause too much work. `cost` is the cost of the work, in the unit of `REQUEST_COST`.
+   * commands cause too much work.
    */
-  query(request: Request): { readonly result: Uint8Array; readonly revision: number; readonly cost: number } | null {
+  query(request: Request): { readonly result: Uint8Array; readonly revision: number } | null {
+    this.#queryCost = COMMAND_COST * uncountedCommands(request.commands);
     const rights = this.rightsOf(request.client);
     if (rights === null) return null;
     const results: Uint8Array[] = [];
     let bytes = 0;
-    let cost = 0;
     for (const command of request.commands) {
-      if (bytes >= REQUEST_RESULTS_BYTES_MAX || cost >= QUERY_COST_MAX) return null;
+      if (bytes >= REQUEST_RESULTS_BYTES_MAX || this.#queryCost >= QUERY_COST_MAX) {
+        this.#queryCost += bytes / BYTES_PER_COST;
+        return null;
+      }
       const refusal = this.#refusalFor(rights, command);
       const result = refusal ?? this.#service.query(command);
+      if (refusal === null) this.#queryCost += this.#service.queryCost ?? 0;
       if (result === null) return null;
-      if (refusal === null) cost += this.#service.queryCost ?? 0;
       bytes += result.length;
       results.push(result);
     }
-    return { result: encodeResults(results), revision: this.revision, cost };
+    return { result: encodeResults(results), revision: this.revision };
+  }
+
+  /** The cost of the work of the last `query`, also if it gave no answer, in the unit of `REQUEST_COST`. */
+  get queryCost(): number {
+    return this.#queryCost;
   }
 
   /** Returns true if the administrators in force have signed the statement in this `administer` request. */
@@ -456,11 +473,18 @@ export class Executor {
   #executeCommands(request: Request, rights: Rights, context: Context, roomBytes: number): Uint8Array {
     const results: Uint8Array[] = [];
     let left = roomBytes;
+    let cost = COMMAND_COST * uncountedCommands(request.commands);
     for (const command of request.commands) {
       context.replyFull = left <= 0;
-      const result = this.#refusalFor(rights, command) ?? this.#service.execute(command, context);
+      const forbidden = this.#refusalFor(rights, command);
+      const result = forbidden ?? this.#service.execute(command, context);
+      if (forbidden === null) cost += this.#service.executionCost ?? 0;
       left -= result.length;
       results.push(result);
+    }
+    if (cost > 0) {
+      this.#work ??= new Map();
+      this.#work.set(request.client, (this.#work.get(request.client) ?? 0) + cost);
     }
     return encodeResults(results);
   }

@@ -17,7 +17,7 @@ import {
 } from "../../protocol/commands.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/errors.ts";
 import { STORE_LEVEL } from "../../protocol/levels.ts";
-import { RANGE_BYTES_MAX, RANGE_ENTRIES_MAX, REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
+import { ENTRY_COST, KEY_COST, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX, REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
 import type { Retention } from "../../protocol/retention.ts";
 import {
   decodeStoreCommand,
@@ -90,7 +90,8 @@ export class KvService implements Service {
   #batch: Pick<OrderedBatch, "instance" | "timestampMs"> = { instance: 0, timestampMs: 0 };
   /** The command whose rights were checked last. Usually it is executed next, so it is kept to decode it only once. */
   #checked: { readonly bytes: Uint8Array; readonly level: number; readonly command: StoreCommand | null } | null = null;
-  #queryCost = 0;
+  /** The cost of the work of the last command. */
+  #cost = 0;
 
   constructor(state: ServiceState, level: () => number) {
     this.#level = level;
@@ -163,6 +164,7 @@ export class KvService implements Service {
 
   execute(bytes: Uint8Array, context: ExecutionContext): Uint8Array {
     const command = this.#decode(bytes);
+    this.#cost = 0;
     if (command === null) return MALFORMED;
     switch (command.type) {
       case "put":
@@ -173,14 +175,17 @@ export class KvService implements Service {
       case "noop":
       case "level":
         return this.#execute(command, context.replyFull);
-      default:
-        return encodeStoreResult(this.#further.execute(command, context));
+      default: {
+        const result = this.#further.execute(command, context);
+        this.#cost = this.#further.takeCost();
+        return encodeStoreResult(result);
+      }
     }
   }
 
   query(bytes: Uint8Array): Uint8Array | null {
     const command = this.#decode(bytes);
-    this.#queryCost = 0;
+    this.#cost = 0;
     if (command === null) return MALFORMED;
     switch (command.type) {
       case "get":
@@ -194,7 +199,7 @@ export class KvService implements Service {
         return null;
       default: {
         const result = this.#further.query(command);
-        this.#queryCost = this.#further.queryCost;
+        this.#cost = this.#further.takeCost();
         return result && encodeStoreResult(result);
       }
     }
@@ -223,7 +228,11 @@ export class KvService implements Service {
   }
 
   get queryCost(): number {
-    return this.#queryCost;
+    return this.#cost;
+  }
+
+  get executionCost(): number {
+    return this.#cost;
   }
 
   get heldBytes(): number {
@@ -309,6 +318,7 @@ export class KvService implements Service {
       const value = command.keysOnly ? null : present.value();
       bytes += key.length + (value?.length ?? 0);
       if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
+      this.#cost += KEY_COST + ENTRY_COST;
       entries.push({ key: bytesOf(key), value, createRevision, modRevision, version });
     }
     return page(false);

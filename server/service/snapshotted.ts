@@ -115,6 +115,10 @@ class SnapshotKeeper implements Service {
     return this.#service.queryCost;
   }
 
+  get executionCost(): number | undefined {
+    return this.#service.executionCost;
+  }
+
   grows(command: Uint8Array, resource?: Resource): boolean {
     return this.#service.grows?.(command, resource) ?? true;
   }

@@ -161,6 +161,7 @@ class Feed {
           applied: { instance: 0, digest: cluster.genesis, timestampMs: 0 },
           lookup: () => null,
           query: () => null,
+          queryCost: 0,
           takes: () => true,
           history: null,
           rightsOf: () => null,

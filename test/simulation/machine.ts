@@ -115,6 +115,9 @@ export class Machine {
   /** The process that opened the disk last. */
   #opened = 0;
   #pausedWork: (() => void)[] | null = null;
+  /** What waits while the machine is busy (`spend`). */
+  #behindWork: (() => void)[] | null = null;
+  #busyUntilUs = 0;
 
   constructor(parts: MachineParts) {
     this.parts = parts;
@@ -391,15 +394,34 @@ export class Machine {
   /** Runs for one process: later while it is paused, never once it is gone. */
   #enter(process: number, run: () => void): void {
     if (process !== this.#process) return;
-    if (this.#pausedWork) this.#pausedWork.push(() => this.#enter(process, run));
+    const waiting = this.#pausedWork ?? this.#behindWork;
+    if (waiting) waiting.push(() => this.#enter(process, run));
     else run();
+  }
+
+  /** What runs now takes this long: the machine's clock moves on, and nothing else runs meanwhile. */
+  spend(us: number): void {
+    const { scheduler } = this.parts;
+    this.#busyUntilUs = Math.max(this.#busyUntilUs, scheduler.nowUs) + Math.ceil(us);
+    if (this.#behindWork) return;
+    const work: (() => void)[] = [];
+    this.#behindWork = work;
+    const release = (): void => {
+      if (scheduler.nowUs < this.#busyUntilUs) {
+        scheduler.after(this.#busyUntilUs - scheduler.nowUs, release);
+        return;
+      }
+      this.#behindWork = null;
+      for (const run of work) run();
+    };
+    release();
   }
 
   #clock(process: number): Clock {
     const { scheduler } = this.parts;
     const bornUs = scheduler.nowUs;
     const rate = this.clockRate;
-    const nowUs = (): number => Math.floor((scheduler.nowUs - bornUs) * rate) + 1_000_000;
+    const nowUs = (): number => Math.floor((Math.max(scheduler.nowUs, this.#busyUntilUs) - bornUs) * rate) + 1_000_000;
     return {
       nowUs,
       wallMs: () => this.wallMs,

@@ -18,6 +18,7 @@ import { MALLORY_ENDPOINTS, Mallory } from "./mallory.ts";
 import { drawPlan, type Plan } from "./plan.ts";
 import { Reconfigurer } from "./reconfigurer.ts";
 import { REGISTRAR_ENDPOINTS, Registrar } from "./registrar.ts";
+import { drawServicePlan, isServiceSeed, judgeService, kindsOfService, serviceWorld } from "./service/judge.ts";
 import { STRANGERS_AT_ONCE, Strangers } from "./strangers.ts";
 import { SEEDS_BY } from "./totals.ts";
 import { Upgrader } from "./upgrader.ts";
@@ -80,6 +81,7 @@ export interface Report {
 
 export async function runSeed(options: RunOptions): Promise<Report> {
   const { seed, listener } = options;
+  if (!options.plan && !options.attackers && isServiceSeed(seed)) return runService(options);
   const plan = options.plan ?? drawPlan(seed);
   const { n, f, mode, clients, workload, consensus, checkpointPeriod, signedRequests, rights, rotation } = plan;
   const world = new World({
@@ -116,15 +118,33 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     const make = random.pick(attackers);
     world.corrupt(self, (parts) => lyingOnce(begun, make(parts)));
   }
+  return reportOf(seed, world, { run: () => phases(world, plan), kinds: () => kindsOf(plan, world.level, tactics) });
+}
+
+function runService({ seed, listener }: RunOptions): Promise<Report> {
+  const plan = drawServicePlan(seed);
+  const world = serviceWorld(plan, listener);
+  return reportOf(seed, world, {
+    run: () => judgeService(world, plan).then(() => 0),
+    kinds: () => kindsOfService(plan),
+  });
+}
+
+/** `run` returns how long the world took to recover. */
+async function reportOf(
+  seed: number,
+  world: World,
+  { run, kinds }: { run(): Promise<number>; kinds(): string[] },
+): Promise<Report> {
   let failure: Failure | null = null;
   let recoveryUs: number | null = null;
   try {
-    recoveryUs = await phases(world, plan);
+    recoveryUs = await run();
   } catch (error) {
     failure = failureOf(error);
     world.trace.event("note", -1, failure.exit, 0, () => `FAILED: ${failure?.message}`);
   }
-  for (const kind of kindsOf(plan, world.level, tactics)) world.trace.count(`${SEEDS_BY}${kind}`);
+  for (const kind of kinds()) world.trace.count(`${SEEDS_BY}${kind}`);
   return {
     seed,
     failure,

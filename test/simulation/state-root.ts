@@ -65,6 +65,14 @@ export class RootedService implements Service {
     return this.#wakeMs() ?? this.#service.wakeMs;
   }
 
+  get queryCost(): number {
+    return this.#service.queryCost;
+  }
+
+  get executionCost(): number {
+    return this.#service.executionCost;
+  }
+
   get revision(): number {
     return this.#service.revision;
   }

@@ -77,7 +77,7 @@ export class Strangers {
 }
 
 /** Requests go to these replicas alone, and no MAC for another one is good. */
-function provingTo(known: ReadonlySet<number>, transport: Transport): Transport {
+export function provingTo(known: ReadonlySet<number>, transport: Transport): Transport {
   return altered(transport, (frame, { id }) => {
     const decoded = decodeClientFrame(frame);
     if (isRejection(decoded) || decoded.type !== "REQUEST") return [frame];

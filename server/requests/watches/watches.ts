@@ -17,7 +17,7 @@ import { encodeResults } from "../../../protocol/commands.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { decoded, isRejection } from "../../../protocol/errors.ts";
 import type { Rights } from "../../../protocol/grants.ts";
-import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX } from "../../../protocol/limits.ts";
+import { ENTRY_COST, WATCH_CHANGES_MAX, WATCH_RANGES_MAX } from "../../../protocol/limits.ts";
 import type { Envelope, Request } from "../../../protocol/request.ts";
 import {
   decodeStoreCommand,
@@ -31,6 +31,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Executor } from "../../service/executor.ts";
 import { permits } from "../../service/grants.ts";
 import type { StoreHistory } from "../../service/store/contract.ts";
+import { ReadPauses } from "../read-pauses.ts";
 import type { Asked, Replies } from "../replies.ts";
 import { type Filter, filterOf } from "./filter.ts";
 import { type OwnedRange, RangeIndex } from "./range-index.ts";
@@ -140,6 +141,7 @@ export class Watches {
   readonly #room = new WatchRoom();
   readonly #index = new RangeIndex<Watch>();
   readonly #statements: Statements;
+  readonly #pauses: ReadPauses;
   #ranges = 0;
   /** This replica has compared all changes up to this revision with the ranges in `#index`. */
   #seen = 0;
@@ -157,10 +159,16 @@ export class Watches {
   #period = 0;
   #nextRoundUs = 0;
 
-  constructor(parts: WatchParts, replica: WatchedReplica, replies: Pick<Replies, "send">) {
+  constructor(
+    parts: WatchParts,
+    replica: WatchedReplica,
+    replies: Pick<Replies, "send">,
+    pauses = new ReadPauses(parts.clock),
+  ) {
     this.#parts = parts;
     this.#replica = replica;
     this.#replies = replies;
+    this.#pauses = pauses;
     this.#statements = new Statements(parts.crypto);
   }
 
@@ -345,6 +353,12 @@ export class Watches {
    */
   #serve(feed: Feed, turn: Turn, workMax: number): number {
     const { connection, due } = feed;
+    const pauseEndUs = this.#pauses.endUs(connection.client);
+    if (pauseEndUs !== null) {
+      this.#nextRoundUs = Math.min(this.#nextRoundUs, pauseEndUs);
+      return 1;
+    }
+    const sinceUs = this.#parts.clock.nowUs();
     let work = 1;
     let unread = connection.queuedBytes;
     const answer = (): void => {
@@ -359,6 +373,7 @@ export class Watches {
     };
     if (connection.together && due.size > 1) connection.together(answer);
     else answer();
+    this.#pauses.read(connection.client, { cost: work * ENTRY_COST, sinceUs });
     // The work that is allowed in this turn was not enough for all answers. The connection gets the remaining answers later in this round,
     // after the other connections.
     if (work >= workMax && feed.left > 0 && due.size > 0) this.#round.unshift(feed);

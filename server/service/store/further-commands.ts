@@ -27,8 +27,7 @@ export class FurtherCommands {
   readonly #level: () => number;
   /** The work of all commands in the current batch. */
   #work: BatchWork;
-  /** The cost of the work for the last query, in the unit of `REQUEST_COST` (protocol/limits.ts). */
-  queryCost = 0;
+  #lastWork: Work | null = null;
 
   constructor(history: KvStore, level: () => number) {
     const store = new LeasedStore(history);
@@ -85,14 +84,14 @@ export class FurtherCommands {
       case "set":
       case "deleteRange":
       case "txn":
-        return this.#commands.execute(command, context, this.#work.of(context.client));
+        return this.#commands.execute(command, context, this.#counted(this.#work.of(context.client)));
       case "grantLease":
       case "keepLeases":
       case "revokeLease":
       case "revokeLeaseOf":
       case "lease":
       case "leases":
-        return this.#leases.execute(command, context, this.#work.of(context.client));
+        return this.#leases.execute(command, context, this.#counted(this.#work.of(context.client)));
       case "compact":
         return this.#compact(command.revision);
       case "history":
@@ -110,18 +109,13 @@ export class FurtherCommands {
    * see a lease, and the store does not know which client has sent a query.
    */
   query(command: FurtherCommand): StoreResult | null {
-    this.queryCost = 0;
     switch (command.type) {
       case "getAt":
       case "rangeAt":
       case "count":
       case "versions":
-      case "txn": {
-        const work = new Work(this.#level());
-        const result = this.#commands.query(command, work);
-        this.queryCost = work.cost;
-        return result;
-      }
+      case "txn":
+        return this.#commands.query(command, this.#counted(new Work(this.#level())));
       case "history":
         return this.#state();
       case "watch":
@@ -130,6 +124,18 @@ export class FurtherCommands {
       default:
         return null;
     }
+  }
+
+  #counted(work: Work): Work {
+    this.#lastWork = work;
+    return work;
+  }
+
+  /** Returns the cost of the command that was just executed or answered, and forgets it. */
+  takeCost(): number {
+    const cost = this.#lastWork?.cost ?? 0;
+    this.#lastWork = null;
+    return cost;
   }
 
   grows(command: FurtherCommand, resource: Resource): boolean {

@@ -105,6 +105,7 @@ export class Reads {
       const opened = keysOnly && change.version ? this.#work.open(change.version) : 0;
       bytes += version.key.length + (version.value?.length ?? 0) + opened * OPENED_SHARE;
       if (versions.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
+      this.#work.returned();
       versions.push(version);
     }
     return page(false);
@@ -126,6 +127,7 @@ export class Reads {
         const value = keysOnly ? null : this.#work.read(version);
         bytes += key.length + (value?.length ?? this.#work.open(version) * OPENED_SHARE);
         if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return { entries, next };
+        this.#work.returned();
         entries.push(this.#entry(key, version, value));
       }
       last = key;

@@ -13,7 +13,10 @@ import {
   BATCH_KEPT_BYTES_MAX,
   BATCH_KEYS_MAX,
   BATCH_READ_BYTES_MAX,
-  BYTES_PER_COST,
+  COMMAND_COST,
+  ENTRY_COST,
+  KEY_COST,
+  READ_BYTES_PER_COST,
 } from "../../../protocol/limits.ts";
 import type { Version } from "./contract.ts";
 import { refuse } from "./refusal.ts";
@@ -21,8 +24,6 @@ import { refuse } from "./refusal.ts";
 /** To delete a key takes about as long as to look at this many keys. Below level 4, a deletion counts more, as it took longer. */
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
-/** The cost of looking at one key, in the unit of `REQUEST_COST` (protocol/limits.ts). */
-const KEY_COST = 2;
 
 interface Amounts {
   /** Keys that were examined in ranges. A deleted key counts as `DELETION_KEYS` more keys. */
@@ -73,6 +74,7 @@ export class Work {
   /** The work that this command has done. */
   readonly #own = none();
   readonly #deletionKeys: number;
+  #cost = 0;
 
   /** `level` is the level in force. By default, the command is alone in its batch. */
   constructor(level: number, left: Amounts = { ...LIMITS }, used: Amounts = none()) {
@@ -81,19 +83,26 @@ export class Work {
     this.#used = used;
   }
 
-  /** The cost of the work so far, in the unit of `REQUEST_COST`. */
+  /** The cost of the work so far, in the unit of `REQUEST_COST`. No result depends on it, so it is not part of a level. */
   get cost(): number {
-    return this.#own.keys * KEY_COST + this.#own.readBytes / BYTES_PER_COST;
+    return this.#cost + this.#own.readBytes / READ_BYTES_PER_COST;
   }
 
   /** Counts one examined key. @throws Refusal if the limit is reached */
   look(): void {
     this.#use("keys", 1);
+    this.#cost += KEY_COST;
+  }
+
+  /** Counts one entry of a page. */
+  returned(): void {
+    this.#cost += ENTRY_COST;
   }
 
   /** Counts one key that will be deleted. @throws Refusal if the limit is reached */
   remove(): void {
     this.#use("keys", this.#deletionKeys);
+    this.#cost += COMMAND_COST;
   }
 
   /** Reads and counts a value. @throws Refusal if the limit is reached */

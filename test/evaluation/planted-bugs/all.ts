@@ -17,6 +17,7 @@ import { RESTART_BUGS } from "./restart.ts";
 import { RIGHTS_BUGS } from "./rights.ts";
 import { ROOM_BUGS } from "./room.ts";
 import { SERVICE_BUGS } from "./service.ts";
+import { SHARE_BUGS } from "./shares.ts";
 import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
 import { STORAGE_BUGS } from "./storage.ts";
@@ -42,6 +43,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...RIGHTS_BUGS,
   ...TURN_BUGS,
   ...SERVICE_BUGS,
+  ...SHARE_BUGS,
   ...STORE_BUGS,
   ...SIMULATED_CLIENT_BUGS,
   ...SIMULATED_STORE_BUGS,

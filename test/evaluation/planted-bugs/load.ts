@@ -242,7 +242,7 @@ export const LOAD_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: INTAKE,
-        find: "if (this.#reads.size === 0 && this.#readsLeft > 0) {",
+        find: "if (this.#reads.size === 0 && this.#readsLeft > 0 && this.pauses.endUs(request.client) === null) {",
         replace: "if (this.#reads.size >= 0) {",
       },
     ],

@@ -1,4 +1,4 @@
-/** Who waits for large results that it was served (docs/protocol.md section 8, "Results"). */
+/** Who waits for large results that it was served (docs/protocol.md section 8, "Work and results"). */
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/bytes.ts";
 import { DEBT_MS_MAX, LATE_BATCHES, LATE_MS, RESULTS_FREE_COST, RESULTS_PACE } from "../../../protocol/limits.ts";
@@ -25,11 +25,11 @@ describe("debts for results", () => {
 
   it("a debtor waits until all that were served lately would have had as much, and longer for more", () => {
     const debts = new Debts();
-    debts.executed(batch([0, 1, 2], NO_COSTS, 0), 7_000_000);
+    debts.executed(batch([0, 1, 2, 3, 4], NO_COSTS, 0), 7_000_000);
     debts.executed(batch([0], greedy(COST), 10), 7_010_000);
-    expect(debts.paidUs(GREEDY)).toBe(7_010_000 + 300_000);
+    expect(debts.paidUs(GREEDY)).toBe(7_010_000 + 500_000);
     debts.executed(batch([0], greedy(COST), 20), 7_020_000);
-    expect(debts.paidUs(GREEDY)).toBe(7_010_000 + 600_000);
+    expect(debts.paidUs(GREEDY)).toBe(7_010_000 + 1_000_000);
     expect([OTHER, THIRD].map((client) => debts.paidUs(client))).toEqual(Array(2).fill(Number.NEGATIVE_INFINITY));
   });
 
@@ -44,7 +44,7 @@ describe("debts for results", () => {
   it("replicas that execute the same at other times let it wait for as long, however late one is", () => {
     const [early, late] = [new Debts(), new Debts()];
     for (let instance = 0; instance < 20; instance++) {
-      const executed = batch([0, 1], greedy(COST / 4), instance * 7);
+      const executed = batch([0, 1], greedy(COST / 8), instance * 7);
       early.executed(executed, instance * 7_000);
       late.executed(executed, 400_000 + instance * 100);
     }
@@ -67,21 +67,21 @@ describe("debts for results", () => {
       ...Array(LATE_BATCHES - 1 - count).fill([0]),
       ...Array(count).fill([1]),
     ];
-    expect(waitMs(mostly(31))).toBe(200);
-    expect(waitMs(mostly(LATE_BATCHES / 4))).toBe(200);
-    expect(waitMs(mostly(LATE_BATCHES / 8))).toBe(100);
-    expect(waitMs(mostly(1))).toBe(25);
+    expect(waitMs(mostly(31))).toBe(400);
+    expect(waitMs(mostly(LATE_BATCHES / 4))).toBe(400);
+    expect(waitMs(mostly(LATE_BATCHES / 8))).toBe(200);
+    expect(waitMs(mostly(1))).toBe(50);
     expect(waitMs([[1], ...Array(LATE_BATCHES).fill([0])])).toBe(0);
     expect(waitMs([[1], ...Array(4).fill([0])], LATE_MS / 4)).toBe(0);
-    expect(waitMs([[1], [2], [0]], LATE_MS / 4)).toBe(300);
+    expect(waitMs([[1], [2], [0]], LATE_MS / 4)).toBe(400);
   });
 
   it("what is paid is forgotten", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1], greedy(COST), 0), 0);
     for (const [atMs, none] of [
-      [199, false],
-      [200, true],
+      [399, false],
+      [400, true],
     ] as const) {
       debts.executed(batch([1], NO_COSTS, atMs), 1_000 * atMs);
       expect(debts.none).toBe(none);
@@ -92,7 +92,7 @@ describe("debts for results", () => {
     const debts = new Debts();
     for (let nowUs = 0; nowUs < 5_000_000; nowUs = debts.paidUs(GREEDY)) {
       debts.executed(batch([0, 1], greedy(COST), 10_000), nowUs);
-      expect(debts.paidUs(GREEDY)).toBe(nowUs + 200_000);
+      expect(debts.paidUs(GREEDY)).toBe(nowUs + 400_000);
     }
   });
 
@@ -116,7 +116,7 @@ describe("debts for results", () => {
 describe("the queue of a client that owes", () => {
   const LIMITS = { requestsMax: 100, bytesMax: 1_000_000, overheadBytes: 4, timestampMs: 0 };
   const ENVELOPE = new Uint8Array(10);
-  const paidUs = 1_000 * 200;
+  const paidUs = 1_000 * 400;
 
   /** The greedy one owes until `paidUs`, and has one more request waiting; so has the other when told so. */
   function indebted({ beside }: { beside: boolean }): RequestQueue {
@@ -150,7 +150,7 @@ describe("the queue of a client that owes", () => {
     const queue = indebted({ beside: false });
     expect(queue.lateness.oldestDueUs(1)).toBe(paidUs);
     expect(queue.lateness.neglectedSinceUs(1)).toBe(paidUs);
-    expect(queue.waitingSinceUs([requestOf(0, 5, 100)])).toBe(paidUs);
+    expect(queue.waitingSinceUs([requestOf(0, 5, 100)], paidUs)).toBe(paidUs);
     expect(queue.overdue(paidUs + 999, 1_000, 10)).toEqual([]);
     expect(queue.overdue(paidUs + 1_000, 1_000, 10)).toHaveLength(1);
   });
@@ -257,7 +257,7 @@ describe("the queue of a client that owes", () => {
     for (let sequence = 5; sequence < 55; sequence++) {
       const atUs = 1_000_000 * sequence;
       queue.decided([requestOf(0, sequence, 100)], atUs);
-      queue.executed(batch([0, 1], greedy(5 * COST), atUs / 1_000), atUs);
+      queue.executed(batch([0, 1], greedy(2.5 * COST), atUs / 1_000), atUs);
       expect(queue.lateness.oldestDueUs(1)).toBe(atUs + 1_000_000);
     }
   });

@@ -136,8 +136,9 @@ class Bench {
           lookup: () => null,
           query: (request) => {
             this.read.push(request.client);
-            return { result: new Uint8Array(this.resultBytes), revision: 1, cost: 0 };
+            return { result: new Uint8Array(this.resultBytes), revision: 1 };
           },
+          queryCost: 0,
           takes: () => true,
           history: null,
           rightsOf: () => null,

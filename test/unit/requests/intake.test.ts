@@ -48,6 +48,7 @@ function intakeOf(of: Cluster = cluster): { intake: Intake; authenticity: Authen
             ? { request, status: "OK", instance: 1, resultDigest: nodeCrypto.sha256(EMPTY), result: EMPTY }
             : null,
         query: () => null,
+        queryCost: 0,
         takes: () => true,
         history: null,
         rightsOf: () => null,

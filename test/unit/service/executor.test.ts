@@ -175,8 +175,9 @@ describe("query", () => {
   test("must be ordered if its commands cause too much work, although their results are small", () => {
     const laborious: Service = { load: () => {}, execute: () => EMPTY, query: () => EMPTY, queryCost: 600_000 };
     const { executor } = new Bench({ service: () => laborious });
-    expect(executor.query(request({ commands: [EMPTY, EMPTY] }))?.cost).toBe(1_200_000);
+    expect(executor.query(request({ commands: [EMPTY, EMPTY] }))).not.toBeNull();
     expect(executor.query(request({ commands: [EMPTY, EMPTY, EMPTY] }))).toBeNull();
+    expect(executor.queryCost).toBe(1_200_000);
   });
 });
 

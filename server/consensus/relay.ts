@@ -1,0 +1,91 @@
+/**
+ * Gets requests to the leader that their client could not send there (docs/protocol.md section 5, "Relay"). A request that the leader seems
+ * to have missed is forwarded to all members long before T. For a while, further requests of its session go to the leader as they arrive.
+ *
+ * Invariant: a mistake, such as after a pause of the leader, causes a bounded number of messages.
+ */
+import type { Digest } from "../../protocol/bytes.ts";
+import type { MessageOf } from "../../protocol/messages.ts";
+import type { PendingRequest } from "./client-queue.ts";
+import type { CoreContext } from "./context.ts";
+import type { Ordering } from "./ordering.ts";
+import type { Regency } from "./regency.ts";
+import type { RequestQueue } from "./request-queue.ts";
+
+/** A request is missed if it has been due for this part of T plus `MISSED_INSTANCES` times the duration of the last instance. */
+const MISSED_SHARE = 1 / 20;
+const MISSED_INSTANCES = 2;
+const RELAYED_US = 2_000_000;
+const SESSIONS_MAX = 256;
+/** Limits for the requests that are forwarded to all members in one tick. The last one may exceed the bytes. */
+const TICK_REQUESTS_MAX = 16;
+const TICK_BYTES_MAX = 256 * 1024;
+
+export class Relay {
+  readonly #context: CoreContext;
+  readonly #queue: RequestQueue;
+  readonly #regency: Regency;
+  readonly #ordering: Ordering;
+  /** For each session whose requests are relayed: until when. Sessions of two clients rarely share a number, and that does no harm. */
+  readonly #untilUs = new Map<number, number>();
+  #instanceUs = 0;
+
+  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, ordering: Ordering) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#regency = regency;
+    this.#ordering = ordering;
+  }
+
+  /** While this replica refuses requests, the leader has probably refused those that it does not propose. */
+  get #relays(): boolean {
+    return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self && !this.#queue.crowded;
+  }
+
+  decided(): void {
+    const { previous, executionUs } = this.#ordering.chain;
+    const proposal = previous?.ballot.proposal;
+    if (proposal) this.#instanceUs = this.#context.nowUs - proposal.sinceUs + executionUs;
+  }
+
+  /** A request has come from its client. */
+  arrived({ session, key }: PendingRequest["request"]): void {
+    const entry = this.#untilUs.has(session) ? this.#queue.find(key) : undefined;
+    if (entry && this.#relays) this.#toLeader(entry);
+  }
+
+  tick(): void {
+    const { nowUs, options } = this.#context;
+    for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
+    if (!this.#relays) return;
+    const missedUs = options.requestTimeoutMs * 1_000 * MISSED_SHARE + MISSED_INSTANCES * this.#instanceUs;
+    const sessions = new Set<number>();
+    let proposed: ReadonlySet<Digest> | null = null;
+    let bytes = 0;
+    for (const entry of this.#queue.lateness.waitingDueBefore(nowUs - missedUs)) {
+      const { session, digest } = entry.request;
+      proposed ??= new Set(this.#ordering.proposal?.candidate.batch.requests.map((request) => request.digest));
+      if (proposed.has(digest)) continue;
+      if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
+      if (entry.announcedUs !== null) continue;
+      if (sessions.has(session)) this.#toLeader(entry);
+      else if (sessions.size < TICK_REQUESTS_MAX && bytes < TICK_BYTES_MAX) {
+        sessions.add(session);
+        bytes += entry.request.bytes.length;
+        entry.announcedUs = nowUs;
+        this.#context.broadcast(this.#forward(entry));
+      }
+    }
+  }
+
+  #toLeader(entry: PendingRequest): void {
+    if (entry.relayedUs !== null) return;
+    entry.relayedUs = this.#context.nowUs;
+    this.#context.send(this.#ordering.chain.leader, this.#forward(entry));
+  }
+
+  #forward({ request, envelope }: PendingRequest): MessageOf<"FORWARD"> {
+    const { id: view } = this.#context.view;
+    return { type: "FORWARD", view, regency: this.#regency.number, request: request.bytes, envelope };
+  }
+}

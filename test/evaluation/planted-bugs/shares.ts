@@ -1,0 +1,82 @@
+/** Rules that keep one client from taking the service of others (docs/protocol.md sections 4.1, 5 and 8). */
+import type { Mutation } from "./mutation.ts";
+
+export const SHARE_BUGS: readonly Mutation[] = [
+  {
+    name: "ordered-work-is-free",
+    rule: "8: the work of ordered commands causes debts",
+    changes: [
+      {
+        file: "server/consensus/debts.ts",
+        find: "work && new Map(work)",
+        replace: "work && new Map<Digest, number>()",
+      },
+    ],
+    suite: "world",
+  },
+  {
+    name: "unordered-work-is-free",
+    rule: "8: a client pauses after a large read",
+    changes: [
+      {
+        file: "server/requests/read-pauses.ts",
+        find: "if (cost <= FREE_COST) return;",
+        replace: "if (cost >= 0) return;",
+      },
+    ],
+    suite: "world",
+  },
+  {
+    name: "everybody-waits-for-one-client",
+    rule: "4.1: one client gets little more time than clients usually need",
+    changes: [
+      {
+        file: "server/consensus/batching.ts",
+        find: "Math.min(this.#longestWaitUs, this.#waitForOneUs)",
+        replace: "this.#longestWaitUs",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/simulation/service.test.ts"],
+  },
+  {
+    name: "missed-requests-wait-for-the-timeout",
+    rule: "5: a request that the leader has missed is forwarded long before T",
+    changes: [{ file: "server/replica/core.ts", find: "this.#relay.tick();", replace: "" }],
+    suite: "unit",
+    tests: ["test/unit/simulation/service.test.ts"],
+  },
+  {
+    name: "requests-are-not-relayed",
+    rule: "5: further requests of such a session go to the leader as they arrive",
+    changes: [{ file: "server/replica/core.ts", find: "this.#relay.arrived(input.request);", replace: "" }],
+    suite: "unit",
+    tests: ["test/unit/simulation/service.test.ts"],
+  },
+  {
+    name: "leader-blamed-for-what-it-lacked",
+    rule: "5: the time in which the leader may have lacked a request does not make it slow",
+    changes: [
+      {
+        file: "server/consensus/lateness.ts",
+        find: "if (announcedUs === null) return relayedUs ?? arrivedUs;",
+        replace: "if (nowUs > 0) return arrivedUs;",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/simulation/service.test.ts"],
+  },
+  {
+    name: "lone-reader-pauses",
+    rule: "8: a client pauses only beside another one",
+    changes: [
+      {
+        file: "server/requests/read-pauses.ts",
+        find: "this.#last.client === client ? this.#before : this.#last",
+        replace: "this.#last",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/requests/read-pauses.test.ts"],
+  },
+];

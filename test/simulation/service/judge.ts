@@ -1,0 +1,133 @@
+/**
+ * Judges the service while a fault lasts (README, "What is promised"). Correct clients write as fast as they can, first in a healthy cluster
+ * and then beside faulty members, an odd client, or both. They must keep their share of the writes, and a correct leader its place.
+ */
+import { ROTATION_DEFAULT } from "../../../protocol/view.ts";
+import { Violation } from "../contract.ts";
+import { CALM } from "../network.ts";
+import { seeded } from "../random.ts";
+import { CalmWorld, SECOND_US } from "./calm-world.ts";
+import { FAILURES, MEMBER_FAULTS, type MemberFault, prepareFaulty } from "./faulty-members.ts";
+import { ODD_CLIENTS, ODD_ENDPOINT, type OddClientKind } from "./odd-clients.ts";
+import { chargeForWork } from "./work-time.ts";
+
+/** The share of their writes that correct clients keep beside faulty followers or an odd client, and beside both. */
+export const SHARES = { one: 0.7, both: 0.5 } as const;
+/** The share that a client keeps if it cannot reach the leader. */
+const CUT_OFF_SHARE = 0.5;
+/** A leader that has failed is replaced within this time. */
+const REPLACED_US = 3.5 * SECOND_US;
+const SERVICE_SALT = 0x5e71ce;
+const SERVICE_SEEDS = 0.05;
+
+export interface ServicePlan {
+  readonly seed: number;
+  readonly n: number;
+  readonly f: number;
+  readonly mode: "bft" | "cft";
+  readonly rotation: number;
+  /** The shortest delay of the network. */
+  readonly delayUs: number;
+  readonly sessions: number;
+  /** The faults of the last members, or of the first leader. */
+  readonly followers: readonly MemberFault[];
+  readonly leader: "silent" | "crashed" | null;
+  readonly client: OddClientKind | null;
+}
+
+export function isServiceSeed(seed: number): boolean {
+  return seeded(seed ^ SERVICE_SALT).chance(SERVICE_SEEDS);
+}
+
+export function drawServicePlan(seed: number): ServicePlan {
+  const random = seeded(seed);
+  const [n, f, mode] = random.chance(0.75)
+    ? ([4, 1, "bft"] as const)
+    : random.pick([[7, 2, "bft"] as const, [3, 1, "cft"] as const]);
+  const who = random.pick([
+    "followers",
+    "followers",
+    "followers",
+    "client",
+    "client",
+    "client",
+    "both",
+    "leader",
+  ] as const);
+  const faults = Object.keys(mode === "cft" ? FAILURES : MEMBER_FAULTS) as MemberFault[];
+  // Crash mode trusts the leader's word on requests, so wrong MACs deceive nobody.
+  const clients = (Object.keys(ODD_CLIENTS) as OddClientKind[]).filter(
+    (kind) => !(who === "both" && kind.includes("leader")) && !(mode === "cft" && kind === "deceives the leader"),
+  );
+  const client = who === "client" || who === "both" ? random.pick(clients) : null;
+  const forged = client === "deceives the leader" || client === "shows the leader its requests late";
+  return {
+    seed: random.below(2 ** 31),
+    n,
+    f,
+    mode,
+    rotation: mode === "bft" && who === "client" && !forged && random.chance(0.2) ? ROTATION_DEFAULT : 0,
+    delayUs: random.pick([1_000, 2_000, 4_000]),
+    sessions: 1 + random.below(2),
+    followers: who === "followers" || who === "both" ? Array.from({ length: f }, () => random.pick(faults)) : [],
+    leader: who === "leader" ? random.pick(["silent", "crashed"] as const) : null,
+    client,
+  };
+}
+
+export function kindsOfService({ followers, leader, client }: ServicePlan): string[] {
+  const faults = [...new Set(followers)].map((fault) => `follower: ${fault}`);
+  if (leader) faults.push(`leader: ${leader}`);
+  if (client) faults.push(`client that ${client}`);
+  return [
+    "level: 6 from the start",
+    "settings: of a release, service judged",
+    ...faults.map((fault) => `service beside a ${fault}`),
+  ];
+}
+
+export function serviceWorld(
+  { seed, n, f, mode, rotation, delayUs }: ServicePlan,
+  listener?: (line: string) => void,
+): CalmWorld {
+  const world = new CalmWorld({ seed, n, f, mode, rotation, ...(listener ? { listener } : {}) });
+  world.network.profile = { ...CALM, minUs: delayUs, meanUs: 200 };
+  return world;
+}
+
+/** Returns the share of the writes that remained. @throws Violation */
+export function judgeService(world: CalmWorld, plan: ServicePlan): Promise<number> {
+  const faults = plan.followers.map((fault, at) => [fault, plan.n - 1 - at] as const);
+  const faulty = [...faults, ...(plan.leader ? [[plan.leader, 0] as const] : [])].map(([fault, id]) => {
+    const machine = prepareFaulty(world, id);
+    return () => MEMBER_FAULTS[fault](machine, world);
+  });
+  return world.play(120, async () => {
+    const step = plan.client && (await ODD_CLIENTS[plan.client](world));
+    chargeForWork(world);
+    const endpoints = Array.from({ length: plan.sessions }, (_, at) => ODD_ENDPOINT + 1 + at);
+    const sessions = await Promise.all(endpoints.map((endpoint) => world.connect("correct", endpoint)));
+    const healthy = await world.writeRate(sessions, 0.7 * SECOND_US);
+    for (const begin of faulty) begin();
+    let steps = 0;
+    const repeat = async (): Promise<void> => {
+      for (; step; steps++) await step();
+    };
+    repeat().catch((error: unknown) => world.scheduler.fail(error));
+    // One change of the leader is allowed here: the next leader is careful (docs/protocol.md section 4, "Careful leaders").
+    const replaced = plan.leader !== null || plan.client === "deceives the leader";
+    if (replaced) await world.writeRate(sessions, plan.leader ? REPLACED_US : SECOND_US);
+    const seconds = plan.client === "shows the leader its requests late" ? 6 : 2.5;
+    const share = (await world.writeRate(sessions, seconds * SECOND_US)) / healthy;
+    const least = plan.client && plan.followers.length > 0 ? SHARES.both : SHARES.one;
+    const violation = (what: string): Violation =>
+      new Violation("service", `${what}: ${kindsOfService(plan).slice(2).join(", ")}`);
+    if (world.highestRegency > (replaced ? 1 : 0)) throw violation(`${world.highestRegency} changes of the leader`);
+    if (share < least) throw violation(`${share.toFixed(2)} of the writes remain`);
+    const own = steps / seconds / (healthy / plan.sessions);
+    if (plan.client === "cannot reach the leader" && own < CUT_OFF_SHARE)
+      throw violation(`it keeps ${own.toFixed(2)} of its writes`);
+    if (step && steps === 0) throw violation("the odd client is not served");
+    return share;
+  });
+}

@@ -1,0 +1,109 @@
+/** Clients that may do what they do, and would take the cluster for themselves if nothing stopped them. */
+import type { Kv } from "../../../client/kv.ts";
+import { op } from "../../../client/operations.ts";
+import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
+import { decodeClientFrame } from "../../../protocol/client-frames.ts";
+import { isRejection } from "../../../protocol/errors.ts";
+import { encodeStoreCommand } from "../../../protocol/store-commands.ts";
+import { altered } from "../altered-transport.ts";
+import { spoiled } from "../mallory.ts";
+import { provingTo } from "../strangers.ts";
+import type { CalmWorld } from "./calm-world.ts";
+
+/** Prepares what the client needs, and returns one step of what it does again and again. */
+type OddClient = (world: CalmWorld) => Promise<() => Promise<unknown>>;
+
+export const ODD_ENDPOINT = 0;
+const KEYS = 1_500;
+const RANGE = { from: utf8("a/"), to: utf8("a0"), revision: 0 };
+
+async function fill(kv: Kv<string>, keys: number): Promise<void> {
+  for (let from = 0; from < keys; from += 500) {
+    await kv
+      .txn()
+      .do(...Array.from({ length: 500 }, (_, at) => op.put(`a/${from + at}`, "")))
+      .commit();
+  }
+}
+
+function counts(times: number): Uint8Array {
+  const count = Uint8Array.from(encodeStoreCommand({ type: "count", ...RANGE }));
+  return Uint8Array.from(
+    encodeStoreCommand({ type: "txn", conditions: [], success: Array(times).fill(count), failure: [] }),
+  );
+}
+
+const reader =
+  (read: (kv: Kv<string>) => Promise<unknown>): OddClient =>
+  async (world) => {
+    const kv = await world.connect("odd", ODD_ENDPOINT);
+    await fill(kv, KEYS);
+    return () => read(kv);
+  };
+
+const PAGE = Uint8Array.from(
+  encodeStoreCommand({ type: "rangeAt", ...RANGE, limit: 0, keysOnly: true, reverse: false }),
+);
+
+export const ODD_CLIENTS = {
+  "counts, ordered": reader((kv) => kv.service.invokeOrderedHashed(counts(24))),
+  "counts, unordered": reader((kv) => kv.service.invokeUnorderedHashed(counts(24))),
+  "lists, ordered": reader((kv) => kv.service.invokeOrderedHashed(PAGE)),
+  "lists, unordered": reader((kv) => kv.service.invokeUnorderedHashed(PAGE)),
+  async "fills and deletes"(world) {
+    const kv = await world.connect("odd", ODD_ENDPOINT);
+    return () => fill(kv, 500).then(() => kv.deletePrefix("a/"));
+  },
+  /** The leader expects it back after each of its writes. */
+  async "writes now and then"(world) {
+    const kv = await world.connect("odd", ODD_ENDPOINT);
+    const rate = await world.writeRate([kv], 100_000);
+    const pauseUs = (world.scheduler.random.pick([0.5, 1, 2, 3]) * 1_000_000) / rate;
+    return () => kv.put("odd", "v").then(() => world.scheduler.sleep(pauseUs));
+  },
+  async "cannot reach the leader"(world) {
+    const endpoint = world.endpointOf(ODD_ENDPOINT);
+    world.network.block(
+      [
+        [endpoint, 0],
+        [0, endpoint],
+      ],
+      1_000,
+    );
+    const kv = await world.connect("odd", ODD_ENDPOINT);
+    return () => kv.put("odd", "v");
+  },
+  /** Each follower gets other requests, which only it can check. The leader gets them when they look overdue there. */
+  async "shows the leader its requests late"(world) {
+    const sessions = world.machines.slice(1).map(({ self }) => {
+      const transport = altered(world.transport(ODD_ENDPOINT), (frame, { id }) => {
+        const decoded = decodeClientFrame(frame);
+        if (isRejection(decoded) || decoded.type !== "REQUEST" || world.nowUs >= shownUs) return [frame];
+        return id === self ? [spoiled(decoded, (position) => position !== self)] : [];
+      });
+      return world.connect("odd", ODD_ENDPOINT, transport);
+    });
+    let shownUs = 0;
+    const connected = await Promise.all(sessions);
+    return () => {
+      shownUs = world.nowUs + 100_000;
+      return Promise.all(connected.map((kv) => kv.service.invokeOrdered(EMPTY, { onReply: () => undefined })));
+    };
+  },
+  /** A new identity each time, whose request only the leader can check. */
+  async "deceives the leader"(world) {
+    let count = 0;
+    return async () => {
+      const leader = world.machines[1]?.replica?.core.leader ?? 0;
+      const kv = await world.connect(
+        `odd ${count++}`,
+        ODD_ENDPOINT,
+        provingTo(new Set([leader]), world.transport(ODD_ENDPOINT)),
+      );
+      await kv.put("odd", "v", { timeoutMs: 200 }).catch(() => undefined);
+      await kv.close();
+    };
+  },
+} satisfies Record<string, OddClient>;
+
+export type OddClientKind = keyof typeof ODD_CLIENTS;

@@ -1,0 +1,51 @@
+/**
+ * Charges the machines of a world virtual time for what commands make them do. The times were measured on a real replica. Keys are counted
+ * where the store touches them, whatever the replica itself believes that they cost.
+ */
+import { Work } from "../../../server/service/store/work.ts";
+import type { Machine } from "../machine.ts";
+import type { World } from "../world.ts";
+
+const US = { look: 0.3, returned: 3, remove: 6, requestByte: 0.3, resultByte: 0.004 };
+/** The first bytes of a request cost nothing: the world has its own delays for ordinary requests. */
+const FREE_BYTES = 256;
+
+let keysUs = 0;
+for (const name of ["look", "returned", "remove"] as const) {
+  const count = Work.prototype[name];
+  Work.prototype[name] = function (this: Work): void {
+    keysUs += US[name];
+    count.call(this);
+  };
+}
+
+function charged<T>(machine: Machine, work: () => T, usOf: (result: T) => number): T {
+  keysUs = 0;
+  const result = work();
+  const us = keysUs + usOf(result);
+  if (us >= 10) machine.spend(us);
+  return result;
+}
+
+/** Holds for the processes that run now. */
+export function chargeForWork({ machines }: World): void {
+  for (const machine of machines) {
+    const { executor } = machine;
+    if (!executor) continue;
+    const [execute, query] = [executor.execute.bind(executor), executor.query.bind(executor)];
+    const usOf = (request: { bytes: Uint8Array }, result: Uint8Array | null | undefined): number =>
+      Math.max(0, request.bytes.length - FREE_BYTES) * US.requestByte + (result?.length ?? 0) * US.resultByte;
+    executor.execute = (batch, digest) =>
+      charged(
+        machine,
+        () => execute(batch, digest),
+        (replies) => replies.reduce((sum, { request, result }) => sum + usOf(request, result), 0),
+      );
+    executor.query = (request) =>
+      charged(
+        machine,
+        () => query(request),
+        (answer) => usOf(request, answer?.result),
+      );
+  }
+}

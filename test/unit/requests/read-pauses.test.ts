@@ -1,0 +1,59 @@
+/** Pauses after large reads (docs/protocol.md section 8, "Work and results"). */
+import { expect, it } from "vitest";
+import { ReadPauses } from "../../../server/requests/read-pauses.ts";
+
+const LARGE = 1_000_000;
+
+function replica() {
+  let nowUs = 1_000_000;
+  const pauses = new ReadPauses({ nowUs: () => nowUs });
+  return {
+    write: (client: string) => pauses.ordered([{ client }]),
+    wait(us: number) {
+      nowUs += us;
+    },
+    /** Returns the pause that follows. */
+    read(client: string, cost = LARGE, tookUs = 20_000) {
+      const sinceUs = nowUs;
+      nowUs += tookUs;
+      pauses.read(client, { cost, sinceUs });
+      return (pauses.endUs(client) ?? nowUs) - nowUs;
+    },
+  };
+}
+
+it("a client that is alone never pauses, whatever it writes and reads itself", () => {
+  const { write, read } = replica();
+  write("a");
+  expect([read("a", 1_000), read("a"), read("a")]).toEqual([0, 0, 0]);
+});
+
+it("beside a writer, it pauses for six times the duration of its read; beside one that wrote long ago, it does not", () => {
+  const { write, read, wait } = replica();
+  write("b");
+  write("a");
+  expect(read("a")).toBe(120_000);
+  wait(120_000);
+  expect(read("a")).toBe(0);
+});
+
+it("a small reader counts as another client, an equally large one does not", () => {
+  const { read } = replica();
+  expect([read("b"), read("a")]).toEqual([0, 0]);
+  read("c", 1_000, 10);
+  expect(read("a")).toBe(120_000);
+});
+
+it("a pause of the process during a read costs its client no more than the read can have taken", () => {
+  const { write, read } = replica();
+  write("b");
+  expect(read("a", 4_000, 500_000)).toBe(0);
+  write("b");
+  expect(read("a", 10_000, 500_000)).toBe(0);
+});
+
+it("short pauses add up", () => {
+  const { write, read } = replica();
+  write("b");
+  expect(Array.from({ length: 3 }, () => read("a", 5_000, 100))).toEqual([0, 1_200, 1_800]);
+});

@@ -1,0 +1,51 @@
+/** What commands cost beyond their requests (docs/protocol.md section 8, "Work and results"). */
+import { expect, it } from "vitest";
+import { EMPTY, utf8 } from "../../../../protocol/bytes.ts";
+import { uncountedCommands } from "../../../../protocol/command-count.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/levels.ts";
+import { COMMAND_COST, ENTRY_COST, KEY_COST, REQUEST_COMMANDS_MAX } from "../../../../protocol/limits.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { KvService } from "../../../../server/service/kv-service.ts";
+import { ReplicatedState, ServiceSpace } from "../../../../server/service/state.ts";
+
+const KEYS = 100;
+const ALL = { from: utf8("k"), to: utf8("l") };
+const PAGE = { ...ALL, limit: 0, keysOnly: true, reverse: false };
+const CONTEXT = { instance: 1, timestampMs: 1, client: "c", allRights: true, replyFull: false };
+const bytes = (command: StoreCommand) => Uint8Array.from(encodeStoreCommand(command));
+const put = (key: string) => bytes({ type: "put", key: utf8(key), value: EMPTY, ifRevision: null });
+const COMPARISON = { ...ALL, target: 3, relation: 0, number: 1, bytes: EMPTY };
+
+function filled(): KvService {
+  const service = new KvService(new ServiceSpace(new ReplicatedState({ get: () => undefined })), () => LEVEL_NEWEST);
+  service.beginBatch({ ...CONTEXT, requests: [] });
+  for (let key = 0; key < KEYS; key++) service.execute(put(`k${key}`), CONTEXT);
+  return service;
+}
+
+it.each<[string, StoreCommand, number]>([
+  ["looked at", { type: "count", ...ALL, revision: 0 }, KEY_COST],
+  ["compared", { type: "txn", conditions: [COMPARISON], success: [], failure: [] }, KEY_COST],
+  ["returned", { type: "rangeAt", ...PAGE, revision: 0 }, KEY_COST + ENTRY_COST],
+  ["returned by the first release's range", { type: "range", ...PAGE }, KEY_COST + ENTRY_COST],
+])("keys that are %s cost the same, ordered or not", (_, command, each) => {
+  const service = filled();
+  service.query(bytes(command));
+  expect(service.queryCost).toBe(KEYS * each);
+  service.execute(bytes(command), CONTEXT);
+  expect(service.executionCost).toBe(KEYS * each);
+});
+
+it("a deleted key costs as much as a command, and the next put costs nothing", () => {
+  const service = filled();
+  service.execute(bytes({ type: "deleteRange", ...ALL }), CONTEXT);
+  expect(service.executionCost).toBe(KEYS * (KEY_COST + COMMAND_COST));
+  service.execute(put("k"), CONTEXT);
+  expect(service.executionCost).toBe(0);
+});
+
+it("operations that the cost of a request leaves out are counted afterwards", () => {
+  const transaction = bytes({ type: "txn", conditions: [], success: Array(999).fill(put("k")), failure: [] });
+  expect(uncountedCommands([transaction])).toBe(0);
+  expect(uncountedCommands(Array(15).fill(transaction))).toBe(15_000 - REQUEST_COMMANDS_MAX);
+});
