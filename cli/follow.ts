@@ -8,7 +8,7 @@ import type { ChannelEvents, Transport } from "../client/ports.ts";
 import { QuorateError } from "../protocol/errors.ts";
 import type { ClusterChoice, Globals } from "./globals.ts";
 import type { Io } from "./io.ts";
-import { viewStoreOf } from "./session.ts";
+import { knownMembers, viewStoreOf } from "./session.ts";
 
 /** For at most this many milliseconds, `kv` looks for a replica that knows newer views. */
 const FOLLOW_MS = 2_000;
@@ -21,13 +21,14 @@ export async function followViews(globals: Globals, io: Io, cluster: ClusterChoi
   const { connect, newIdentity } = await import("../client/index.ts");
   const { wsTransport } = await import("../client/transport-ws.ts");
   const key = globals.identity ?? join(dirname(cluster.path), "client.key");
+  const members = await knownMembers(cluster);
   const nobody = new AbortController();
   try {
     const kv = await connect({
       cluster: cluster.file,
       identity: existsSync(key) ? key : newIdentity(),
       views: viewStoreOf(cluster),
-      transport: watched(io.network?.transport ?? wsTransport, cluster.file.members.length, () => nobody.abort()),
+      transport: watched(io.network?.transport ?? wsTransport, members.length, () => nobody.abort()),
       timeoutMs: FOLLOW_MS,
       consistency: "local",
       signal: nobody.signal,

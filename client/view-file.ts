@@ -2,9 +2,11 @@
  * A `ViewStore` that keeps the views in a file, for Node only. Each save writes a new file and renames it, so the file is always complete,
  * even if several processes write it.
  */
+
 import { randomBytes } from "node:crypto";
 import { readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { ADDRESSES_SUFFIX } from "../protocol/address-list.ts";
+import { VIEWS_SUFFIX } from "../protocol/view-chain.ts";
 import type { ViewStore } from "./view-follower.ts";
 
 /** The maximum size of a file that is read. It is enough for thousands of views. */
@@ -12,7 +14,7 @@ const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Returns the path of the file in which `kv` stores the views that it has verified, for this cluster file. */
 export function viewsBeside(clusterPath: string): string {
-  return `${clusterPath}.views`;
+  return `${clusterPath}${VIEWS_SUFFIX}`;
 }
 
 /** Returns the path of the file with the newest list of addresses for this cluster file. */

@@ -219,3 +219,6 @@ function proven(crypto: Crypto, chain: ViewChain, link: Link): ViewChain | null 
   if (!checks?.every((check) => isVerified(crypto, check))) return null;
   return chain.extended(crypto, link);
 }
+
+/** `kv` keeps the encoded chain in a file whose name is that of the cluster file with this suffix. */
+export const VIEWS_SUFFIX = ".views";

@@ -82,8 +82,8 @@ export interface View {
   /**
    * A replica that lost its journal asks all others how it may have voted, and needs this many answers. The replica itself counts as one of
    * the f faulty ones. So the others that answer include a correct member of every quorum in which it took part. The number is n-Q+f in
-   * bft. In cft it is n-Q+1: one member of each such quorum is enough, because no replica lies, and a replica that also lost its journal
-   * does not answer.
+   * bft. In cft, and if f is 0, it is n-Q+1: one member of each such quorum is enough, because no replica lies, and a replica that also lost
+   * its journal does not answer.
    */
   readonly rememberers: number;
   /**
@@ -177,7 +177,7 @@ export function viewOf(crypto: Crypto, options: ViewOptions): View {
     weakQuorum: weakQuorumOf({ f, mode }),
     blocking: n - quorumOf({ n, f, mode }) + 1,
     witnesses: mode === "bft" ? 2 * f + 1 : 1,
-    rememberers: n - quorumOf({ n, f, mode }) + (mode === "bft" ? f : 1),
+    rememberers: n - quorumOf({ n, f, mode }) + (mode === "bft" ? Math.max(f, 1) : 1),
     consulted: mode === "bft" ? n - quorumOf({ n, f, mode }) + f : n - f - 1,
     rootWitnesses: mode === "bft" ? f : 0,
     reachable: n - f,

@@ -6,6 +6,7 @@
  * other users can read is refused. A setting is taken from the first of these that has it: command line, environment (`QUORATE_LOG_LEVEL`,
  * `QUORATE_DATA_DIR`), file, default.
  */
+
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { parse as parseYaml, YAMLParseError } from "yaml";
@@ -24,6 +25,7 @@ import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BY
 import { parseJoinFile } from "../protocol/member-file.ts";
 import { settingFault } from "../protocol/setting-faults.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../protocol/view.ts";
+import { decodeChain, VIEWS_SUFFIX } from "../protocol/view-chain.ts";
 import { areErased } from "./ports/erase-keys.ts";
 
 export { prepareDirectory as prepareDataDirectory } from "../storage/leveldb.ts";
@@ -248,6 +250,15 @@ function readAddresses(file: string, genesis: View): KnownAddresses | null {
   );
   if (!isRejection(known)) return known;
   throw invalid(file, "no list of addresses that this cluster's administrators signed; copy it anew, or remove it");
+}
+
+/** The newest view that the files beside the cluster file prove. A running replica learns of views from the others instead. */
+export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConfig): View {
+  const file = `${clusterPath}${VIEWS_SUFFIX}`;
+  const listed = addresses?.chain.newest ?? cluster.view;
+  if (!existsSync(file)) return listed;
+  const chain = decodeChain(nodeCrypto, cluster.view, readConfigBytes(file, "the views that kv has followed"));
+  return isRejection(chain) || chain.newest.id < listed.id ? listed : chain.newest;
 }
 
 /** Returns the member that this replica is to become, from its join.json. Only a replica that is not in the cluster file needs this. */

@@ -7,9 +7,11 @@
  * - 1 when another start may succeed.
  * - 2 when an operator must change something before a start can succeed.
  */
+
 import { Command, CommanderError } from "commander";
 import { QuorateError } from "../protocol/errors.ts";
-import { loadServerConfig } from "./config.ts";
+import { memberOf } from "../protocol/view.ts";
+import { loadServerConfig, newestViewBeside } from "./config.ts";
 import { serve } from "./library.ts";
 import { checkCertificate } from "./network/certificate.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
@@ -73,10 +75,9 @@ function configProgram(): Command {
     .action(({ config: file }: { config: string }) => {
       const config = loadServerConfig(file);
       if (config.tls) checkCertificate(config.tls, Date.now());
-      const { view } = config.cluster;
-      process.stdout.write(
-        `${config.file} is valid: replica ${config.replica} of ${view.n}, f=${view.f}, data in ${config.dataDir}\n`,
-      );
+      const view = newestViewBeside(config);
+      const place = memberOf(view, config.replica) ? `of ${view.n}, f=${view.f}` : `(no member of view ${view.id})`;
+      process.stdout.write(`${config.file} is valid: replica ${config.replica} ${place}, data in ${config.dataDir}\n`);
     });
   return new Command("kv-server config").description("Looks at a configuration.").exitOverride().addCommand(validate);
 }

@@ -10,7 +10,7 @@ import type { BenchOptions } from "../commands/bench.ts";
 import { chooseCluster, type Globals } from "../globals.ts";
 import { type Io, writeOut } from "../io.ts";
 import { progressOn } from "../progress.ts";
-import { type BytesKv, newestFile, openKv } from "../session.ts";
+import { type BytesKv, knownView, newestFile, openKv } from "../session.ts";
 import { latencyHistogram, type Phase, type PhaseResult, runPhase } from "./closed-loop.ts";
 import { watchCluster } from "./cluster-watch.ts";
 import { CpuMeter, type CpuSnapshot, CpuTotal } from "./cpu.ts";
@@ -34,7 +34,6 @@ export interface BenchRun {
 export async function runBench(run: BenchRun): Promise<void> {
   const { globals, io, options, workload } = run;
   collectLessOften();
-  const cluster = clusterOf(nodeCrypto, chooseCluster(globals).file);
   const { clients, connections } = options;
   const orderedReads = options.orderedReads === true;
   const opened: BytesKv[] = [];
@@ -47,7 +46,11 @@ export async function runBench(run: BenchRun): Promise<void> {
       operationOn(opened[index % connections] as BytesKv, workload),
     );
     await prefill(opened[0] as BytesKv, workload);
-    if (options.limit) limit = await openFanOutLimit({ cluster, workload, clients, connections, orderedReads });
+    if (options.limit) {
+      const choice = chooseCluster(globals);
+      const cluster = { ...clusterOf(nodeCrypto, choice.file), view: await knownView(choice) };
+      limit = await openFanOutLimit({ cluster, workload, clients, connections, orderedReads });
+    }
     await measure(run, operations, limit);
   } finally {
     await Promise.all(opened.map((kv) => kv.close()));

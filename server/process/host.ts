@@ -16,6 +16,7 @@
  * 2. A damaged store is set aside before a new one is begun.
  * 3. A problem that the host cannot repair ends the process: a failed sync, a broken invariant, repeated damage.
  */
+
 import { type Digest, sameBytes } from "../../protocol/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/errors.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/identity.ts";
@@ -33,6 +34,7 @@ import type { Driver } from "../replica/driver.ts";
 import type { TransferProgress } from "../transfer/transfer.ts";
 import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import { Interruption } from "./interruption.ts";
+import { requireRememberers } from "./only-member.ts";
 import { closeFailed, Repairs } from "./repairs.ts";
 import { replicaStage } from "./replica-stage.ts";
 import { Rollback } from "./rollback.ts";
@@ -256,6 +258,8 @@ export class Host implements HostView {
   async #runStages(storage: Storage): Promise<Closing> {
     let next = await this.#firstStage(storage);
     while (next.type !== "close") {
+      const { journal } = storage;
+      await requireRememberers({ parts: this.#parts, views: this.#views, journal, interruption: this.#interruption });
       const ending = await (next.type === "transfer" ? this.#transfer(storage) : this.#replicate(storage, next.kept));
       this.#stage = { type: "opening" };
       // Normally, everything that the stage wrote is on disk now, also the record of a rollback. After a failure, or on a full disk, this
@@ -273,7 +277,7 @@ export class Host implements HostView {
    * is missing.
    */
   async #firstStage(storage: Storage): Promise<Next> {
-    const { cluster, self, found } = this.#parts;
+    const { found } = this.#parts;
     const { journal, state } = storage;
     this.#repairs.opened(storage.repairs);
     this.#lasting.keptHistory = await storage.keptHistory();
@@ -283,11 +287,6 @@ export class Host implements HostView {
     const unfounded = founded === "gone";
     if (unfounded && !this.#lasting.unfounded) this.#parts.logger.warn({}, UNFOUNDED);
     this.#lasting.unfounded = unfounded ? UNFOUNDED : null;
-    if (cluster.view.n === 1 && journal.summary.forgotten !== null) {
-      const why =
-        "the journal of the only replica is gone, and nobody else has its data; put the directory back as it was";
-      throw new QuorateError("STORAGE_UNFOUNDED", why, { replica: self });
-    }
     const outOfReach = state.applied.instance < journal.base.instance;
     return unfounded || outOfReach ? { type: "transfer" } : { type: "replica", kept: null };
   }

@@ -58,7 +58,7 @@ export async function foundOrigin(options: OriginOptions): Promise<"ready" | "in
   try {
     await foundFromSnapshot({ directory, cluster, crypto, staged });
   } catch (error) {
-    if (!isInvalid(error) || cluster.view.n === 1) throw error;
+    if (!isInvalid(error) || isAlone(cluster, storage)) throw error;
     if (!hasRun(storage)) throw withTodo(error);
     logger.warn({ error: String(error) }, "the snapshot is damaged here: the others are asked for the state");
     await staged.close();
@@ -68,6 +68,11 @@ export async function foundOrigin(options: OriginOptions): Promise<"ready" | "in
   await storage.install(null);
   logger.info({}, "the snapshot is verified and is the state of this replica");
   return "installed";
+}
+
+/** Whether the cluster is known to have one member. Without its journal, a replica cannot know whether the cluster has grown. */
+function isAlone({ view }: Cluster, { journal: { summary } }: Storage): boolean {
+  return view.n === 1 && summary.regency.view === 0 && summary.forgotten === null;
 }
 
 /** Adds to an error what the operator can do: copy the snapshot of another founder, or let the replica fetch the state of the others. */

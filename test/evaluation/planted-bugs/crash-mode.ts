@@ -118,7 +118,7 @@ export const CRASH_MODE_BUGS: readonly Mutation[] = [
   {
     name: "crash-mode-too-few-rememberers",
     rule: "4, crash mode: n-Q+1 others bound what a lost journal may have held",
-    changes: [{ file: VIEW, find: '(mode === "bft" ? f : 1),', replace: '(mode === "bft" ? f : 0),' }],
+    changes: [{ file: VIEW, find: "Math.max(f, 1) : 1),", replace: "Math.max(f, 1) : 0)," }],
     suite: "unit",
     tests: CONSENSUS_TEST,
   },

@@ -604,4 +604,24 @@ export const VIEW_BUGS: readonly Mutation[] = [
     redundant:
       "a root whose signature does not count is computed anew when a replica that fetches a state asks for one",
   },
+  {
+    name: "view-of-one-bounds-forgotten-votes",
+    rule: "4: no view bounds the votes that a replica has forgotten without an answer of another member",
+    changes: [{ file: "protocol/view.ts", find: "Math.max(f, 1) : 1),", replace: "f : 1)," }],
+    suite: "unit",
+    tests: TESTS.world,
+  },
+  {
+    name: "founding-view-refuses-a-lost-journal",
+    rule: "4: only the one member of the newest view cannot replace its journal",
+    changes: [
+      {
+        file: "server/process/only-member.ts",
+        find: "view.n === 1 && memberOf(view, self)",
+        replace: "parts.cluster.view.n === 1",
+      },
+    ],
+    suite: "unit",
+    tests: TESTS.world,
+  },
 ];

@@ -134,6 +134,49 @@ async function progresses({ world }: ReturnType<typeof worldOf>, seconds = 5): P
   expect(world.decided).toBeGreaterThanOrEqual(before + 5);
 }
 
+describe("7: the present view decides who may lose a disk", () => {
+  async function grown(options: Sizes & { readonly joining: number }): Promise<ReturnType<typeof worldOf>> {
+    const at = worldOf({ n: 1, ...options });
+    at.world.start();
+    await at.world.run({ untilUs: 3_000_000 });
+    for (let id = 1; id <= options.joining; id++) await changed(at, at.administrator.adding(id), 60);
+    if (options.joining === 3) await changed(at, { type: "setF", f: 1 });
+    await progresses(at, 20);
+    return at;
+  }
+
+  /** The replica reaches the newest view, and there it abstains in every instance in which it may have voted. */
+  async function losesItsDisk({ world }: ReturnType<typeof worldOf>, id: ReplicaId): Promise<Machine> {
+    const machine = world.machines[id] as Machine;
+    const { decided } = world;
+    machine.crash({ keep: "all", linger: false });
+    machine.disk.lose();
+    machine.start();
+    const heard = (): boolean => machine.replica?.core.state.view === world.view.id && machine.replica.core.state.heard;
+    await world.run({ untilUs: world.nowUs + 60 * SECOND_US, done: heard });
+    expect(heard(), world.standing(machine)).toBe(true);
+    expect(machine.replica?.core.forgotten?.until).toBeGreaterThanOrEqual(decided);
+    return machine;
+  }
+
+  const CASES = (["bft", "cft"] as const).flatMap((mode) =>
+    [16, 1_000].flatMap((checkpointPeriod) => [0, 1].map((id) => ({ mode, checkpointPeriod, id }))),
+  );
+
+  it.each(CASES)("from one to four: %o votes again", async ({ id, ...sizes }) => {
+    const at = await grown({ ...sizes, joining: 3 });
+    const machine = await losesItsDisk(at, id);
+    const votes = (): boolean => machine.replica?.core.state.forgotten === false;
+    await at.world.run({ untilUs: at.world.nowUs + 20 * SECOND_US, done: votes });
+    at.world.machines[2]?.crash({ keep: "all", linger: false });
+    await progresses(at, 30);
+  });
+
+  it.each(CASES)("from one to two: %o takes no bound from the view of one", async ({ id, ...sizes }) => {
+    await losesItsDisk(await grown({ ...sizes, joining: 1 }), id);
+  });
+});
+
 describe("7: views change under load", () => {
   it("a member's address changes: everybody is in the next view, and it goes on", async () => {
     const at = worldOf();

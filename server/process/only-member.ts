@@ -1,0 +1,43 @@
+/**
+ * The only member of a view cannot replace a lost journal, because nobody else remembers its votes (docs/protocol.md section 4, "Lost
+ * journal"). But the view links may have been lost with the journal, and the cluster may have grown since. Its members then bring the links.
+ */
+import { QuorateError } from "../../protocol/errors.ts";
+import { memberOf } from "../../protocol/view.ts";
+import type { Storage } from "../../storage/contract.ts";
+import type { Views } from "../membership/views.ts";
+import type { HostParts } from "./host-contract.ts";
+import type { Interruption } from "./interruption.ts";
+import { fetchLinks } from "./link-search.ts";
+
+/** Several times the longest pause between two attempts of a member to connect. */
+const LATER_VIEW_US = 10_000_000;
+
+const ALONE =
+  "the journal of the only replica is gone, and nobody else has its data; put the directory back as it was, or, if the cluster has more members by now, start them first";
+
+/** @throws QuorateError STORAGE_UNFOUNDED if this replica has lost its journal and is the only member of the newest view */
+export async function requireRememberers(options: {
+  readonly parts: HostParts;
+  readonly views: Views;
+  readonly journal: Storage["journal"];
+  readonly interruption: Interruption;
+}): Promise<void> {
+  const { parts, views, journal, interruption } = options;
+  const { self, openLinks, clock, logger } = parts;
+  for (let view = views.chain.newest; view.n === 1 && memberOf(view, self); view = views.chain.newest) {
+    const { forgotten } = journal.summary;
+    if (!forgotten) return;
+    if (forgotten.until !== null && forgotten.until < views.chain.firstInstanceOf(view.id)) {
+      // The forgotten votes belong to earlier views; a crash came before this record.
+      await journal.append([{ type: "remembered" }]);
+      return;
+    }
+    logger.warn({ view: view.id }, "the journal of the only member is gone: waiting for members of a later view");
+    const cancel = clock.at(clock.nowUs() + LATER_VIEW_US, () => interruption.now());
+    const asked = { openLinks, clock, views, view, upTo: view.id + 1 };
+    const later = await interruption.during((interrupted) => fetchLinks({ ...asked, interrupted })).finally(cancel);
+    if (interruption.stopped) return;
+    if (!later) throw new QuorateError("STORAGE_UNFOUNDED", ALONE, { replica: self });
+  }
+}
