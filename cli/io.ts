@@ -16,8 +16,8 @@ export interface InputStream extends Readable {
 
 export interface Io {
   readonly stdin: InputStream;
-  /** Returns true if standard input is certainly meant for this command (own-input.ts). */
-  readonly ownsStdin: () => boolean;
+  /** True if another program is certainly reading standard input, too (shared-input.ts). */
+  readonly sharesStdin: () => boolean;
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;

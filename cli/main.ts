@@ -6,8 +6,8 @@ import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { DIAL_EACH_ADDRESS } from "../protocol/dialling.ts";
 import { exactArguments } from "./exact-arguments.ts";
 import { EXIT } from "./exit.ts";
-import { isOwnInput } from "./own-input.ts";
 import { run } from "./program.ts";
+import { isPartlyRead } from "./shared-input.ts";
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code === "EPIPE") process.exit(EXIT.OK);
@@ -18,7 +18,7 @@ process.stderr.on("error", () => {});
 
 setDefaultAutoSelectFamilyAttemptTimeout(DIAL_EACH_ADDRESS.autoSelectFamilyAttemptTimeout);
 const { stdin, stdout, stderr, env } = process;
-void run(exactArguments(process.argv.slice(2)), { stdin, ownsStdin: isOwnInput, stdout, stderr, env }).then(
+void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRead, stdout, stderr, env }).then(
   (exitCode) => stdout.write("", () => process.exit(exitCode)),
 );
 

@@ -1,7 +1,6 @@
 /**
- * Finds the VALUE of a command: the argument itself, `@file`, or stdin for `-`. Without an argument, stdin is read only if it is certainly
- * meant for this command (own-input.ts). Otherwise there would be a problem in a shell loop that reads a list: if a value in the list is
- * empty, the command would read the rest of the list.
+ * Finds the VALUE of a command: the argument itself, `@file`, or stdin for `-` and for no argument. The exception is a shell loop that reads
+ * its list from a file: if a value in the list is empty, the command would read the rest of the list.
  */
 import { createReadStream } from "node:fs";
 import { QuorateError } from "../protocol/errors.ts";
@@ -16,7 +15,7 @@ const MISSING = "VALUE is missing: write a value, '' for an empty value, or - to
 
 /** @throws QuorateError VALUE_TOO_LARGE; CommandExit (usage) when there is no value, or its file cannot be read */
 export async function readValue(argument: string | undefined, io: Io, form: ArgumentForm = {}): Promise<Uint8Array> {
-  if (argument === undefined && !io.ownsStdin()) throw usageError(MISSING);
+  if (argument === undefined && io.sharesStdin()) throw usageError(MISSING);
   if (argument === undefined || argument === "-") {
     if (io.stdin.isTTY) io.stderr.write("kv: reading the value from the terminal; end it with Ctrl-D\n");
     return notTooLarge(await readAll(io.stdin, VALUE_BYTES_MAX), "the value on stdin");

@@ -3,18 +3,21 @@
  * each answer, unless a read asks for `consistency: "local"`. For a missing key, a read returns `null`. Every failure is a `QuorateError`
  * with a code.
  */
+
 import { decoded, isRejection, QuorateError } from "../protocol/errors.ts";
 import { decodeStoreResult } from "../protocol/store-commands.ts";
 import type { View } from "../protocol/view.ts";
 import { conditionOf, numberOf, readRevisionOf } from "./arguments.ts";
+import { systemClock } from "./clock.ts";
 import type { Codec } from "./codecs.ts";
-import type { Commands } from "./commands.ts";
+import { Commands, type CommandsOptions } from "./commands.ts";
 import type { RequestId } from "./errors.ts";
 import { entryAtOf, getAtCommand, getMany, historyStateOf, versionsOf } from "./history.ts";
 import { checkCall } from "./kv-options.ts";
 import type {
   CallOptions,
   CasOptions,
+  Consistency,
   Deleted,
   DeleteOptions,
   Entry,
@@ -31,12 +34,12 @@ import type {
   WriteOptions,
   Written,
 } from "./kv-types.ts";
-import type { Lease, Leases } from "./leases.ts";
+import { type Lease, Leases } from "./leases.ts";
 import { elect, type Leadership, type Lock, type LockOptions, leaderOf, lock } from "./lock.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "./ranges.ts";
 import type { ReplicaState } from "./replicas.ts";
 import { deletedOf, refusal, swapOf, writtenOf } from "./results.ts";
-import { foundOf, type Scope } from "./scope.ts";
+import { foundOf, Scope } from "./scope.ts";
 import type { ServiceProxy } from "./service-proxy.ts";
 import type {
   CountOptions,
@@ -59,6 +62,25 @@ export interface KvParts<T> {
   readonly scope: Scope<T>;
 }
 
+/** How a `Kv` reads, unless a call says otherwise. */
+export interface KvDefaults {
+  /** True if all reads are ordered requests, like writes. */
+  readonly orderedReads: boolean;
+  /** See the option `consistency` of `connect`. */
+  readonly consistency: Consistency;
+}
+
+const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new Uint8Array(lengthBytes));
+
+export function partsOf<T>(
+  service: ServiceProxy,
+  codec: Codec<T>,
+  options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
+): KvParts<T> {
+  const commands = new Commands(service, options);
+  return { commands, leases: new Leases(commands, options.random), scope: new Scope(codec) };
+}
+
 /**
  * A connection to a cluster, with a codec for its values. Calls may run concurrently. Calls that are issued in one turn of the event loop
  * are sent in one request, and they may be executed in any order.
@@ -78,8 +100,13 @@ export class Kv<T> implements AsyncDisposable {
   readonly service: ServiceProxy;
   readonly #parts: KvParts<T>;
 
-  /** @internal Use `connect()`. */
-  constructor(parts: KvParts<T>) {
+  /** Makes a `Kv` on a connection that `connectService` has opened. Most programs use `connect()`. */
+  constructor(service: ServiceProxy, codec: Codec<T>, defaults: KvDefaults);
+  /** @internal */
+  constructor(parts: KvParts<T>);
+  constructor(...given: [KvParts<T>] | [ServiceProxy, Codec<T>, KvDefaults]) {
+    const parts =
+      given.length === 1 ? given[0] : partsOf(given[0], given[1], { ...given[2], clock: systemClock(), random });
     this.service = parts.commands.service;
     this.#parts = parts;
   }

@@ -10,13 +10,10 @@ import type { Identity } from "../protocol/identity.ts";
 import { timeoutOf } from "./arguments.ts";
 import { systemClock } from "./clock.ts";
 import { type Codec, utf8 } from "./codecs.ts";
-import { Commands } from "./commands.ts";
 import type { Known } from "./known-options.ts";
-import { Kv } from "./kv.ts";
+import { Kv, partsOf } from "./kv.ts";
 import type { Consistency } from "./kv-types.ts";
-import { Leases } from "./leases.ts";
 import type { Clock, Transport } from "./ports.ts";
-import { Scope } from "./scope.ts";
 import { ServiceProxy } from "./service-proxy.ts";
 import { Session } from "./session.ts";
 import { SessionNumbers } from "./session-numbers.ts";
@@ -121,7 +118,6 @@ export async function open<T>(options: ConnectionOptions<T> & Ends): Promise<Kv<
   }
   const codec = options.codec ?? (utf8 as Codec<unknown> as Codec<T>);
   const clock = options.clock ?? systemClock();
-  const commands = new Commands(await openService({ ...options, clock }), { clock, orderedReads, consistency });
-  const leases = new Leases(commands, (lengthBytes) => options.crypto.random(lengthBytes));
-  return new Kv({ commands, leases, scope: new Scope(codec) });
+  const random = (lengthBytes: number): Uint8Array => options.crypto.random(lengthBytes);
+  return new Kv(partsOf(await openService({ ...options, clock }), codec, { clock, random, orderedReads, consistency }));
 }

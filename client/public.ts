@@ -9,7 +9,7 @@ export { bytes, type Codec, json, type StandardSchema, utf8 } from "./codecs.ts"
 export type { ConnectionFault } from "./connection.ts";
 export { ConflictError, type ErrorCode, QuorateError, type RequestId, UnknownOutcomeError } from "./errors.ts";
 export { identityFromKeyFile } from "./key-text.ts";
-export { Kv } from "./kv.ts";
+export { Kv, type KvDefaults } from "./kv.ts";
 export type * from "./kv-types.ts";
 export { Lease } from "./leases.ts";
 export { Leadership, Lock, type LockOptions } from "./lock.ts";

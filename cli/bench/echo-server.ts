@@ -1,26 +1,32 @@
 /**
  * An echo process, which replaces a replica when `kv bench` measures the fan-out limit (the throughput without consensus). It behaves like
- * a replica's gateway, but it answers every request immediately with a reply of the right size. It uses no consensus, no MAC and no disk.
+ * a replica's gateway, but it answers every request immediately with a reply of the right size. It encrypts, but uses no consensus and no disk.
  * Arguments: replica id, bytes of one result. The process ends when its stdin ends.
  */
+import { hex } from "../../protocol/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { openUnauthenticatedGateway } from "../../server/network/gateway.ts";
+import { newIdentity, publicKeysBytes } from "../../protocol/identity.ts";
+import { openGateway } from "../../server/network/gateway.ts";
 import { ECHO_CLUSTER, echoReplies } from "./echo-replies.ts";
 
 const [replica = 0, resultBytes = 0] = process.argv.slice(2).map(Number);
 const replyTo = echoReplies(replica, resultBytes);
-const gateway = await openUnauthenticatedGateway({
+const identity = newIdentity(nodeCrypto);
+const gateway = await openGateway({
   crypto: nodeCrypto,
+  identity,
   cluster: ECHO_CLUSTER,
   view: 0,
   replica,
   listen: { host: "127.0.0.1", port: 0 },
   events: {
     admit: () => true,
+    // The HELLO offers encryption together with the time.
+    timeMs: () => Date.now(),
     onRequest: (connection, envelope, request) => connection.send(replyTo(envelope, request)),
     onClosed: () => {},
     onFault: () => {},
   },
 });
 process.stdin.on("end", () => process.exit(0)).resume();
-process.stdout.write(`port ${gateway.port}\n`);
+process.stdout.write(`port ${gateway.port} keys ${hex(publicKeysBytes(identity))}\n`);

@@ -2,13 +2,16 @@
  * Measures the fan-out limit: the throughput without consensus. An echo process, which answers every request immediately, replaces each
  * replica. The numbers of clients and of connections are the same as in the benchmark.
  */
+
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { systemClock } from "../../client/clock.ts";
 import { wsTransport } from "../../client/transport-ws.ts";
+import { fromHex } from "../../protocol/bytes.ts";
 import type { Cluster } from "../../protocol/cluster.ts";
 import { encodeCommand } from "../../protocol/commands.ts";
 import { assert, QuorateError } from "../../protocol/errors.ts";
+import { type PublicKeys, publicKeysFrom } from "../../protocol/identity.ts";
 import { programCommand, siblingProgram } from "../local/replica-process.ts";
 import { EchoClient } from "./echo-client.ts";
 import { ECHO_CLUSTER } from "./echo-replies.ts";
@@ -24,6 +27,7 @@ export interface FanOutLimit {
 
 interface EchoProcess {
   readonly port: number;
+  readonly keys: PublicKeys;
   stop(): Promise<void>;
 }
 
@@ -76,14 +80,15 @@ async function allComplete(clients: readonly EchoClient[]): Promise<void> {
   }
 }
 
-/** Returns a copy of the cluster in which each member has the address of an echo process. */
+/** Returns a copy of the cluster in which each member has the address and the keys of an echo process. */
 function echoClusterOf(cluster: Cluster, processes: readonly EchoProcess[]): Cluster {
   const members = cluster.view.members.map((member, position) => ({
     ...member,
+    ...processes[position]?.keys,
     host: "127.0.0.1",
     clientPort: processes[position]?.port ?? 0,
   }));
-  return { ...cluster, id: ECHO_CLUSTER, view: { ...cluster.view, cluster: ECHO_CLUSTER, members } };
+  return { ...cluster, id: ECHO_CLUSTER, view: { ...cluster.view, id: 0, cluster: ECHO_CLUSTER, members } };
 }
 
 function startEcho(replica: number, resultBytes: number): Promise<EchoProcess> {
@@ -104,8 +109,8 @@ function startEcho(replica: number, resultBytes: number): Promise<EchoProcess> {
     const failed = (): void => reject(new QuorateError("QUORUM_UNAVAILABLE", "an echo process did not start"));
     void exited.then(failed);
     createInterface({ input: child.stdout }).once("line", (line) => {
-      const port = Number(/^port (\d+)$/.exec(line)?.[1] ?? 0);
-      if (port > 0) return resolve({ port, stop });
+      const [, port, keys] = /^port (\d+) keys ([0-9a-f]{128})$/.exec(line) ?? [];
+      if (port && keys) return resolve({ port: Number(port), keys: publicKeysFrom(fromHex(keys)), stop });
       child.kill("SIGKILL");
       failed();
     });

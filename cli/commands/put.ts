@@ -15,8 +15,8 @@ import { printable, tableText } from "../text.ts";
 import { readValue } from "../value-input.ts";
 
 const VALUE_NOTE =
-  "VALUE is text, @FILE for the content of a file, or - for stdin. Without VALUE the command reads stdin if no other program can need\n" +
-  "it, as in date | kv put now. In a loop that reads its list from stdin, a missing VALUE is an error.";
+  "VALUE is text, @FILE for the content of a file, or - for stdin. Without VALUE the command reads stdin, as in date | kv put now,\n" +
+  "unless that is a file which a loop is reading. In scripts, put quotes around a VALUE that may be empty.";
 
 export interface PutOptions extends ArgumentForm {
   readonly ifRevision?: bigint;
@@ -52,7 +52,7 @@ export function putCommand(io: Io): Command {
         json: '{"key","revision":"12","createRevision":"12","version":1}; keyBase64 for bytes that are not UTF-8',
         examples: [
           "kv put greeting hello",
-          "date | kv put now -",
+          "date | kv put now",
           "kv put readme @README.md --if-absent",
           "kv put worker/7 ready --lease 00000000075bcd15",
         ],

@@ -5,11 +5,10 @@
  */
 import type { Digest } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { clientIdOf, type Identity, publicKeysFrom } from "../../protocol/identity.ts";
+import type { Identity } from "../../protocol/identity.ts";
 import type { GatewayServer, GatewayServerOptions } from "./carrier.ts";
 import type { Pem } from "./certificate.ts";
 import {
-  type Authenticate,
   authenticator,
   type ClientSession,
   ClientSessions,
@@ -24,8 +23,9 @@ import type { ListenAddress } from "./listening.ts";
 import { socketBudget } from "./socket-budget.ts";
 import { type Implementation, uwsFor } from "./uws.ts";
 
-export interface UnauthenticatedGatewayOptions {
+export interface GatewayOptions {
   readonly crypto: Crypto;
+  readonly identity: Identity;
   readonly cluster: Digest;
   /** The id of the view that HELLO names. This is the view in which the replica was when the gateway opened. */
   readonly view: number;
@@ -49,40 +49,18 @@ export interface UnauthenticatedGatewayOptions {
   readonly thread?: { readonly failed: (error: Error) => void };
 }
 
-export interface GatewayOptions extends UnauthenticatedGatewayOptions {
-  readonly identity: Identity;
-}
-
 /**
  * Opens the gateway of a replica. The gateway accepts the AUTH of a client only if the client proves its keys, and if `events.admit` or
  * `events.administers` accepts the client.
  * @throws QuorateError PORT_IN_USE, CONFIG_INVALID; Error if `implementation` is "uws", and uWebSockets.js cannot be loaded on this machine
  */
-export function openGateway(options: GatewayOptions): Promise<Gateway> {
-  const { crypto, cluster, replica, identity, events } = options;
+export async function openGateway(options: GatewayOptions): Promise<Gateway> {
+  const { crypto, cluster, replica, identity, view, events, listen, socketsMax = socketBudget().clients } = options;
   const admit = (client: Digest): boolean => events.admit(client);
   const administers = (signKey: Uint8Array): boolean => events.administers?.(signKey) ?? false;
-  return open(options, authenticator({ crypto, cluster, replica, identity, admit, administers }), identity);
-}
-
-/**
- * Opens the same gateway as `openGateway`, but this one accepts every AUTH. `kv bench` uses it in processes that answer without consensus,
- * to measure the throughput that is possible then. No setting makes a replica call this function, and a replica must never call it.
- * @throws QuorateError PORT_IN_USE, CONFIG_INVALID; Error if `implementation` is "uws", and uWebSockets.js cannot be loaded on this machine
- */
-export function openUnauthenticatedGateway(options: UnauthenticatedGatewayOptions): Promise<Gateway> {
-  return open(options, (auth) => ({ client: clientIdOf(options.crypto, publicKeysFrom(auth.keys)) }));
-}
-
-async function open(
-  options: UnauthenticatedGatewayOptions,
-  authenticate: Authenticate,
-  identity?: Identity,
-): Promise<Gateway> {
-  const { crypto, cluster, replica, view, events, listen, socketsMax = socketBudget().clients } = options;
+  const authenticate = authenticator({ crypto, cluster, replica, identity, admit, administers });
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
-  const common = { crypto, cluster, replica, view, authenticate, events, limits };
-  const sessions = new ClientSessions(identity ? { ...common, identity } : common);
+  const sessions = new ClientSessions({ crypto, cluster, replica, view, authenticate, events, limits, identity });
   const setting = `clientPort of replica ${replica}`;
   try {
     const server = await openServer({ sessions, listen, setting, socketsMax }, options);
@@ -111,7 +89,7 @@ async function open(
 
 async function openServer(
   server: GatewayServerOptions<ClientSession>,
-  { implementation = "auto", tls, thread }: UnauthenticatedGatewayOptions,
+  { implementation = "auto", tls, thread }: GatewayOptions,
 ): Promise<GatewayServer> {
   const uws = tls ? null : await uwsFor(implementation);
   if (thread) return await openThreadServer({ ...server, ...thread, implementation: uws ? "uws" : "ws", tls });

@@ -51,8 +51,8 @@ export interface ExecutionContext {
   readonly timestampMs: number;
   /** The id of the client that sent the command. */
   readonly client: Digest;
-  /** True if the client may read and write all keys. */
-  readonly allRights: boolean;
+  /** True if the client may read and write all keys. The library always sets it; in a context of your own, absent means false. */
+  readonly allRights?: boolean;
   /** The client may read the keys that begin with one of these prefixes (latin1). If this is missing, it may read all keys. */
   readonly readPrefixes?: readonly string[] | undefined;
   /**
@@ -129,6 +129,8 @@ export interface Service {
    * @throws Malformed
    */
   loadNamed?(name: string, value: Uint8Array): void;
+  /** Only for the key-value service: the library calls this first, with the function that it has also given to the factory. */
+  followLevel?(level: () => number): void;
   /**
    * Tells a service how many of its old changes it must keep. These old changes are the *history* of the service. The library calls this
    * before the first batch, and when administrators change the amount.
@@ -196,6 +198,7 @@ export interface Service {
 /**
  * Creates a service that works on the given state. The library calls this function at each start of a replica, and for each state that the
  * replica verifies. The created services must not share data. `level()` is the level in force (docs/protocol.md section 9). The behaviour
- * of a service may depend on the level, because the level changes at the same instance on every replica.
+ * of a service may depend on the level, because the level changes at the same instance on every replica. The library always
+ * passes `level`. It is a rest parameter so that a program may call a factory with the state alone.
  */
-export type ServiceFactory = (state: ServiceState, level: () => number) => Service;
+export type ServiceFactory = (state: ServiceState, ...level: (() => number)[]) => Service;

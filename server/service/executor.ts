@@ -151,6 +151,7 @@ export class Executor {
     });
     this.#grants = new Grants({ crypto, clients: options.clients, maxClients: () => this.#limit.inForce, level });
     this.#service = options.service(new ServiceSpace(this.#state), level);
+    this.#service.followLevel?.(level);
     this.#retention = new HistoryRetention(this.#service);
     this.#applied = options.applied;
     this.#takenInstance = options.applied.instance;

@@ -80,7 +80,9 @@ const NOT_PERMITTED = new Uint8Array(
  * `beginBatch` and `endBatch`.
  */
 export class KvService implements Service {
-  readonly #level: () => number;
+  /** Where the level comes from; null means level 0. */
+  #levelSource: (() => number) | null;
+  readonly #level = (): number => this.#levelSource?.() ?? 0;
   readonly #store: KvStore;
   /** Executes the commands that exist only from level 2 on. */
   readonly #further: FurtherCommands;
@@ -93,11 +95,21 @@ export class KvService implements Service {
   /** The cost of the work of the last command. */
   #cost = 0;
 
-  constructor(state: ServiceState, level: () => number) {
-    this.#level = level;
+  /**
+   * Without `level`, the service follows the level of the cluster if a replica runs it directly. Inside another service, or on a state of
+   * your own, it then stays at level 0, which needs only `load`, `execute` and `query`.
+   */
+  constructor(state: ServiceState, level?: () => number) {
+    this.#levelSource = level ?? null;
     this.#answers = new ValueCache(state.cacheBytesMax ?? ANSWERS_BYTES_MAX);
-    this.#store = new KvStore({ state, level, written: (key) => this.#answers.delete(key) });
-    this.#further = new FurtherCommands(this.#store, level);
+    this.#store = new KvStore({ state, level: this.#level, written: (key) => this.#answers.delete(key) });
+    this.#further = new FurtherCommands(this.#store, this.#level);
+  }
+
+  followLevel(level: () => number): void {
+    // Later levels need these two calls, and a subclass that has its own may not pass them on.
+    const { beginBatch, endBatch } = KvService.prototype;
+    if (this.beginBatch === beginBatch && this.endBatch === endBatch) this.#levelSource ??= level;
   }
 
   readonly accessRules: AccessRules = {

@@ -12,9 +12,9 @@ beforeAll(() => {
   const source = (path: string): string => JSON.stringify(new URL(`../../../cli/${path}`, import.meta.url).pathname);
   const contents = `
     import { argumentBytes, exactArguments } from ${source("exact-arguments.ts")};
-    import { isOwnInput } from ${source("own-input.ts")};
+    import { isPartlyRead } from ${source("shared-input.ts")};
     const shown = exactArguments(process.argv.slice(2)).map((text) => Buffer.from(argumentBytes(text)).toString("hex"));
-    console.log(isOwnInput() ? "own" : "shared", ...shown);`;
+    console.log(isPartlyRead() ? "shared" : "own", ...shown);`;
   const { outputFiles } = buildSync({
     stdin: { contents, resolveDir: folder.path },
     bundle: true,
@@ -44,16 +44,16 @@ describe.skipIf(process.platform !== "linux")("standard input", () => {
     ["a text in the script", "look <<<text"],
     ["a pipe through programs that only start another one", "date | timeout 9 look; date | node npx-cli.js"],
     ["a pipe within a loop", "while read -r k; do date | look; done <list"],
+    ["a pipe or a file through a script", "date | bash -c 'look; true'; bash -c 'look; true' <list"],
+    ["a pipe that a loop reads, which looks the same", "cat list | while read -r k; do look; done"],
+    ["nothing", "look </dev/null; look <&-"],
   ])("%s is meant for the command", (_, script) => {
     expect(new Set(shell(script).split("\n"))).toEqual(new Set(["own"]));
   });
 
   test.each([
-    ["the list that a loop reads, from a pipe", "cat list | while read -r k; do look; done"],
     ["the list that a loop reads, from a file", "while read -r k; do look; done <list"],
-    ["the same through npx", "cat list | while read -r k; do node npx-cli.js; done"],
-    ["nothing", "look </dev/null; look <&-"],
-    ["what a script was given", "look; true"],
+    ["the same through npx", "while read -r k; do node npx-cli.js; done <list"],
   ])("%s is not", (_, script) => {
     expect(new Set(shell(script).split("\n"))).toEqual(new Set(["shared"]));
   });
@@ -62,7 +62,7 @@ describe.skipIf(process.platform !== "linux")("standard input", () => {
 describe("arguments", () => {
   test.skipIf(process.platform !== "linux")("keep every byte", () => {
     const words = "$'caf\\xe9' $'caf\\xe8' café '' $'\\xef\\xbf\\xbd' $'\\xed\\xa0\\x80' $'a\\xf0\\x9f\\x98\\x80\\xff'";
-    expect(shell(`look ${words} </dev/null`)).toBe("shared 636166e9 636166e8 636166c3a9  efbfbd eda080 61f09f9880ff");
+    expect(shell(`look ${words} </dev/null`)).toBe("own 636166e9 636166e8 636166c3a9  efbfbd eda080 61f09f9880ff");
   });
 
   test("that the system does not tell are refused, not changed", () => {

@@ -210,16 +210,19 @@ describe("VALUE", () => {
     writeFileSync(folder.in("file"), Uint8Array.of(0, 255));
     expect(Buffer.from(await readValue(`@${folder.in("file")}`, testIo()))).toEqual(Buffer.of(0, 255));
     expect(Buffer.from(await readValue("-", testIo({ stdin: Uint8Array.of(10, 255) })))).toEqual(Buffer.of(10, 255));
-    const piped = testIo({ stdin: "piped\n", ownsStdin: true });
+    const piped = testIo({ stdin: "piped\n" });
     expect(Buffer.from(await readValue(undefined, piped))).toEqual(Buffer.from("piped\n"));
   });
 
   test("is not taken from an input that others may need", async () => {
-    const list = testIo({ stdin: "c 3\nd 4\n" });
+    const list = testIo({ stdin: "c 3\nd 4\n", sharesStdin: true });
     await expect(readValue(undefined, list)).rejects.toThrow(/VALUE is missing.* or - to read standard input/);
     expect(Buffer.from(await readValue("-", list)).toString()).toBe("c 3\nd 4\n");
     for (const verb of [["put"], ["cas", "--expect", "absent"]]) {
-      expect(await kv([...verb, "k"])).toMatchObject({ code: 2, err: expect.stringMatching(/^kv: VALUE is missing/) });
+      expect(await kv([...verb, "k"], { sharesStdin: true })).toMatchObject({
+        code: 2,
+        err: expect.stringMatching(/^kv: VALUE is missing/),
+      });
     }
   });
 

@@ -34,7 +34,7 @@ export interface TestIo extends Io {
 export function testIo(
   options: {
     stdin?: string | Uint8Array;
-    ownsStdin?: boolean;
+    sharesStdin?: boolean;
     env?: Io["env"];
     terminal?: boolean;
     network?: Network;
@@ -45,7 +45,7 @@ export function testIo(
   const stdin = Readable.from(options.stdin === undefined ? [] : [Buffer.from(options.stdin)]);
   return {
     stdin: Object.assign(stdin, { isTTY: options.terminal ?? false }),
-    ownsStdin: () => options.ownsStdin ?? false,
+    sharesStdin: () => options.sharesStdin ?? false,
     stdout,
     stderr,
     env: options.env ?? {},

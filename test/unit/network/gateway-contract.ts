@@ -24,7 +24,7 @@ import { LARGE_ANSWERS_ACCEPTED } from "../../../protocol/large-answers.ts";
 import { LINKS_PER_ANSWER_MAX } from "../../../protocol/limits.ts";
 import { type GatewayLimits, PLAIN_REASON } from "../../../server/network/client-session.ts";
 import type { ClientConnection, Gateway, GatewayEvents } from "../../../server/network/contract.ts";
-import { openGateway, openUnauthenticatedGateway } from "../../../server/network/gateway.ts";
+import { openGateway } from "../../../server/network/gateway.ts";
 import type { MadeCertificate } from "./certificates.ts";
 import { freePort } from "./free-port.ts";
 import { until } from "./tcp-harness.ts";
@@ -242,6 +242,18 @@ export function gatewayContract(
       client.socket.send(authFor(identity, replica, await client.hello(), session));
       await client.welcome();
       return client;
+    };
+    /** The gateway notices the end of a socket later than the client that ended it. */
+    const loginWhenThereIsRoom = async (session: number): Promise<void> => {
+      const isGreeted = async (): Promise<boolean> => {
+        const client = open();
+        await until(() => client.frames.length > 0 || client.closeCode !== null, "HELLO or the end");
+        return client.frames.length > 0;
+      };
+      await expect.poll(isGreeted).toBe(true);
+      const client = clients.at(-1) as Client;
+      client.socket.send(authFor(alice, replica, await client.hello(), session));
+      await client.welcome();
     };
     const request = (text: string, envelope = "e"): Uint8Array =>
       encodeRequestFrame(Buffer.from(envelope), Buffer.from(text));
@@ -804,7 +816,7 @@ export function gatewayContract(
       const frame = Buffer.alloc(1024 * 1024);
       for (let round = 1; round <= 3; round++) {
         for (let index = 0; index < 4; index++) expect(connection?.send(frame)).toBe(true);
-        await until(() => client.frames.length === 2 + 4 * round, "all read");
+        await until(() => client.frames.length === 2 + 4 * round && connection?.queuedBytes === 0, "all read");
       }
       expect(server.faults).toEqual([]);
     });
@@ -867,15 +879,15 @@ export function gatewayContract(
       for (const socket of silent) socket.resume();
       try {
         await until(() => closed.size === 7, "the others to be closed");
-        expect(server.turnedAway).toBe(7);
+        await expect.poll(() => server.turnedAway).toBe(7);
         client.socket.send(request("x"));
         await until(() => server.requests.length === 1, "request");
         for (const socket of silent) socket.destroy();
         await until(() => closed.size === 10, "all gone");
-        for (const session of [2, 3, 4]) await login(session);
+        for (const session of [2, 3, 4]) await loginWhenThereIsRoom(session);
         for (const { socket } of clients) socket.close();
         await until(() => gateway.connections === 0, "clients gone");
-        for (const session of [5, 6, 7, 8]) await login(session);
+        for (const session of [5, 6, 7, 8]) await loginWhenThereIsRoom(session);
       } finally {
         for (const socket of silent) socket.destroy();
       }
@@ -897,29 +909,6 @@ export function gatewayContract(
         code: "CONFIG_INVALID",
         message: expect.stringContaining("192.0.2.1"),
       });
-    });
-
-    test("the unauthenticated gateway of the benchmark lets anybody in, and serves alike", async () => {
-      const echo = new Server();
-      echo.echo = true;
-      const listen = { host: "127.0.0.1", port: 0 };
-      const ids = { cluster: CLUSTER, view: VIEW, replica: REPLICA };
-      const options = { crypto: nodeCrypto, ...ids, listen, events: echo, implementation, ...overTls };
-      gateway = await openUnauthenticatedGateway(options);
-      gateways.push(gateway);
-      const client = open();
-      await client.hello();
-      client.socket.send(request("too early"));
-      expect(await client.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
-      const second = open();
-      await second.hello();
-      second.socket.send(
-        encodeAuth({ keys: publicKeysBytes(alice), session: 1, mac: "\0".repeat(32) as Digest, signature: null }),
-      );
-      await second.welcome();
-      second.socket.send(request("ping"));
-      await until(() => second.frames.length === 3, "echo");
-      expect(String(second.frames[2])).toBe("ping");
     });
   });
 }

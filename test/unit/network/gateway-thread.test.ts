@@ -2,6 +2,7 @@
  * What only the gateway on a thread has to do (server/network/gateway-thread/). gateway-thread.long.test.ts checks that it follows the
  * contract of all gateways.
  */
+
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,14 +11,15 @@ import type { Worker } from "node:worker_threads";
 import { describe, expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
 import { type Digest, latin1 } from "../../../protocol/bytes.ts";
-import { encodeAuth, encodeRequestFrame } from "../../../protocol/client-frames.ts";
+import { authStatement, decodeGatewayFrame, encodeAuth, encodeRequestFrame } from "../../../protocol/client-frames.ts";
 import { FrameLock } from "../../../protocol/crypto/frame-lock.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { newIdentity, publicKeysBytes } from "../../../protocol/identity.ts";
+import { isRejection } from "../../../protocol/errors.ts";
+import { clientIdOf, newIdentity, publicKeysBytes, sharedMacKey } from "../../../protocol/identity.ts";
 import type { Carrier } from "../../../server/network/carrier.ts";
 import { GATEWAY_LIMITS } from "../../../server/network/client-session.ts";
 import type { ClientConnection } from "../../../server/network/contract.ts";
-import { openUnauthenticatedGateway, type UnauthenticatedGatewayOptions } from "../../../server/network/gateway.ts";
+import { type GatewayOptions, openGateway } from "../../../server/network/gateway.ts";
 import { Outbox, WAITING_RECORDS_MAX } from "../../../server/network/gateway-thread/outbox.ts";
 import {
   EVENT,
@@ -148,14 +150,32 @@ describe("the thread", () => {
 });
 
 describe("a gateway with a thread", () => {
+  const cluster = latin1(new Uint8Array(32)) as Digest;
+  const replica = newIdentity(nodeCrypto);
+
+  function authFor(greeting: Uint8Array): Uint8Array {
+    const hello = decodeGatewayFrame(greeting);
+    if (isRejection(hello) || hello.type !== "HELLO") throw new Error("the first frame is no HELLO");
+    const mine = newIdentity(nodeCrypto);
+    const key = sharedMacKey(nodeCrypto, { cluster, mine, theirs: replica, purpose: "connect" });
+    const statement = authStatement({ ...hello, client: clientIdOf(nodeCrypto, mine), session: 1, encrypted: false });
+    return encodeAuth({
+      keys: publicKeysBytes(mine),
+      session: 1,
+      mac: nodeCrypto.mac(key, statement),
+      signature: null,
+    });
+  }
+
   async function opened(
-    more: Partial<UnauthenticatedGatewayOptions> = {},
+    more: Partial<GatewayOptions> = {},
     onRequest: (connection: ClientConnection, request: Uint8Array) => void = () => undefined,
   ) {
     const failures: Error[] = [];
-    const gateway = await openUnauthenticatedGateway({
+    const gateway = await openGateway({
+      identity: replica,
       crypto: nodeCrypto,
-      cluster: latin1(new Uint8Array(32)) as Digest,
+      cluster,
       view: 0,
       replica: 0,
       listen: { host: "127.0.0.1", port: 0 },
@@ -175,8 +195,8 @@ describe("a gateway with a thread", () => {
   async function dial(url: string, ca = "") {
     const socket = new WebSocket(url, { ca });
     onTestFinished(() => socket.terminate());
-    await once(socket, "message");
-    return socket;
+    const [greeting] = (await once(socket, "message")) as [Buffer];
+    return { socket, greeting };
   }
 
   test("gives the event loop a bounded number of requests in each turn, and loses none", async () => {
@@ -194,9 +214,8 @@ describe("a gateway with a thread", () => {
       heard.push(Number(latin1(request)));
       from.send(Uint8Array.from(request));
     });
-    const socket = await dial(`ws://127.0.0.1:${gateway.port}/`);
-    const keys = publicKeysBytes(newIdentity(nodeCrypto));
-    socket.send(encodeAuth({ keys, session: 1, mac: "m".repeat(32), signature: null }));
+    const { socket, greeting } = await dial(`ws://127.0.0.1:${gateway.port}/`);
+    socket.send(authFor(greeting));
     await once(socket, "message");
     const answers: number[] = [];
     socket.on("message", (data) => answers.push(Number(String(data))));

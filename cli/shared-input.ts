@@ -1,0 +1,13 @@
+/**
+ * Finds out whether standard input is a file of which another program has read a part, as in `while read k v; do kv put "$k" $v; done <list`.
+ * A pipe never counts: a loop that reads from one looks like a script that only passes it on. Only Linux shows the position in a file.
+ */
+import { fstatSync, readFileSync } from "node:fs";
+
+export function isPartlyRead(): boolean {
+  try {
+    return fstatSync(0).isFile() && /^pos:\s*[1-9]/m.test(readFileSync("/proc/self/fdinfo/0", "utf8"));
+  } catch {
+    return false;
+  }
+}
