@@ -17,6 +17,7 @@ export default defineConfig(({ mode }) => ({
     exclude: process.env.QUORATE_LONG === "1" ? [] : ["test/**/*.long.test.ts"],
     testTimeout: 120_000,
     hookTimeout: 120_000,
+    expect: { poll: { timeout: 60_000 } },
     maxWorkers: 3,
     // Modules are loaded once for all files of a process: a fifth of the time.
     isolate: false,

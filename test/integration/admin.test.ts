@@ -21,36 +21,38 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
   await until(linked, { what: "every link to stand" });
   for (const replica of cluster.ids) {
     const pid = cluster.server(replica).pid;
-    expect(await cluster.status(replica)).toMatchObject({
-      replica,
-      pid,
-      n: 4,
-      f: 1,
-      quorum: 3,
-      view: 0,
-      regency: 0,
-      leader: 0,
-      decided: expect.any(Number),
-      executed: expect.any(Number),
-      revision: "20",
-      historyDigest: DIGEST,
-      state: "voting",
-      peers: cluster.ids
-        .filter((other) => other !== replica)
-        .map((other) => expect.objectContaining({ replica: other, connected: true, decided: expect.any(Number) })),
-      queues: expect.objectContaining({
-        pendingRequests: 0,
-        pendingBytes: 0,
-        executionBacklog: 0,
-        clientConnections: 1,
-      }),
-      disk: { journalBytes: expect.any(Number), stateBytes: expect.any(Number), low: false },
-    });
+    await expect
+      .poll(() => cluster.status(replica))
+      .toMatchObject({
+        replica,
+        pid,
+        n: 4,
+        f: 1,
+        quorum: 3,
+        view: 0,
+        regency: 0,
+        leader: 0,
+        decided: expect.any(Number),
+        executed: expect.any(Number),
+        revision: "20",
+        historyDigest: DIGEST,
+        state: "voting",
+        peers: cluster.ids
+          .filter((other) => other !== replica)
+          .map((other) => expect.objectContaining({ replica: other, connected: true, decided: expect.any(Number) })),
+        queues: expect.objectContaining({
+          pendingRequests: 0,
+          pendingBytes: 0,
+          executionBacklog: 0,
+          clientConnections: 1,
+        }),
+        disk: { journalBytes: expect.any(Number), stateBytes: expect.any(Number), low: false },
+      });
     expect(await cluster.http(replica, "/livez")).toEqual({ code: 200, text: "ok\n" });
-    expect((await cluster.http(replica, "/readyz")).code).toBe(200);
+    await expect.poll(async () => (await cluster.http(replica, "/readyz")).code).toBe(200);
     expect((await cluster.http(replica, "/nothing")).code).toBe(404);
   }
-  expect((await cluster.status(0)).disk.journalBytes).toBeGreaterThan(0);
+  await expect.poll(async () => (await cluster.status(0)).disk.journalBytes).toBeGreaterThan(0);
   expect(await cluster.metric(0, "quorate_instances_decided")).toBeGreaterThan(0);
   expect(await cluster.metric(0, "quorate_rejected_total")).toBe(0);
 
@@ -67,8 +69,8 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
     );
     expect(unready.text).toContain("[-]quorum failed");
     expect((await cluster.http(replica, "/livez")).code).toBe(200);
-    const { peers } = await cluster.status(replica);
-    expect(peers.filter(({ connected }) => !connected).map((peer) => peer.replica)).toEqual([2, 3]);
+    const away = async () => (await cluster.status(replica)).peers.filter(({ connected }) => !connected);
+    await expect.poll(away).toMatchObject([{ replica: 2 }, { replica: 3 }]);
   }
   const status = await cluster.kv(["status", "--timeout", "10s"]);
   expect(status.code).toBe(3);

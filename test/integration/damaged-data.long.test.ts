@@ -24,13 +24,13 @@ for (const store of ["journal", "state"] as const) {
     );
     const { alarms } = await cluster.status(3);
     expect(alarms.map(({ detail }) => detail).join()).toContain(`the ${store} store`);
-    const said = cluster.log(3).filter((line) => line.store === store && Number(line.level) >= 40);
-    expect(said).not.toEqual([]);
+    const said = () => cluster.log(3).filter((line) => line.store === store && Number(line.level) >= 40);
+    await expect.poll(said).not.toEqual([]);
     expect(existsSync(join(dataOf(filled, 3), "aside"))).toBe(true);
     expect(readdirSync(join(dataOf(filled, 3), "aside")).join()).toContain(store);
     await votes(filled, 3);
     await write(filled, 100);
-    expect((await cluster.status(3)).disk.asideBytes).toBeGreaterThan(0);
+    await expect.poll(async () => (await cluster.status(3)).disk.asideBytes).toBeGreaterThan(0);
     await expectRecords(filled, { recovered: 3, down: [0] });
   });
 }

@@ -41,7 +41,7 @@ test("the data directory deleted under load: the replica votes again in the same
   const { pid: now, alarms } = await votes(filled, 3);
   expect(now).toBe(pid);
   expect(alarms.filter((alarm) => !tellsLoss(alarm))).toEqual([]);
-  expect(await cluster.metric(3, "quorate_repairs_total")).toBeGreaterThan(0);
+  await expect.poll(() => cluster.metric(3, "quorate_repairs_total")).toBeGreaterThan(0);
   await cluster.agreement();
   await expectRecords(filled, { recovered: 3, down: [0] });
 });

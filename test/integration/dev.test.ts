@@ -28,7 +28,7 @@ async function startDev(args: readonly string[]): Promise<{ dev: Program; pids: 
   onTestFinished(async () => {
     await dev.kill("SIGKILL");
   });
-  await dev.line((line) => line.includes("kv put "), 60_000);
+  await dev.line((line) => line.includes("Ctrl-C stops"), 60_000);
   const pids: number[] = [];
   for (const [, id, pid] of dev.stdout.matchAll(/^replica (\d+) +ready +pid (\d+)/gm)) pids[Number(id)] = Number(pid);
   return { dev, pids };

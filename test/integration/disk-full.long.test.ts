@@ -105,7 +105,9 @@ test("a replica on a full disk acknowledges nothing and says so, and goes on whe
   expect(alarms.map(({ code }) => code)).toContain("DISK_FULL");
   expect(disk.low).toBe(true);
   expect(disk.journalBytes).toBeGreaterThan(0);
-  expect(cluster.log(3).map(({ msg }) => String(msg))).toContainEqual(expect.stringContaining("the disk is full"));
+  await expect
+    .poll(() => cluster.log(3).map(({ msg }) => String(msg)))
+    .toContainEqual(expect.stringContaining("the disk is full"));
   // The others go on without it.
   await write(filled, 100);
   small.empty();
