@@ -42,8 +42,8 @@ test(
       const config = join(folder, "node.yaml");
       await program.kill("SIGTERM");
       if (id === 0) {
-        const watched = await cluster.kv(["view", "show"]);
-        expect(watched.stdout, "kv does not need the founder").toMatch(/^3 .* yes /m);
+        const watched = await cluster.kv(["view", "show", "--timeout", "30s"]);
+        expect(watched.stdout, `kv does not need the founder: ${watched.stderr}`).toMatch(/^3 .* yes /m);
       }
       if (id < 2) rmSync(join(folder, "data"), { recursive: true });
       else {

@@ -1,6 +1,6 @@
 /**
- * The released package (commit 3b6550c) and the data that it left behind. They lie beside the repository; `MISSING` says why a test
- * has to be skipped where they are not there.
+ * The released packages and the data that they left behind. They lie beside the repository; `MISSING` says why a test has to be skipped
+ * where they are not there.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, symlinkSync } from "node:fs";
@@ -9,9 +9,17 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 export const RELEASED = join(ROOT, "../shared/data/released");
-const PACKAGE = join(RELEASED, "quorate-0.1.0-3b6550c.tgz");
 
-export const MISSING = existsSync(PACKAGE) ? null : `${PACKAGE} is not there`;
+/** The commits that were released, oldest first. */
+export const RELEASES = ["3b6550c", "ec15e44a"] as const;
+export type Release = (typeof RELEASES)[number];
+
+const packageOf = (release: Release): string => join(RELEASED, `quorate-0.1.0-${release}.tgz`);
+const absent = RELEASES.map(packageOf).find((path) => !existsSync(path));
+
+export const MISSING: string | null = absent === undefined ? null : `${absent} is not there`;
+/** For the end of a test's name. */
+export const SKIPPED: string = MISSING ? ` (skipped: ${MISSING})` : "";
 
 export function unpack(archive: string, folder: string): void {
   const { status, stderr } = spawnSync("tar", ["-xzpf", archive, "-C", folder], { encoding: "utf8" });
@@ -24,9 +32,9 @@ export interface ReleasedPrograms {
   readonly sdk: URL;
 }
 
-/** The released package in an empty folder. It runs on the dependencies of today. @throws Error when their versions differ */
-export function unpackedPackage(folder: string): ReleasedPrograms {
-  unpack(PACKAGE, folder);
+/** A released package in an empty folder. It runs on the dependencies of today. @throws Error when their versions differ */
+export function unpackedPackage(folder: string, release: Release = "3b6550c"): ReleasedPrograms {
+  unpack(packageOf(release), folder);
   const home = join(folder, "package");
   const { dependencies } = JSON.parse(readFileSync(join(home, "package.json"), "utf8")) as {
     dependencies: Record<string, string>;

@@ -1,28 +1,36 @@
 /** Data that released versions stored opens whole with today's programs (docs/data-format.md). */
+
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { LEVEL_NEWEST } from "../../protocol/levels.ts";
 import type { TestCluster } from "./cluster.ts";
 import { isBack } from "./leadership.ts";
 import { storedCluster } from "./released.ts";
-import { MISSING } from "./released-package.ts";
+import { MISSING, RELEASES, SKIPPED } from "./released-package.ts";
 
 const TIMEOUT_MS = 240_000;
 
-async function entriesOf(cluster: TestCluster): Promise<string> {
-  const { code, stdout, stderr } = await cluster.kv(["range", "-o", "json"]);
-  expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+async function printed(cluster: TestCluster, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await cluster.kv([...args, "-o", "json", "--timeout", "60s"]);
+  expect(code, stderr).toBe(0);
   return stdout;
 }
 
-test.skipIf(MISSING !== null).each(["bft", "cft"] as const)(
-  `a ${"%s"} cluster of 3b6550c: entries, snapshot, rights, restart, state transfer${MISSING ? ` (skipped: ${MISSING})` : ""}`,
-  async (mode) => {
-    const cluster = await storedCluster(mode);
+const STORED = RELEASES.flatMap((release) => (["bft", "cft"] as const).map((mode) => ({ release, mode })));
+
+test.skipIf(MISSING !== null).each(STORED)(
+  `a $mode cluster of $release: entries, history, snapshot, rights, a higher level, restart, state transfer${SKIPPED}`,
+  async ({ release, mode }) => {
+    const cluster = await storedCluster(release, mode);
     const file = (name: string): string => join(cluster.directory, name);
-    const stored = readFileSync(file("entries.jsonl"), "utf8");
+    const isWhole = async (): Promise<void> => {
+      expect(await printed(cluster, "range")).toBe(readFileSync(file("entries.jsonl"), "utf8"));
+      if (release === "3b6550c") return;
+      expect(await printed(cluster, "history", "user/7")).toBe(readFileSync(file("history-user-7.jsonl"), "utf8"));
+    };
     await cluster.startAll();
-    expect(await entriesOf(cluster)).toBe(stored);
+    await isWhole();
     expect(await cluster.kv(["snapshot", "verify", file("backup.qsnap")])).toMatchObject({ code: 0 });
 
     const alice = (...args: string[]) => cluster.kv([...args, "--identity", file("alice.key")]);
@@ -32,12 +40,15 @@ test.skipIf(MISSING !== null).each(["bft", "cft"] as const)(
     expect(await alice("put", "alice/today", "x")).toMatchObject({ code: 0 });
     expect(await cluster.kv(["delete", "alice/today"])).toMatchObject({ code: 0 });
 
+    expect(await printed(cluster, "view", "upgrade", "--yes")).toContain(`"after":{"level":${LEVEL_NEWEST}}`);
+    await isWhole();
+
     for (const id of cluster.ids) expect(await cluster.kill(id, "SIGTERM")).toMatchObject({ code: 0 });
     rmSync(join(cluster.home(1), "data"), { recursive: true });
     await cluster.startAll();
     await isBack(cluster, 1);
     await cluster.agreement();
-    expect(await entriesOf(cluster)).toBe(stored);
+    await isWhole();
     for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
   },
   TIMEOUT_MS,

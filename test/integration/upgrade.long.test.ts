@@ -1,4 +1,4 @@
-/** From the released package to today's, one replica at a time and under load, with programs of both (docs/operations.md). */
+/** From each released package to today's, one replica at a time and under load, with programs of both (docs/operations.md). */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../protocol/levels.ts";
@@ -7,7 +7,7 @@ import { isBack } from "./leadership.ts";
 import { Load } from "./load.ts";
 import { compiled } from "./programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "./released.ts";
-import { MISSING } from "./released-package.ts";
+import { MISSING, SKIPPED } from "./released-package.ts";
 
 const TIMEOUT_MS = 900_000;
 
@@ -60,36 +60,66 @@ async function hasLevel(cluster: TestCluster, id: number): Promise<void> {
   await until(reached, { what: `level ${LEVEL_NEWEST} at replica ${id}` });
 }
 
-test.skipIf(MISSING !== null).each([
+/**
+ * A busy leader of ec15e44a makes members passive, unless the machine is so slow that it never looks busy. It shows in that such a member
+ * fetches the log ten times a second.
+ */
+async function hasPassiveMember(cluster: TestCluster, load: Load): Promise<boolean> {
+  const fetches = async (): Promise<number> => {
+    const counts = await Promise.all(cluster.ids.map((id) => cluster.metric(id, "quorate_fetches_total")));
+    return counts.reduce((sum, count) => sum + count);
+  };
+  const before = await fetches();
+  for (let look = 0; look < 20; look++) {
+    await load.progress(500);
+    if ((await fetches()) - before >= 20) return true;
+  }
+  return false;
+}
+
+const SIZES = [
   { mode: "bft", replicas: 4 },
   { mode: "cft", replicas: 3 },
-] as const)(
-  `$mode: $replicas released replicas are replaced one by one, each may go back until the level rises, and no write is lost${MISSING ? ` (skipped: ${MISSING})` : ""}`,
-  async ({ mode, replicas }) => {
-    const released = releasedPrograms();
+] as const;
+const CASES = [
+  ...SIZES.map((size) => ({ ...size, release: "3b6550c", level: 0 }) as const),
+  ...SIZES.map((size) => ({ ...size, release: "ec15e44a", level: 5 }) as const),
+];
+
+test.skipIf(MISSING !== null).for(CASES)(
+  `$mode: $replicas replicas of $release are replaced one by one, each may go back until the level rises, and no write is lost${SKIPPED}`,
+  { timeout: TIMEOUT_MS },
+  async ({ mode, replicas, release, level }, { annotate }) => {
+    const released = releasedPrograms(release);
+    const encrypts = release !== "3b6550c";
     const basePort = await freeBasePort(replicas);
     const cluster = await clusterMadeBy(released, { mode, replicas, basePort, checkpointPeriod: 128 });
     const today = compiled("server/main");
     await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: released.server })));
     await everydayCommands(cluster, compiled("cli/main"), "today-on-released");
     await backup(cluster, "today-on-released", { verifies: released.kv });
-    expect(await notEncrypted(cluster)).toEqual(cluster.ids);
+    expect(await notEncrypted(cluster)).toEqual(encrypts ? [] : cluster.ids);
 
     const kv = await cluster.connect();
-    expect(await kv.level()).toBe(0);
+    expect(await kv.level()).toBe(level);
     const early = await cluster.kv([...PATIENCE, "view", "upgrade", "--yes"]);
     expect(early).toMatchObject({ code: 2, stderr: expect.stringContaining("LEVEL_UNKNOWN") });
 
     const old = new ReleasedClient(released, cluster);
-    const load = new Load({ connections: [kv], writers: 4, readers: 1, pauseMs: 10 });
-    for (const id of cluster.ids) {
+    const load = new Load({ connections: [kv], writers: 8, readers: 1, pauseMs: encrypts ? 0 : 10 });
+    // The leader of ec15e44a is replaced last, so that it leads members of both kinds.
+    const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
+    for (const id of order) {
+      if (encrypts && mode === "bft" && id >= replicas - 2) {
+        await annotate(`before replica ${id}: ${(await hasPassiveMember(cluster, load)) ? "a" : "no"} passive member`);
+      }
       for (const program of [today, released.server, today]) {
-        await load.progress(10);
+        await load.progress(encrypts ? 500 : 10);
         expect(await cluster.kill(id, "SIGTERM")).toEqual({ code: 0, signal: null });
         await cluster.startOne(id, { program });
         await isBack(cluster, id);
       }
-      expect(await notEncrypted(cluster)).toEqual(cluster.ids.filter((other) => other > id));
+      expect(await notEncrypted(cluster)).toEqual(cluster.ids.filter((other) => !encrypts && other > id));
     }
     await everydayCommands(cluster, released.kv, "released-on-today");
     await backup(cluster, "released-on-today", { saves: released.kv });
@@ -104,7 +134,7 @@ test.skipIf(MISSING !== null).each([
     expect(await cluster.kill(0, "SIGTERM")).toEqual({ code: 0, signal: null });
     const refused = cluster.launch(0, { program: released.server });
     expect((await refused.exited).code).not.toBe(0);
-    expect(refused.stderr).toContain("STORAGE_FORMAT");
+    expect(refused.stderr).toContain(encrypts ? "LEVEL_UNKNOWN" : "STORAGE_FORMAT");
     await cluster.startOne(0);
     await isBack(cluster, 0);
     await load.stop();
@@ -121,5 +151,4 @@ test.skipIf(MISSING !== null).each([
     await cluster.agreement();
     for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
   },
-  TIMEOUT_MS,
 );
