@@ -119,16 +119,30 @@ export async function foundFromSnapshot(options: {
       const found = `it has SHA-256 ${hex(summary.sha256)}`;
       throw new QuorateError("SNAPSHOT_INVALID", `${file} ${why} cluster.json names: ${found}`);
     }
-    await staged.retain(new Set());
-    const founded = { level: summary.level, revisionOffset: origin.revisionOffset };
-    for await (const chunks of chunkGroups(crypto, newestEntries(state, founded))) {
-      assert(await staged.add(chunks), "entries in key order make chunks that do not overlap");
-    }
-    const store = await staged.complete({ instance: 0, digest: cluster.genesis, timestampMs: 0 });
-    await store.writeNote(ORIGIN_NOTE, fromHex(origin.snapshot));
+    await stageOrigin({ cluster, crypto, state, level: summary.level, staged });
   } finally {
     await state.close();
   }
+}
+
+/** Like `foundFromSnapshot`, for the entries of a snapshot that is verified. `level` is its level. */
+export async function stageOrigin(options: {
+  readonly cluster: Cluster;
+  readonly crypto: Crypto;
+  readonly state: Parameters<typeof newestEntries>[0];
+  readonly level: number;
+  readonly staged: StagedState;
+}): Promise<void> {
+  const { cluster, crypto, state, level, staged } = options;
+  const { origin } = cluster;
+  assert(origin, "only a cluster with an origin is founded from a snapshot");
+  await staged.retain(new Set());
+  const founded = { level, revisionOffset: origin.revisionOffset };
+  for await (const chunks of chunkGroups(crypto, newestEntries(state, founded))) {
+    assert(await staged.add(chunks), "entries in key order make chunks that do not overlap");
+  }
+  const store = await staged.complete({ instance: 0, digest: cluster.genesis, timestampMs: 0 });
+  await store.writeNote(ORIGIN_NOTE, fromHex(origin.snapshot));
 }
 
 /** Returns the entries as chunks, a few chunks at a time. */

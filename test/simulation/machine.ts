@@ -98,6 +98,8 @@ export class Machine {
   levelNewest = LEVEL_NEWEST;
   /** The UPGRADEs with which `kv init` made this machine's data directory. */
   foundingUpgrades: readonly Request[] = [];
+  /** Founds its state from a snapshot. */
+  found: HostParts["found"];
   /** So long after each batch its service wants the next one. Null: it wants none. */
   wakeAfterMs: number | null = null;
   /** Milliseconds its wall clock is ahead. */
@@ -205,6 +207,7 @@ export class Machine {
       clientLimits: this.parts.clientLimits,
       levelNewest: this.levelNewest,
       foundingUpgrades: this.foundingUpgrades,
+      ...(this.found ? { found: this.found } : {}),
       clock: this.#clock(process),
       verifier: (checks, then) => this.#verify(process, checks, then),
       logger,

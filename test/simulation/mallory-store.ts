@@ -4,7 +4,8 @@
  */
 import type { Kv } from "../../client/kv.ts";
 import { compare, op } from "../../client/operations.ts";
-import { utf8 } from "../../protocol/bytes.ts";
+import { bytesOf, utf8 } from "../../protocol/bytes.ts";
+import { reservedId } from "../../protocol/lease-ids.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../protocol/store-commands.ts";
 import { Violation } from "./contract.ts";
 import type { Random } from "./random.ts";
@@ -13,7 +14,7 @@ const OWN_PREFIX = "a/";
 const KEYS = ["a/0", "a/1", "a/2", "s/a/1", "s/b/2", "s/c"];
 const PREFIXES = ["", OWN_PREFIX, OWN_PREFIX, "s/", "s/a/"];
 const LEASE_SECONDS = 5;
-/** Replicas count the ids that they choose from 1 on, so a client can guess those of others. */
+/** Replicas choose one id after the other, so a client can guess those of others. */
 const LEASES_GUESSED = 30;
 const WATCH_MS = 2_000;
 
@@ -34,7 +35,7 @@ export async function trespass(kv: Kv<string>, { random, value, limited, after }
     const foreign = keys.find((one) => one !== undefined && !one.startsWith(OWN_PREFIX));
     if (limited && foreign !== undefined) throw new Violation("rights", `the lying client was told of "${foreign}"`);
   };
-  const lease = (): Uint8Array => Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1 + random.below(LEASES_GUESSED));
+  const lease = (): Uint8Array => bytesOf(reservedId(kv.view.cluster, random.below(LEASES_GUESSED)));
   const order = (command: StoreCommand): Promise<unknown> =>
     kv.service.invokeOrderedHashed(encodeStoreCommand(command));
   const actions: readonly (() => Promise<unknown>)[] = [

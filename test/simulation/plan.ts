@@ -7,6 +7,7 @@ import type { ConsensusOptions } from "../../server/consensus/contract.ts";
 import { leastPeriod } from "../../server/recovery/schedule.ts";
 import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";
+import { type LeasePlan, withLeaseTrouble } from "./leases/plan.ts";
 import { CALM, type Profile } from "./network.ts";
 import { type Random, seeded } from "./random.ts";
 import { RELEASE_CONSENSUS, RELEASE_PERIODS } from "./release.ts";
@@ -82,6 +83,7 @@ export interface Plan {
   readonly visitors: boolean;
   /** How many sessions of one client replicas remember. Null: as many as in a release. */
   readonly sessionsMax: number | null;
+  readonly leases?: LeasePlan;
   /** Does one client lie as well? */
   readonly mallory: boolean;
   /** Do clients come that prove their requests to some replicas only, each under a new identity? */
@@ -119,7 +121,8 @@ const LIAR_SHARE = 0.8;
 export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
-  return withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
+  const plan = withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
+  return withLeaseTrouble(plan, seed);
 }
 
 function withClientTrouble(plan: Plan, random: Random): Plan {

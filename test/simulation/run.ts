@@ -12,6 +12,9 @@ import { assertLinearizable } from "./checkers/wire-history.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
 import { CROWDING_ENDPOINTS, Crowding } from "./crowding.ts";
 import { Faults } from "./faults.ts";
+import { LEASE_ENDPOINTS } from "./leases/programs.ts";
+import { timeLiar } from "./leases/time-lies.ts";
+import { LeaseTrouble } from "./leases/trouble.ts";
 import { liars, lyingOnce } from "./liars.ts";
 import type { Machine } from "./machine.ts";
 import { MALLORY_ENDPOINTS, Mallory } from "./mallory.ts";
@@ -115,7 +118,9 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     const { random } = world.scheduler;
     const honest = world.machines.filter((machine) => machine.trusted && memberOf(world.cluster.view, machine.self));
     const { self } = random.pick(plan.leaderLies && liar === 0 ? honest.slice(0, 1) : honest);
-    const make = random.pick(attackers);
+    const timeLies = plan.leases?.timeLies && !options.attackers;
+    if (timeLies) tactics.add("time");
+    const make = timeLies ? () => timeLiar(world.machines[self] as Machine, random) : random.pick(attackers);
     world.corrupt(self, (parts) => lyingOnce(begun, make(parts)));
   }
   return reportOf(seed, world, { run: () => phases(world, plan), kinds: () => kindsOf(plan, world.level, tactics) });
@@ -167,18 +172,19 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
     `settings: ${settings}, ${liars}`,
     ...(plan.workload.largeShare ? ["values: large"] : []),
     ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
-    ...(["mallory", "strangers", "visitors", "crowded", "rights"] as const)
+    ...(["mallory", "strangers", "visitors", "crowded", "rights", "leases"] as const)
       .filter((kind) => plan[kind])
       .map((kind) => `clients: ${kind}`),
   ];
 }
 
 /** Where each kind of client begins, counted like clients. First come the one that lies and the administrator that grants it rights. */
-function endpointsOf(plan: Plan): Record<"strangers" | "crowding" | "visitors" | "end", number> {
+function endpointsOf(plan: Plan): Record<"strangers" | "crowding" | "visitors" | "leases" | "end", number> {
   const strangers = plan.clients + (plan.mallory ? MALLORY_ENDPOINTS + (plan.rights ? REGISTRAR_ENDPOINTS : 0) : 0);
   const crowding = strangers + (plan.strangers ? STRANGERS_AT_ONCE : 0);
   const visitors = crowding + (plan.crowded ? CROWDING_ENDPOINTS : 0);
-  return { strangers, crowding, visitors, end: visitors + (plan.visitors ? VISITORS_AT_ONCE : 0) };
+  const leases = visitors + (plan.visitors ? VISITORS_AT_ONCE : 0);
+  return { strangers, crowding, visitors, leases, end: leases + (plan.leases ? LEASE_ENDPOINTS : 0) };
 }
 
 function limitsOf({ sessionsMax }: Plan): { sessionsMax?: number } {
@@ -198,6 +204,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   const strangers = plan.strangers ? new Strangers(world, endpoints.strangers) : null;
   const crowding = plan.crowded ? new Crowding(world, endpoints.crowding) : null;
   const visitors = plan.visitors ? new Visitors(world, endpoints.visitors) : null;
+  const leases = plan.leases && new LeaseTrouble(world, { ...plan.leases, safetyUs: plan.safetyUs }, endpoints.leases);
   const registrar = plan.mallory && plan.rights ? new Registrar(world) : null;
   const reconfigurer = plan.joining > 0 ? new Reconfigurer(world) : null;
   world.start();
@@ -207,6 +214,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   registrar?.start();
   crowding?.start();
   visitors?.start();
+  leases?.start();
   reconfigurer?.start();
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
@@ -225,6 +233,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   registrar?.stop();
   crowding?.stop();
   visitors?.stop();
+  leases?.stop();
   reconfigurer?.stop();
   // Those who use level 2 wait for it.
   if (plan.storeUs === null) upgrader?.stop();
@@ -256,6 +265,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   world.trace.count("changes of the view", world.view.id);
   world.trace.count("changes of the level", live()[0]?.executor?.level ?? 0);
   world.trace.count(`linearizability: ${assertLinearizable(world.calls, { stepsMax: SEARCH_STEPS_MAX })}`);
+  await leases?.restore();
   return recoveryUs;
 }
 
@@ -329,6 +339,7 @@ function checkersFor(world: World, plan: Plan): Checkers {
         (storeUs === null ? LOG_RECORDS_HELD_MAX : LOG_RECORDS_HELD_BY_STORE_MAX),
     },
     livenessUs: LIVENESS_US,
+    trueTime: { nowUs: () => world.nowUs, calm: plan.leases?.calm === true, drift: plan.drift },
     count: (what) => world.trace.count(what),
   });
 }

@@ -62,6 +62,8 @@ export interface WorldOptions {
   readonly extraEndpoints?: number;
   /** As `kv init` makes it: the cluster orders the UPGRADEs to the newest level first, and clients encrypt. */
   readonly released?: boolean;
+  /** For a cluster that is founded from a snapshot (`Machine.found`). */
+  readonly file?: Pick<ClusterFile, "clusterId" | "origin">;
   readonly clientLimits?: MachineParts["clientLimits"];
   /** Clients use what level 2 brings, as soon as it is in force. */
   readonly store?: boolean;
@@ -118,7 +120,7 @@ export class World {
     this.scheduler = new Scheduler({ seed, startUs: START_US });
     this.trace = new Trace(this.scheduler, listener ?? null);
     this.crypto = worldCrypto(this.scheduler.random);
-    this.file = clusterFile(options);
+    this.file = { ...clusterFile(options), ...options.file };
     this.cluster = clusterOf(this.crypto, this.file);
     this.#views = [this.cluster.view];
     this.#chain = ViewChain.of(this.cluster.view);

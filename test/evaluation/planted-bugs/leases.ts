@@ -18,7 +18,33 @@ function unit(name: string, rule: string, tests: readonly string[], changes: Mut
   return { name, rule, changes, suite: "unit", tests };
 }
 
+function world(name: string, rule: string, changes: Mutation["changes"]): Mutation {
+  return { name, rule, changes, suite: "world" };
+}
+
+const AS_AT_LEVEL_5 = {
+  ids: { file: LEASES, find: "const hardened = this.#level() >= HARDENING_LEVEL;", replace: "const hardened = false;" },
+  owners: {
+    file: LEASES,
+    find: "return owner.client !== client && this.#level()",
+    replace: "return id === NO_LEASE && this.#level()",
+  },
+  time: {
+    file: ELAPSED_TIME,
+    find: "return this.#context.level() >= HARDENING_LEVEL &&",
+    replace: "return this.#context.level() < 0 &&",
+  },
+};
+
 export const LEASE_BUGS: readonly Mutation[] = [
+  world("lease-ids-taken-over", "store, ids: nobody takes over a lease", [AS_AT_LEVEL_5.ids, AS_AT_LEVEL_5.owners]),
+  world("chosen-lease-ids-taken-over", "store, ids 3: a chosen id exists only for its client", [AS_AT_LEVEL_5.owners]),
+  world("restores-repeat-lease-ids", "store, ids 2: each cluster begins at another place", [
+    { file: TABLE, find: "reservedId(this.#cluster, ", replace: 'reservedId("the same" as Digest, ' },
+  ]),
+  world("leases-end-by-timestamps", "4, elapsed: leases end on time, whatever the timestamps are", [
+    AS_AT_LEVEL_5.time,
+  ]),
   unit(
     "leases-end-before-the-requests",
     "store 4: a lease that is kept in the batch in which it would end goes on",
@@ -152,13 +178,6 @@ export const LEASE_BUGS: readonly Mutation[] = [
   ]),
   unit("all-clusters-choose-the-same-ids", "store, ids 2: each cluster begins at another place", ID_TESTS, [
     { file: TABLE, find: "this.#cluster = cluster ?? this.#cluster;", replace: "" },
-  ]),
-  unit("a-chosen-id-is-for-all-with-all-rights", "store, ids 3: a chosen id exists only for its client", ID_TESTS, [
-    {
-      file: LEASES,
-      find: "return owner.client !== client && this.#level()",
-      replace: "return id === NO_LEASE && this.#level()",
-    },
   ]),
   unit("a-lease-shows-all-its-keys", "store 3: a lease shows only keys that the client may read", ID_TESTS, [
     { file: LEASES, find: 'context.readPrefixes ?? [""]', replace: '[""]' },

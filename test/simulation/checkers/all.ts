@@ -12,6 +12,8 @@ import { DurabilityChecker } from "./durability.ts";
 import type { Acknowledged, Called, Pending, RunObserver, Watched } from "./events.ts";
 import { ExactlyOnceChecker } from "./exactly-once.ts";
 import { ImagesChecker } from "./images.ts";
+import { LeaseOwnersChecker } from "./lease-owners.ts";
+import { LeaseTimes, type TrueTime } from "./lease-times.ts";
 import { LeasesChecker } from "./leases.ts";
 import { LivenessChecker } from "./liveness.ts";
 import { MemoryChecker } from "./memory.ts";
@@ -33,6 +35,7 @@ export interface CheckersOptions extends ReplayOptions {
   readonly memoryLimits: Readonly<Record<string, number>>;
   /** Virtual time within which a call finishes once the world is healed. */
   readonly livenessUs: number;
+  readonly trueTime?: TrueTime;
   /** Counts what happened in a run, for its report. */
   readonly count?: (what: string) => void;
 }
@@ -58,7 +61,9 @@ export class Checkers implements RunObserver {
     this.#replay.listen(durability);
     const watches = new WatchesChecker();
     this.#replay.listen(watches);
-    this.#replay.listen(new LeasesChecker(options.count));
+    const leaseTimes = options.trueTime && new LeaseTimes(options.trueTime);
+    this.#replay.listen(new LeasesChecker(options.count, leaseTimes));
+    this.#replay.listen(new LeaseOwnersChecker());
     this.#replay.listen(new TransactionsChecker());
     const { cluster, founding } = options;
     if (founding) this.#replay.listen(new RightsChecker({ crypto, cluster, ...founding }));
@@ -75,6 +80,7 @@ export class Checkers implements RunObserver {
       this.liveness,
       watches,
       new MultiKeyChecker(options),
+      ...(leaseTimes ? [leaseTimes] : []),
     ];
   }
 

@@ -2,9 +2,11 @@
  * Leases (docs/store.md, "Leases"), by a clock and a table of their own beside the log: a lease lives as long as it was granted or kept for, on a
  * clock that goes on by the elapsed time of each batch. Its keys exist as long, and no command is needed to delete them.
  */
-import { hex, latin1 } from "../../../protocol/bytes.ts";
+import { type Digest, hex, latin1 } from "../../../protocol/bytes.ts";
+import { HARDENING_LEVEL } from "../../../protocol/levels.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store-commands.ts";
 import { Violation } from "../contract.ts";
+import type { LeaseTimes } from "./lease-times.ts";
 import type { ExecutedChange, ExecutedCommand, ReplayedBatch, ReplayListener } from "./replay.ts";
 
 /** What a standstill may cost a lease. */
@@ -12,8 +14,11 @@ const STEP_MS_MAX = 1_000;
 
 export class LeasesChecker implements ReplayListener {
   readonly #count: (what: string) => void;
+  readonly #times: LeaseTimes | undefined;
+  #level = 0;
   /** When each lease ends. */
   readonly #ends = new Map<string, number>();
+  readonly #owners = new Map<string, Digest>();
   /** The lease of each key that has one. */
   readonly #leases = new Map<string, string>();
   /** Keys that were deleted without a command in this batch, with their leases. */
@@ -21,8 +26,9 @@ export class LeasesChecker implements ReplayListener {
   #nowMs = 0;
   #batchMs = 0;
 
-  /** `count` is called for each key that a lease takes with it. */
-  constructor(count: (what: string) => void = () => undefined) {
+  /** `count` is called for each key that a lease takes with it. `times` judges the clock itself. */
+  constructor(count: (what: string) => void = () => undefined, times?: LeaseTimes) {
+    this.#times = times;
     this.#count = count;
   }
 
@@ -35,11 +41,17 @@ export class LeasesChecker implements ReplayListener {
     else this.#leases.delete(key);
   }
 
-  batchEnded({ instance, timestampMs, elapsedMs, commands }: ReplayedBatch): void {
+  batchEnded({ instance, timestampMs, elapsedMs, level = 0, commands }: ReplayedBatch): void {
+    this.#level = level;
+    this.#times?.batchBegins(instance);
     if (this.#ends.size > 0) this.#nowMs += elapsedMs ?? Math.min(timestampMs - this.#batchMs, STEP_MS_MAX);
     this.#batchMs = timestampMs;
     for (const executed of commands) this.#executed(executed);
-    for (const [lease, endMs] of this.#ends) if (endMs <= this.#nowMs) this.#ends.delete(lease);
+    for (const [lease, endMs] of this.#ends) {
+      if (endMs > this.#nowMs) continue;
+      this.#ends.delete(lease);
+      this.#times?.expired(instance, lease);
+    }
     for (const [key, lease] of this.#leases) {
       if (!this.#ends.has(lease))
         throw broken(instance, `"${key}" is still there, and its lease ${hex(lease)} is over`);
@@ -52,16 +64,24 @@ export class LeasesChecker implements ReplayListener {
     this.#expired = [];
   }
 
-  #executed({ instance, command: bytes, result: answer }: ExecutedCommand): void {
+  #executed({ instance, client, command: bytes, result: answer }: ExecutedCommand): void {
     const result = decodeStoreResult(answer);
-    if (result.type === "leaseGranted") this.#keep(latin1(result.id), result.seconds);
+    if (result.type === "leaseGranted") {
+      this.#owners.set(latin1(result.id), client);
+      this.#keep(latin1(result.id), result.seconds);
+    }
     if (result.type !== "leaseRevoked" && result.type !== "leasesKept") return;
     const command = decodeStoreCommand(bytes);
-    if (command.type === "revokeLease" || command.type === "revokeLeaseOf") this.#ends.delete(latin1(command.id));
+    if (command.type === "revokeLease" || command.type === "revokeLeaseOf") {
+      this.#ends.delete(latin1(command.id));
+      this.#times?.revoked(latin1(command.id));
+    }
     if (command.type !== "keepLeases" || result.type !== "leasesKept") return;
     for (const [at, id] of command.ids.entries()) {
       const lease = latin1(id);
       const seconds = result.seconds[at] ?? 0;
+      // The lease of another client may be hidden (lease-owners.ts).
+      if (seconds === 0 && this.#level >= HARDENING_LEVEL && this.#owners.get(lease) !== client) continue;
       if (seconds > 0 !== this.#ends.has(lease)) {
         throw broken(instance, `the lease ${hex(lease)} was ${seconds > 0 ? "kept after" : "gone before"} its end`);
       }
@@ -71,6 +91,7 @@ export class LeasesChecker implements ReplayListener {
 
   #keep(lease: string, seconds: number): void {
     this.#ends.set(lease, this.#nowMs + seconds * 1_000);
+    if (this.#level >= HARDENING_LEVEL) this.#times?.renewed(lease, seconds);
   }
 }
 

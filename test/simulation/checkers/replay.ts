@@ -74,6 +74,8 @@ export interface ReplayedBatch {
   readonly instance: number;
   readonly timestampMs: number;
   readonly elapsedMs?: number | undefined;
+  /** The level at which it was executed. */
+  readonly level?: number;
   /** What the service ran, in order. */
   readonly commands: readonly ExecutedCommand[];
 }
@@ -166,11 +168,12 @@ export class Replay {
     }
     if (timestampMs === undefined) throw new Error("a decided instance without its batch's time cannot be replayed");
     this.#ran = new Map();
+    const { level } = this.#executor;
     const replies = this.#executor.execute({ instance, timestampMs, elapsedMs, requests, upgrade }, digest);
     this.#tellChanges(null);
     for (const listener of this.#listeners) {
       listener.before?.(this.#service);
-      listener.batchEnded?.({ instance, timestampMs, elapsedMs, commands: [...this.#ran.values()] });
+      listener.batchEnded?.({ instance, timestampMs, elapsedMs, level, commands: [...this.#ran.values()] });
     }
     for (const reply of replies) {
       const ran = reply.request.commands.map((command) => this.#ran.get(command));

@@ -146,7 +146,7 @@ export class RightsChecker implements ReplayListener {
 }
 
 /** The leases that a command needed to be executed as it was. */
-function leasesUsedBy(command: StoreCommand, result: StoreResult): string[] {
+export function leasesUsedBy(command: StoreCommand, result: StoreResult): string[] {
   switch (command.type) {
     case "set":
       return result.type === "written" && command.lease?.length ? [latin1(command.lease)] : [];
