@@ -2,11 +2,12 @@
  * A Byzantine leader: the real server with real keys and parts that misbehave while it leads, as a process of its own. It is
  * correct until it gets SIGUSR2, so that there is a service to break and a pace to compare with.
  *
- *   lying-leader.ts --config FILE --way silent|equivocating|voting-twice|censoring|slow|garbage [--share S] [--victim CLIENT]
+ *   lying-leader.ts --config FILE --way silent|equivocating|voting-twice|censoring|slow|garbage|marking [--share S] [--victim CLIENT]
  *
  * silent: sends no PROPOSE and no SYNC. equivocating: half of the others get another batch, as valid as the first.
  * voting-twice: the same, and its vote for each. censoring: has never heard of the victim's requests. slow: each PROPOSE
  * and SYNC leaves S times the request timeout late. garbage: batches that decode to nothing, and noise between them.
+ * marking: its envelopes say that only the leader answers.
  * In no way does it help to replace itself: it sends no STOP and no STOPDATA.
  */
 import { parseArgs } from "node:util";
@@ -22,7 +23,7 @@ import {
   type WriteStatement,
   writeStatement,
 } from "../../protocol/messages.ts";
-import { decodeRequest } from "../../protocol/request.ts";
+import { COLLECTOR, decodeEnvelope, decodeRequest, encodeEnvelope } from "../../protocol/request.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
 import type { Links } from "../../server/network/contract.ts";
 import { openGateway } from "../../server/network/gateway.ts";
@@ -32,7 +33,7 @@ import { type RunningServer, type ServerParts, startServer } from "../../server/
 import { kvService } from "../../server/service/kv-service.ts";
 import { WrappedLinks } from "./wrapped-links.ts";
 
-const WAYS = ["silent", "equivocating", "voting-twice", "censoring", "slow", "garbage"] as const;
+const WAYS = ["silent", "equivocating", "voting-twice", "censoring", "slow", "garbage", "marking"] as const;
 type Way = (typeof WAYS)[number];
 
 type Proposal = MessageOf<"PROPOSE"> | MessageOf<"SYNC">;
@@ -122,6 +123,13 @@ function garbage(message: Message): readonly Uint8Array[] {
   return Math.random() < 0.2 ? [noise] : [encodeMessage({ ...message, batch: noise })];
 }
 
+function marked(message: Message): Message {
+  if (!isProposal(message)) return message;
+  const mark = (envelope: Uint8Array) =>
+    Uint8Array.from(encodeEnvelope({ ...decodeEnvelope(envelope), replier: COLLECTOR }));
+  return { ...message, envelopes: message.envelopes.map(mark) };
+}
+
 function misconductOf(
   way: Way,
   about: { config: ServerConfig; share: number; victim: Digest; previous: (instance: number) => Digest | null },
@@ -140,6 +148,8 @@ function misconductOf(
       return { ...HONEST, delayMs: share * config.requestTimeoutMs };
     case "garbage":
       return { ...HONEST, instead: (_peer, message) => garbage(message) };
+    case "marking":
+      return { ...HONEST, instead: (_peer, message) => [encodeMessage(marked(message))] };
   }
 }
 
