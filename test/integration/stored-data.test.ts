@@ -33,10 +33,11 @@ test.skipIf(MISSING !== null).each(STORED)(
     await isWhole();
     expect(await cluster.kv(["snapshot", "verify", file("backup.qsnap")])).toMatchObject({ code: 0 });
 
+    const user = release === "3b6550c" ? "user/0001" : "user/7";
     const alice = (...args: string[]) => cluster.kv([...args, "--identity", file("alice.key")]);
     expect(await alice("get", "alice/a")).toMatchObject({ code: 4 });
-    expect(await alice("get", "user/0001")).toMatchObject({ code: 0 });
-    expect(await alice("put", "user/0001", "x")).toMatchObject({ code: 4 });
+    expect(await alice("get", user)).toMatchObject({ code: 0 });
+    expect(await alice("put", user, "x")).toMatchObject({ code: 4 });
     expect(await alice("put", "alice/today", "x")).toMatchObject({ code: 0 });
     expect(await cluster.kv(["delete", "alice/today"])).toMatchObject({ code: 0 });
 

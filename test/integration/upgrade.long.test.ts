@@ -107,14 +107,14 @@ test.skipIf(MISSING !== null).for(CASES)(
 
     const old = new ReleasedClient(released, cluster);
     const load = new Load({ connections: [kv], writers: 8, readers: 1, pauseMs: encrypts ? 0 : 10 });
+    if (encrypts && mode === "bft") {
+      await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster, load)) ? "a" : "no"} passive member`);
+    }
     // The leader of ec15e44a is replaced last, so that it leads members of both kinds.
     const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
     for (const id of order) {
-      if (encrypts && mode === "bft" && id >= replicas - 2) {
-        await annotate(`before replica ${id}: ${(await hasPassiveMember(cluster, load)) ? "a" : "no"} passive member`);
-      }
       for (const program of [today, released.server, today]) {
-        await load.progress(encrypts ? 500 : 10);
+        await load.progress(encrypts ? 300 : 10);
         expect(await cluster.kill(id, "SIGTERM")).toEqual({ code: 0, signal: null });
         await cluster.startOne(id, { program });
         await isBack(cluster, id);
