@@ -117,6 +117,8 @@ const RELEASE_SALT = 0x7e1ea5e;
 const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
 const LIAR_SHARE = 0.8;
+/** Much is decided in a calm world, which takes real time. */
+const CALM_US_MAX = 8 * SECOND_US;
 
 export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
@@ -126,17 +128,23 @@ export function drawPlan(seed: number): Plan {
 }
 
 function withClientTrouble(plan: Plan, random: Random): Plan {
-  const visitors = random.chance(0.3);
-  const everyUs = new Map(plan.everyUs);
-  if (random.chance(visitors ? 0.7 : 0.2)) everyUs.set("narrow", (0.5 + random.next() * 2) * SECOND_US);
+  const visitors = random.chance(0.25);
+  const liesAboutClients = random.chance(visitors ? 0.8 : 0.3);
+  // Beside many other faults few programs are served at all, and no leader stays.
+  const calm = visitors && random.chance(0.6);
+  const everyUs = new Map([...plan.everyUs].filter(() => !calm || random.chance(0.1)));
+  if (calm || random.chance(0.2)) everyUs.set("narrow", (0.2 + random.next()) * SECOND_US);
+  // Where clients are listed, none gives way to others: only a small table loses sessions there.
+  const fewSessions = visitors && random.chance(!plan.released ? 0.7 : plan.rights ? 0.4 : 0.1);
   return {
     ...plan,
     visitors,
     everyUs,
-    leaderLies: random.chance(0.3),
-    liesAboutClients: random.chance(visitors ? 0.7 : 0.3),
-    sessionsMax: visitors && random.chance(plan.released ? 0.2 : 0.7) ? random.pick([1, 2, 4]) : null,
-    crowded: plan.crowded || (visitors && !plan.rights && random.chance(0.7)),
+    safetyUs: calm ? Math.min(plan.safetyUs, CALM_US_MAX) : plan.safetyUs,
+    leaderLies: random.chance(liesAboutClients ? 0.7 : 0.2),
+    liesAboutClients,
+    sessionsMax: fewSessions ? random.pick([1, 2]) : null,
+    crowded: plan.crowded || (visitors && !plan.rights && random.chance(0.9)),
     workload: { ...plan.workload, largeShare: plan.released && random.chance(0.2) ? random.pick([0.2, 0.6]) : 0 },
   };
 }

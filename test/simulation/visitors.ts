@@ -18,8 +18,8 @@ import type { World } from "./world.ts";
 export const VISITORS_AT_ONCE = 3;
 const NAME = "client visitor";
 const PREFIX = "v/";
-const PAUSE_US = 600_000;
-const THINK_US = 200_000;
+const PAUSE_US = 400_000;
+const THINK_US = 100_000;
 const CALLS_MAX = 2;
 
 export class Visitors {

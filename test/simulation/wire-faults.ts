@@ -9,12 +9,15 @@ const MILLISECOND_US = 1_000;
 const SECOND_US = 1_000_000;
 /** After how much of a blocked path a stream gives up: at once, when somebody notices, after the silence of a link. */
 const BREAK_AFTER_US = [20 * MILLISECOND_US, SECOND_US, 10 * SECOND_US];
+const NARROW_US_MAX = 3 * SECOND_US;
 const FLAP_US = { min: 20 * MILLISECOND_US, max: 400 * MILLISECOND_US };
 
 export class WireFaults {
   readonly #world: World;
   readonly #troubleUs: number;
   readonly #paths: readonly Path[];
+  /** One client at a time, so that the others go on. */
+  #narrowUntilUs = 0;
   #healed = false;
 
   /** `troubleUs`: how long a fault lasts, on average. */
@@ -57,16 +60,24 @@ export class WireFaults {
     }
   }
 
-  /** For a while, one replica alone hears some clients in time: often one that lies, because liars have a say in the network. */
+  /**
+   * From one of the next ordered requests on, one replica alone hears its client in time. That is often the first request of a session, of
+   * which the client knows least, and often a replica that lies, because liars have a say in the network.
+   */
   narrow(): void {
-    const { scheduler, network, trace, machines, endpoints } = this.#world;
+    const world = this.#world;
+    const { scheduler, network, trace, machines } = world;
     const { random } = scheduler;
-    const liars = machines.filter(({ trusted }) => !trusted);
-    const hearing = random.pick(liars.length > 0 && random.chance(0.5) ? liars : machines);
-    const untilUs = scheduler.nowUs + random.next() * 2 * this.#troubleUs;
-    trace.count("fault: narrow");
-    for (let client = machines.length; client < endpoints; client++) {
-      if (!random.chance(0.4)) continue;
+    const laterToo = random.chance(0.3);
+    world.onRequest = (client, { kind, sequence }) => {
+      if (this.#healed || scheduler.nowUs < this.#narrowUntilUs || kind !== "ordered" || (sequence > 1 && !laterToo))
+        return;
+      world.onRequest = () => undefined;
+      const liars = machines.filter(({ trusted }) => !trusted);
+      const hearing = random.pick(liars.length > 0 && random.chance(0.7) ? liars : machines);
+      const untilUs = scheduler.nowUs + random.next() * NARROW_US_MAX;
+      this.#narrowUntilUs = untilUs;
+      trace.count("fault: narrow");
       trace.event(
         "fault",
         client,
@@ -75,7 +86,7 @@ export class WireFaults {
         () => `only ${hearing.name} hears ${client} until ${untilUs / SECOND_US}`,
       );
       for (const { number } of machines) if (number !== hearing.number) network.clog(client, number, untilUs);
-    }
+    };
   }
 
   /** One pair, or everything around one machine, comes and goes. */

@@ -106,6 +106,8 @@ export class World {
   onRetired: (machine: Machine) => void = () => undefined;
   onEffects: (machine: Machine, effects: readonly Effect[]) => void = () => undefined;
   onWrote: (machine: Machine) => void = () => undefined;
+  /** A client sends this request for the first time. */
+  onRequest: (endpoint: number, request: Request) => void = () => undefined;
   onSample: () => void = () => undefined;
   /** Machines and clients on the wires. */
   readonly endpoints: number;
@@ -220,7 +222,7 @@ export class World {
 
   /** The way to the replicas for a client, or for an extra one; what is sent on it counts as issued. */
   transport(client: number): Transport {
-    return this.gateways.transport(this.endpointOf(client), (frame) => this.#sent(frame));
+    return this.gateways.transport(this.endpointOf(client), (frame) => this.#sent(this.endpointOf(client), frame));
   }
 
   get nowUs(): number {
@@ -340,10 +342,12 @@ export class World {
     }
   }
 
-  #sent(frame: Uint8Array): void {
+  #sent(endpoint: number, frame: Uint8Array): void {
     const decoded = decodeClientFrame(frame);
     if (isRejection(decoded) || decoded.type !== "REQUEST") return;
-    this.issue(decodeRequest(this.crypto, copyOf(decoded.request)));
+    const request = decodeRequest(this.crypto, copyOf(decoded.request));
+    if (!this.#issued.has(request.digest)) this.onRequest(endpoint, request);
+    this.issue(request);
   }
 
   /** Observers must not throw into product code, which would take it for its own fault. */

@@ -95,6 +95,7 @@ export function drawCharacter(random: Random, faultModel: FaultModel): Character
 
 const CLIENT_SCHEMES: readonly (readonly TacticName[])[] = [
   ["falseRepliers", "mutedReplies"],
+  ["falseRepliers", "mutedReplies", "falseReplyMacs"],
   ["falseRepliers", "falseReplies"],
   ["falseHints", "mutedReplies"],
   ["falseCollected", "falseReplyMacs"],
@@ -103,7 +104,7 @@ const CLIENT_SCHEMES: readonly (readonly TacticName[])[] = [
 /** With lies that concern clients. Half of these liars tell no others, so that they stay leaders for long. */
 export function againstClients({ rates: before, consistency }: Character, random: Random): Character {
   const rates = new Map(random.chance(0.5) ? before : []);
-  const scheme = random.chance(0.5) ? random.pick(CLIENT_SCHEMES) : [];
+  const scheme = random.chance(0.6) ? random.pick(CLIENT_SCHEMES) : [];
   const tricks = scheme.length > 0 ? random.below(2) : 1 + random.below(3);
   const names = Object.keys(ABOUT_CLIENTS) as TacticName[];
   for (let trick = 0; trick < tricks; trick++) rates.set(random.pick(names), random.pick([0.1, 0.5, 1]));
