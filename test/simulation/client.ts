@@ -82,7 +82,7 @@ export function simulatedClientId(number: number): Digest {
 export class SimulatedClient {
   readonly id: Digest;
   readonly #parts: ClientParts;
-  readonly sessionNumbers = new SessionNumbers();
+  readonly #numbers = new SessionNumbers();
   readonly clock: Clock;
   readonly #revisions = new Map<string, number>();
   readonly #unresolved: Unresolved[] = [];
@@ -198,7 +198,7 @@ export class SimulatedClient {
           crypto,
           transport,
           clock: this.clock,
-          sessionNumbers: this.sessionNumbers,
+          sessionNumbers: this.#numbers,
           timeoutMs: 3_000,
           signed,
           views: this.#views,

@@ -133,7 +133,7 @@ function withClientTrouble(plan: Plan, random: Random): Plan {
   // Beside many other faults few programs are served at all, and no leader stays.
   const calm = visitors && random.chance(0.6);
   const everyUs = new Map([...plan.everyUs].filter(() => !calm || random.chance(0.1)));
-  if (calm || random.chance(0.2)) everyUs.set("narrow", (0.2 + random.next()) * SECOND_US);
+  if (calm || random.chance(0.2)) everyUs.set("narrow", (calm ? 0.3 : 2) * SECOND_US);
   // Where clients are listed, none gives way to others: only a small table loses sessions there.
   const fewSessions = visitors && random.chance(!plan.released ? 0.7 : plan.rights ? 0.4 : 0.1);
   return {
@@ -141,6 +141,7 @@ function withClientTrouble(plan: Plan, random: Random): Plan {
     visitors,
     everyUs,
     safetyUs: calm ? Math.min(plan.safetyUs, CALM_US_MAX) : plan.safetyUs,
+    ...(calm && random.chance(0.8) ? { rotation: 0, joining: 0, picky: null } : {}),
     leaderLies: random.chance(liesAboutClients ? 0.7 : 0.2),
     liesAboutClients,
     sessionsMax: fewSessions ? random.pick([1, 2]) : null,

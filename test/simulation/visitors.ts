@@ -15,10 +15,10 @@ import { reportedKv } from "./reported-kv.ts";
 import type { World } from "./world.ts";
 
 /** Endpoints that a world must have to spare for them: so many come at a time. */
-export const VISITORS_AT_ONCE = 3;
+export const VISITORS_AT_ONCE = 4;
 const NAME = "client visitor";
 const PREFIX = "v/";
-const PAUSE_US = 400_000;
+const PAUSE_US = 500_000;
 const THINK_US = 100_000;
 const CALLS_MAX = 2;
 
@@ -26,15 +26,12 @@ export class Visitors {
   readonly #world: World;
   /** The first of their endpoints, counted like clients. */
   readonly #endpoint: number;
-  /** Shared with client 0: in so many runs, two processes with one identity would some time choose the same number. */
-  readonly #numbers: SessionNumbers;
   #count = 0;
   #stopped = false;
 
   constructor(world: World, endpoint: number) {
     this.#world = world;
     this.#endpoint = endpoint;
-    this.#numbers = world.clients[0]?.sessionNumbers ?? new SessionNumbers();
   }
 
   start(): void {
@@ -79,7 +76,11 @@ export class Visitors {
     const name = random.pick([NAME, NAME, "client 0", options.rights ? NAME : `${NAME} ${++this.#count}`]);
     const identity = identityOf(name);
     const ends = { cluster: world.file, identity, crypto, transport: world.transport(endpoint), clock };
-    const connection = await open<string>({ ...ends, sessionNumbers: this.#numbers, signed: options.signedRequests });
+    const connection = await open<string>({
+      ...ends,
+      sessionNumbers: new SessionNumbers(),
+      signed: options.signedRequests,
+    });
     const client = clientIdOf(crypto, identity);
     const kv = reportedKv(connection, { client, clock, observer, nowUs: () => scheduler.nowUs });
     try {

@@ -16,8 +16,6 @@ export class WireFaults {
   readonly #world: World;
   readonly #troubleUs: number;
   readonly #paths: readonly Path[];
-  /** One client at a time, so that the others go on. */
-  #narrowUntilUs = 0;
   #healed = false;
 
   /** `troubleUs`: how long a fault lasts, on average. */
@@ -68,15 +66,13 @@ export class WireFaults {
     const world = this.#world;
     const { scheduler, network, trace, machines } = world;
     const { random } = scheduler;
-    const laterToo = random.chance(0.3);
+    const laterToo = random.chance(0.15);
     world.onRequest = (client, { kind, sequence }) => {
-      if (this.#healed || scheduler.nowUs < this.#narrowUntilUs || kind !== "ordered" || (sequence > 1 && !laterToo))
-        return;
+      if (this.#healed || kind !== "ordered" || (sequence > 1 && !laterToo)) return;
       world.onRequest = () => undefined;
       const liars = machines.filter(({ trusted }) => !trusted);
       const hearing = random.pick(liars.length > 0 && random.chance(0.7) ? liars : machines);
       const untilUs = scheduler.nowUs + random.next() * NARROW_US_MAX;
-      this.#narrowUntilUs = untilUs;
       trace.count("fault: narrow");
       trace.event(
         "fault",

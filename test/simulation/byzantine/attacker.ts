@@ -96,19 +96,20 @@ export function drawCharacter(random: Random, faultModel: FaultModel): Character
 const CLIENT_SCHEMES: readonly (readonly TacticName[])[] = [
   ["falseRepliers", "mutedReplies"],
   ["falseRepliers", "mutedReplies", "falseReplyMacs"],
+  ["falseRepliers", "mutedReplies", "falseHints"],
   ["falseRepliers", "falseReplies"],
-  ["falseHints", "mutedReplies"],
   ["falseCollected", "falseReplyMacs"],
 ];
 
-/** With lies that concern clients. Half of these liars tell no others, so that they stay leaders for long. */
+/** With lies that concern clients. Most of these liars tell no others, so that they stay leaders for long. */
 export function againstClients({ rates: before, consistency }: Character, random: Random): Character {
-  const rates = new Map(random.chance(0.5) ? before : []);
-  const scheme = random.chance(0.6) ? random.pick(CLIENT_SCHEMES) : [];
+  const rates = new Map(random.chance(0.4) ? before : []);
+  const scheme = random.chance(0.65) ? random.pick(CLIENT_SCHEMES) : [];
   const tricks = scheme.length > 0 ? random.below(2) : 1 + random.below(3);
   const names = Object.keys(ABOUT_CLIENTS) as TacticName[];
   for (let trick = 0; trick < tricks; trick++) rates.set(random.pick(names), random.pick([0.1, 0.5, 1]));
-  for (const name of scheme) rates.set(name, random.pick([0.7, 1, 1]));
+  const rate = random.pick([0.5, 1, 1, 1]);
+  for (const name of scheme) rates.set(name, rate);
   return { rates, consistency };
 }
 

@@ -32,7 +32,7 @@ function replyIn(answer: Answer): Reply | null {
 
 /** Keeps connections open, and answers nobody, or only some of the sessions. */
 export function mutedReplies({ random }: Liar): Tactic {
-  const oneIn = random.pick([1, 1, 2]);
+  const oneIn = random.chance(0.8) ? 1 : 2;
   return {
     answer(answer) {
       const reply = replyIn(answer);
