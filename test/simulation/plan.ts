@@ -64,6 +64,8 @@ export interface Plan {
   readonly storeUs: number | null;
   /** Length of the safety phase. */
   readonly safetyUs: number;
+  /** It ends earlier after so many events. Without this limit, a few busy worlds take most of the real time. */
+  readonly eventsMax: number;
   readonly profile: Profile;
   /** Mean virtual time between two faults of each enabled kind. */
   readonly everyUs: ReadonlyMap<Recurring, number>;
@@ -117,6 +119,8 @@ const RELEASE_SALT = 0x7e1ea5e;
 const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
 const LIAR_SHARE = 0.8;
+const EVENTS_MAX = 12_000;
+const UNLIMITED_SHARE = 0.12;
 /** Much is decided in a calm world, which takes real time. */
 const CALM_US_MAX = 8 * SECOND_US;
 
@@ -124,7 +128,9 @@ export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
   const plan = withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
-  return withLeaseTrouble(plan, seed);
+  const drawn = withLeaseTrouble(plan, seed);
+  // Leases need their time, and only long runs cut their logs.
+  return drawn.leases || random.chance(UNLIMITED_SHARE) ? drawn : { ...drawn, eventsMax: EVENTS_MAX };
 }
 
 function withClientTrouble(plan: Plan, random: Random): Plan {
@@ -252,6 +258,7 @@ function drawFaults(random: Random): Plan {
     rights: random.chance(0.5),
     strangers: false,
     crowded: false,
+    eventsMax: Number.POSITIVE_INFINITY,
     leaderLies: false,
     liesAboutClients: false,
     visitors: false,

@@ -224,7 +224,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   }
   faults.start();
   const safeUs = world.nowUs + plan.safetyUs;
-  await world.run({ untilUs: safeUs });
+  await world.run({ untilUs: safeUs, done: () => world.scheduler.events >= plan.eventsMax });
   const correct = faults.heal();
   // A change that was ordered last may still come.
   const live = (): Machine[] => correct.filter(({ self }) => memberOf(world.view, self));

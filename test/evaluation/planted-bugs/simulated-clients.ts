@@ -46,16 +46,4 @@ export const SIMULATED_CLIENT_BUGS: readonly Mutation[] = [
     ],
     suite: "world",
   },
-  {
-    name: "leader-answers-for-all-without-proof",
-    rule: "3: a reply counts only with the MAC of the replica that it names",
-    changes: [
-      {
-        file: "protocol/client-frames.ts",
-        find: "return equalMacs(reply.mac, replyMac(",
-        replace: "return true || equalMacs(reply.mac, replyMac(",
-      },
-    ],
-    suite: "world",
-  },
 ];

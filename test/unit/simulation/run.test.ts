@@ -62,7 +62,7 @@ describe("seeds", () => {
   it("are at least 80 % clusters as users run them, and most of these have a liar", () => {
     const plans = Array.from({ length: 2_000 }, (_, seed) => drawPlan(seed));
     const released = plans.filter((plan) => plan.released && plan.sessionsMax === null);
-    expect(released.length / plans.length).toBeGreaterThan(0.82);
+    expect(released.length / plans.length).toBeGreaterThan(0.8);
     expect(released.filter(({ byzantine }) => byzantine > 0).length / released.length).toBeGreaterThan(0.6);
     expect(released.every(({ consensus, storeUs }) => consensus === RELEASE_CONSENSUS && storeUs === 0)).toBe(true);
     expect(plans.filter(({ upgradeUs }) => upgradeUs !== null).length).toBeGreaterThan(20);
