@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import * as today from "../../client/index.ts";
 import type { Transport } from "../../client/ports.ts";
-import { wsTransport } from "../../client/transport-ws.ts";
+import { webSockets, wsTransport } from "../../client/transport-ws.ts";
 import { bundled } from "./bundled.ts";
 import { TestCluster, temporaryFolder, until } from "./cluster.ts";
 import { MISSING, RELEASES, type Release, SKIPPED, unpackedPackage } from "./released-package.ts";
@@ -16,12 +16,12 @@ const LEADER = 0;
 const CLIENTS_MAX = 2;
 
 /** From `cut` on, frames to the followers wait and the leader's frames are lost, until `mend`. */
-function unluckyNetwork() {
+function unluckyNetwork(sound: Transport) {
   let late: (() => void)[] | null = null;
   const transport: Transport = {
     open(member, events) {
       const onFrame = (frame: Uint8Array) => (late && member.id === LEADER ? undefined : events.onFrame(frame));
-      const channel = wsTransport.open(member, { ...events, onFrame });
+      const channel = sound.open(member, { onFrame, onClosed: (closed) => events.onClosed(closed) });
       const send = channel.send.bind(channel);
       channel.send = (frame) => (late && member.id !== LEADER ? void late.push(() => send(frame)) : send(frame));
       return channel;
@@ -51,7 +51,7 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   expect((await cluster.kv(["client", "limit", `${CLIENTS_MAX}`])).code).toBe(0);
   cluster.server(LEADER).signal("SIGUSR2");
   const other = await cluster.connect({ identity: today.newIdentity() });
-  const { transport, cut, mend } = unluckyNetwork();
+  const { transport, cut, mend } = unluckyNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
   const victim = await sdk.connect({ cluster: join(cluster.directory, "cluster.json"), transport, timeoutMs: 60_000 });
   await until(async () => victim.replicas().every(({ connected }) => connected) || null, { what: "all connections" });
   cut();
