@@ -19,8 +19,12 @@ const LAG_MS_MAX = 2_000;
 const RESERVE_MS = 1_000;
 /** After a start, a replica does not know how much credit the others have. */
 const FIRST_CREDIT_MS = 2_000;
-/** A replica that catches up uses up its credit on old batches. It then gets back this much of the time that its full credit could not hold. */
+/**
+ * A replica that catches up uses up its credit on old batches, and would then hold every proposal for a moment. So it keeps some of the
+ * time that its full credit could not hold. It takes one dose of it a second, so that old proposals do not use that up, too.
+ */
 const SPARE_MS_MAX = 1_000;
+const DOSE_MS = 125;
 /** Monotonic clocks run at slightly different speeds. Without this tolerance, the difference would add up to a suspicion. */
 const SPEED_TOLERANCE = 1e-4;
 /** A member is alive if its last STATUS is at most this many intervals old. */
@@ -34,7 +38,7 @@ export class ElapsedTime {
   /** The most that this replica approves in the next batch. */
   #creditMs = FIRST_CREDIT_MS;
   #spareMs = SPARE_MS_MAX;
-  #overdrawn = false;
+  #nextDoseUs = 0;
   /** The time up to the last decision that no batch has reported. */
   #lagMs = 0;
   #sinceDecisionMs = 0;
@@ -57,15 +61,17 @@ export class ElapsedTime {
   /** The elapsed time for a batch that this replica proposes now, or undefined if the batch need not state it. */
   next(): number | undefined {
     if (!this.#counts) return undefined;
-    this.#takeSpare();
+    this.#moveOn();
     return Math.max(0, Math.floor(Math.min(this.#dueMs, this.#creditMs - RESERVE_MS)));
   }
 
   /** `lastMs` is the timestamp of the batch before. A batch that reports too much may be allowed later. */
   allows(batch: Batch, lastMs: number): boolean {
     if (batch.elapsedMs === undefined && !this.#counts) return true;
-    this.#takeSpare();
-    return elapsedMsOf(batch, lastMs) <= this.#creditMs;
+    this.#moveOn();
+    const elapsedMs = elapsedMsOf(batch, lastMs);
+    if (elapsedMs > this.#creditMs) this.#takeSpare();
+    return elapsedMs <= this.#creditMs;
   }
 
   /** Must be called with every heartbeat, because a longer silence counts as a pause of this replica. */
@@ -78,7 +84,6 @@ export class ElapsedTime {
     this.#moveOn();
     const toleranceMs = own ? 0 : elapsedMs * SPEED_TOLERANCE;
     this.#lagMs = this.#counts ? Math.max(0, this.#dueMs - elapsedMs - toleranceMs) : 0;
-    this.#overdrawn ||= elapsedMs > this.#creditMs;
     this.#creditMs = Math.max(0, this.#creditMs - elapsedMs + toleranceMs);
     this.#sinceDecisionMs = 0;
     this.#stoodStill = false;
@@ -104,11 +109,12 @@ export class ElapsedTime {
   }
 
   #takeSpare(): void {
-    this.#moveOn();
-    if (!this.#overdrawn) return;
-    this.#overdrawn = false;
-    this.#creditMs += this.#spareMs;
-    this.#spareMs = 0;
+    const { nowUs } = this.#context;
+    if (nowUs < this.#nextDoseUs) return;
+    this.#nextDoseUs = nowUs + 1_000_000;
+    const doseMs = Math.min(DOSE_MS, this.#spareMs);
+    this.#creditMs += doseMs;
+    this.#spareMs -= doseMs;
   }
 
   #moveOn(): void {

@@ -571,8 +571,8 @@ export class Ordering {
    * because time has passed or because it has learned a client's keys.
    */
   tick(): void {
-    const { proposal } = this.#running.ballot;
-    if (proposal && this.holding) examineAgain(this.#context, this.#queue, proposal);
+    const { proposal, answered } = this.#running.ballot;
+    if (proposal && !answered) examineAgain(this.#context, this.#queue, proposal);
     else if (!this.#running.fetch) return;
     this.progress();
   }

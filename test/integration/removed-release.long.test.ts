@@ -1,14 +1,14 @@
-/** A removed member of the released package retires beside members of today (docs/protocol.md section 7, "Removed members"). */
+/** A removed member of a released package retires beside members of today (docs/protocol.md section 7, "Removed members"). */
 import { expect, test } from "vitest";
 import { freeBasePort } from "./cluster.ts";
 import { change } from "./joining.ts";
 import { clusterMadeBy, releasedPrograms } from "./released.ts";
-import { MISSING } from "./released-package.ts";
+import { MISSING, RELEASES, SKIPPED } from "./released-package.ts";
 
-test.skipIf(MISSING).each([0, 2])(
-  "a released replica that was down at its removal retires, after %i further views",
-  async (furtherViews) => {
-    const released = releasedPrograms();
+test.skipIf(MISSING).each(RELEASES.flatMap((release) => [0, 2].map((views) => [release, views] as const)))(
+  `a replica of %s that was down at its removal retires, after %i further views${SKIPPED}`,
+  async (release, furtherViews) => {
+    const released = releasedPrograms(release);
     const sizes = { mode: "bft", replicas: 5, basePort: await freeBasePort(5), checkpointPeriod: 1_000 } as const;
     const cluster = await clusterMadeBy(released, sizes);
     await Promise.all(cluster.ids.map((id) => cluster.startOne(id, id === 4 ? { program: released.server } : {})));

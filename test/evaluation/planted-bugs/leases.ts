@@ -120,15 +120,15 @@ export const LEASE_BUGS: readonly Mutation[] = [
   unit("any-elapsed-time-gets-votes", "4, elapsed 2: a replica approves only the time that has passed", ELAPSED_TESTS, [
     {
       file: ELAPSED_TIME,
-      find: "elapsedMsOf(batch, lastMs) <= this.#creditMs",
-      replace: "elapsedMsOf(batch, lastMs) >= 0",
+      find: "return elapsedMs <= this.#creditMs",
+      replace: "return elapsedMs >= 0",
     },
   ]),
   unit("credit-without-a-bound", "4, elapsed 2: a standstill saves up no more than the largest credit", ELAPSED_TESTS, [
     { file: ELAPSED_TIME, find: "Math.min(creditMs, this.#gapMsMax + RESERVE_MS)", replace: "creditMs" },
   ]),
   unit("no-credit-after-catching-up", "4, elapsed 2: a replica that has caught up can vote at once", ELAPSED_TESTS, [
-    { file: ELAPSED_TIME, find: "this.#creditMs += this.#spareMs;", replace: "" },
+    { file: ELAPSED_TIME, find: "this.#creditMs += doseMs;", replace: "" },
   ]),
   unit("unreported-time-is-no-fault", "4, elapsed 3: a leader that reports too little is replaced", ELAPSED_TESTS, [
     { file: ELAPSED_TIME, find: "overUs > 0 ? Math.min(", replace: "overUs > 1e12 ? Math.min(" },
@@ -153,6 +153,18 @@ export const LEASE_BUGS: readonly Mutation[] = [
       replace: "context.level() < 0) return",
     },
   ]),
+  unit(
+    "held-proposal-is-not-looked-at-again",
+    "4: a replica votes for a held proposal once its time is right",
+    ELAPSED_TESTS,
+    [
+      {
+        file: "server/consensus/ordering.ts",
+        find: "if (proposal && !answered) examineAgain",
+        replace: "if (proposal && this.holding) examineAgain",
+      },
+    ],
+  ),
   unit("time-without-leases-counts", "store 1: the lease clock stands still while there is no lease", LEASE_TESTS, [
     {
       file: CLOCK,

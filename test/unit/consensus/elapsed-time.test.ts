@@ -95,6 +95,19 @@ describe("with correct leaders", () => {
     });
   }
 
+  it("a proposal whose timestamp is a little too late gets its votes when the clocks have moved on", () => {
+    const timed = new Timed();
+    const { time } = timed.core(0);
+    const next = time.next.bind(time);
+    time.next = () => {
+      time.next = next;
+      return next() + 5_400;
+    };
+    timed.pass(5);
+    expect(new Set(timed.cluster.suspicions.map(({ reason }) => reason))).toEqual(new Set(["HELD_DRIFT"]));
+    expect(timed.cluster.installed).toEqual([]);
+  });
+
   it("the time of a change of the leader is reported at once", () => {
     const timed = new Timed();
     timed.cluster.crash(0);
@@ -175,7 +188,7 @@ describe("one replica", () => {
   it("that has caught up votes for the next batch at once, but gains nothing by missing more batches", () => {
     const { time } = follower();
     for (let batch = 0; batch < 600; batch++) time.decided(1_000, { own: false });
-    expect(time.allows(batchOf(900), 0)).toBe(true);
+    expect(time.allows(batchOf(100), 0)).toBe(true);
     time.decided(2_000, { own: false });
     expect(time.allows(batchOf(1), 0)).toBe(false);
   });
