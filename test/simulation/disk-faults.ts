@@ -6,6 +6,7 @@
  * A disk that was rolled back is recovering like one that was lost. Whether anybody can show the replica that it is older
  * than its votes depends on who was told of them: until it knows, nothing it says is held against it.
  */
+import { Violation } from "./contract.ts";
 import type { DiskCopy } from "./disk.ts";
 import type { Machine } from "./machine.ts";
 import type { World } from "./world.ts";
@@ -27,6 +28,7 @@ export class DiskFaults {
   readonly #recovering = new Map<Machine, Mark>();
   /** Until it has executed this instance. */
   readonly #stateless = new Map<Machine, number>();
+  readonly #harmed = new Set<Machine>();
   readonly #copies = new Map<Machine, DiskCopy>();
   /** Whose journal was damaged under it: it goes on until it reads there, perhaps through several starts. */
   readonly #latent = new Set<Machine>();
@@ -36,8 +38,15 @@ export class DiskFaults {
     this.#crash = crash;
   }
 
-  /** Who has recovered by now? */
+  /** Who has recovered by now? Crashes alone damage no store: a repair would hide that something was not synced. */
   look(): void {
+    for (const machine of this.#world.machines) {
+      const [aside] = machine.trusted && !this.#harmed.has(machine) ? machine.disk.aside : [];
+      if (aside)
+        this.#world.scheduler.fail(
+          new Violation("storage", `${machine.name} has set a store aside (${aside}) that nobody damaged`),
+        );
+    }
     for (const [machine, mark] of [...this.#recovering]) if (this.#recovered(machine, mark)) this.#forgive(machine);
   }
 
@@ -49,6 +58,12 @@ export class DiskFaults {
 
   /** Damages a disk within the atlas. @returns the victim, which has to be started again when it is down; null: none fits */
   inject(kind: DiskFault): Machine | null {
+    const victim = this.#inject(kind);
+    if (victim) this.#harmed.add(victim);
+    return victim;
+  }
+
+  #inject(kind: DiskFault): Machine | null {
     if (kind === "state-damage") return this.#damageState();
     const candidates = this.#mayForget();
     if (candidates.length === 0) return null;

@@ -112,8 +112,7 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     name: "pointer-before-the-value-is-synced",
     rule: "6: a large value is synced before LevelDB points to it",
     changes: [{ file: "storage/value-files.ts", find: "        await handle.sync();", replace: "" }],
-    suite: "unit",
-    tests: SPLIT_TEST,
+    suite: "world",
   },
   {
     name: "pointer-before-the-name-is-synced",
