@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { freeBasePort, type TestCluster, until } from "./cluster.ts";
+import { freeBasePort, sleep, type TestCluster, until } from "./cluster.ts";
 import { isBack } from "./leadership.ts";
 import { Load } from "./load.ts";
 import { compiled } from "./programs.ts";
@@ -64,15 +64,15 @@ async function hasLevel(cluster: TestCluster, id: number): Promise<void> {
  * A busy leader of ec15e44a makes members passive, unless the machine is so slow that it never looks busy. It shows in that such a member
  * fetches the log ten times a second.
  */
-async function hasPassiveMember(cluster: TestCluster, load: Load): Promise<boolean> {
+async function hasPassiveMember(cluster: TestCluster): Promise<boolean> {
   const fetches = async (): Promise<number> => {
     const counts = await Promise.all(cluster.ids.map((id) => cluster.metric(id, "quorate_fetches_total")));
     return counts.reduce((sum, count) => sum + count);
   };
-  const before = await fetches();
-  for (let look = 0; look < 20; look++) {
-    await load.progress(500);
-    if ((await fetches()) - before >= 20) return true;
+  for (let look = 0; look < 30; look++) {
+    const before = await fetches();
+    await sleep(1_000);
+    if ((await fetches()) - before >= 6) return true;
   }
   return false;
 }
@@ -108,9 +108,9 @@ test.skipIf(MISSING !== null).for(CASES)(
     const old = new ReleasedClient(released, cluster);
     const load = new Load({ connections: [kv], writers: 8, readers: 1, pauseMs: encrypts ? 0 : 10 });
     if (encrypts && mode === "bft") {
-      await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster, load)) ? "a" : "no"} passive member`);
+      await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
     }
-    // The leader of ec15e44a is replaced last, so that it leads members of both kinds.
+    // The leader of ec15e44a is replaced last, so that it leads members of both kinds. A passive member must vote again then.
     const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
     for (const id of order) {
       for (const program of [today, released.server, today]) {

@@ -151,7 +151,13 @@ describe("7: the present view decides who may lose a disk", () => {
     const { decided } = world;
     machine.crash({ keep: "all", linger: false });
     machine.disk.lose();
+    // At first nobody answers, so the replica knows only the founding view.
+    const others = world.machines.filter((other) => other !== machine);
+    for (const other of others) other.pause();
     machine.start();
+    await world.run({ untilUs: world.nowUs + 3 * SECOND_US });
+    expect(machine.replica?.core.forgotten?.until ?? null, "no bound without an answer").toBeNull();
+    for (const other of others) other.resume();
     const heard = (): boolean => machine.replica?.core.state.view === world.view.id && machine.replica.core.state.heard;
     await world.run({ untilUs: world.nowUs + 60 * SECOND_US, done: heard });
     expect(heard(), world.standing(machine)).toBe(true);
