@@ -62,7 +62,8 @@ function answerOf<Result>(child: ChildProcess, task: unknown): Promise<{ readonl
 export function serveTasks<Task, Result>(run: (task: Task) => Result | Promise<Result>): void {
   process.on("message", async (message: { readonly task: Task }) => {
     try {
-      process.send?.(await run(message.task));
+      // The answer cannot be sent if a signal has ended the parent.
+      process.send?.(await run(message.task), (error: Error | null) => error && process.exit(1));
     } catch (error) {
       console.error(error);
       process.exit(1);
