@@ -6,6 +6,7 @@ import { changedView } from "../../protocol/next-view.ts";
 import { type Address, type Change, encodeReconfiguration, readyStatement } from "../../protocol/reconfiguration.ts";
 import { decodeRequest, encodeRequest } from "../../protocol/request.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
+import { ENVELOPE } from "./core-replica.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { WALL_START_MS } from "./machine.ts";
 import type { World } from "./world.ts";
@@ -96,7 +97,7 @@ export class Administrator {
     const request = decodeRequest(crypto, encodeRequest({ ...fields, commands: [encodeSignedStatement(signed)] }));
     this.#world.issue(request);
     for (const { replica, paused } of machines)
-      if (!paused) replica?.input({ type: "request", request, envelope: EMPTY, replier: 0 });
+      if (!paused) replica?.input({ type: "request", request, envelope: ENVELOPE, replier: 0 });
   }
 
   /** Of the administrator of the newest view. */

@@ -27,14 +27,13 @@ async function cluster() {
   return { world, during };
 }
 
-test("one that leads is replaced, and new keys are taken as before", async () => {
+test("one that leads gets the requests from the others, and new keys are taken as before", async () => {
   const { world, during } = await cluster();
   const [small, other] = world.machines;
   if (small?.replica) small.replica.room.memoryLow = true;
-  const replaced = (): boolean => (other?.replica?.core.state.regency ?? 0) > 0;
-  await world.run({ untilUs: 30 * SECOND_US, done: replaced });
-  expect(replaced()).toBe(true);
+  await during(1);
   expect((await during(3)).filter((type) => type === "put").length).toBeGreaterThan(10);
+  expect(world.highestRegency).toBe(0);
   // It has executed what it would have refused.
   expect(small?.replica?.executedInstance).toBeGreaterThan((other?.replica?.executedInstance ?? 0) - 3);
 });
