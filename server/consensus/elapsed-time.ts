@@ -50,12 +50,12 @@ export class ElapsedTime {
   }
 
   get overdueSinceUs(): number | null {
-    return this.#overdueSinceUs;
+    return this.#counts ? this.#overdueSinceUs : null;
   }
 
   /** True if this replica, as the leader, should report missing time without waiting for another reason to propose. */
   get lags(): boolean {
-    return this.#overdueSinceUs !== null && this.#counts;
+    return this.overdueSinceUs !== null;
   }
 
   /** The elapsed time for a batch that this replica proposes now, or undefined if the batch need not state it. */

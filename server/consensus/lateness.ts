@@ -169,15 +169,18 @@ export class Lateness {
 
 /**
  * Returns since when the leader is to blame that a request waits, for the judgement of its speed. The leader may not have had the request:
- * its client decides who gets it, and for whom its MACs are right. So once this replica has had to forward it, the time counts only from
- * when enough members have done the same. The time from a relay to that forwarding counts, too, which gives a slow leader no more than one
- * excuse for each session and relay period.
+ * its client decides who gets it, and for whom its MACs are right. So at most `doubtUs` count from before enough members had forwarded it.
+ * Nothing of that time counts if this replica had to forward it without having relayed it, which excuses a slow leader once in each period
+ * of relaying (relay.ts).
  */
-export function blamedSinceUs(
-  { arrivedUs, announcedUs, relayedUs, witnessedUs }: PendingRequest,
-  nowUs: number,
-): number {
-  if (announcedUs === null) return relayedUs ?? arrivedUs;
-  const beforeUs = Math.max(0, announcedUs - (relayedUs ?? announcedUs));
+export function blamedSinceUs(entry: PendingRequest, { nowUs, doubtUs }: Judging): number {
+  const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;
+  if (announcedUs === null) return Math.max(relayedUs ?? arrivedUs, (witnessedUs ?? nowUs) - doubtUs);
+  const beforeUs = Math.min(doubtUs, Math.max(0, announcedUs - (relayedUs ?? announcedUs)));
   return Math.max(announcedUs, witnessedUs ?? nowUs) - beforeUs;
+}
+
+export interface Judging {
+  readonly nowUs: number;
+  readonly doubtUs: number;
 }

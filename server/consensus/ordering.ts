@@ -47,6 +47,11 @@ import { ViewEnd } from "./view-end.ts";
 import type { VoteBox } from "./votes.ts";
 import { Voting } from "./voting.ts";
 
+/** So much of T counts against a leader although it may have lacked the request. It is half of what makes a leader slow. */
+const DOUBT_SHARE = 1 / 8;
+/** A proposal that is not decided after this time may lack the vote of a member that still waits for an ACCEPT of the instance before. */
+const STUCK_US = 10_000;
+
 /** The events that `Ordering` reports to the core. */
 export interface OrderingPort {
   /**
@@ -339,7 +344,9 @@ export class Ordering {
   /** True if this replica has decided the last instance without sending an ACCEPT, and nothing shows that the others could do the same. */
   get owesAccept(): boolean {
     const ballot = this.chain.previous?.ballot;
-    if (!ballot || ballot.certification || this.#running.ballot.proposal) return false;
+    const { proposal } = this.#running.ballot;
+    if (!ballot || ballot.certification || (proposal && this.#context.nowUs - proposal.sinceUs < STUCK_US))
+      return false;
     const { mode, quorum } = this.#context.view;
     return mode === "bft" && ballot.accepts.count(this.chain.lastDecided.digest) >= quorum;
   }
@@ -388,7 +395,7 @@ export class Ordering {
       return reject("ignore", invalid?.code ?? "PROPOSE_INVALID");
     }
     this.#running.candidates.set(candidate.digest, candidate);
-    const waitingSinceUs = this.#queue.waitingSinceUs(candidate.batch.requests, this.#context.nowUs);
+    const waitingSinceUs = this.#waitingSinceUs(candidate.batch.requests, this.#context.nowUs);
     ballot.executionUs = this.chain.executionUs;
     if (waitingSinceUs !== null) {
       const sinceUs = Math.max(waitingSinceUs, this.#running.sinceUs) + ballot.executionUs;
@@ -512,10 +519,15 @@ export class Ordering {
     this.#replay();
   }
 
+  #waitingSinceUs(requests: Batch["requests"], proposedUs: number): number | null {
+    const doubtUs = this.#context.options.requestTimeoutMs * 1_000 * DOUBT_SHARE;
+    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs });
+  }
+
   #ledInstance({ ballot, sinceUs, instance }: RunningInstance, { requests }: Batch): LedInstance | null {
     const { proposal, regency, executionUs } = ballot;
     if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
-    const waitingUs = this.#queue.waitingSinceUs(requests, proposal.sinceUs, requests.length);
+    const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs);
     return {
       leader: leaderOf(this.#context.view, regency, instance),
       startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,

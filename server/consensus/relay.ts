@@ -17,8 +17,8 @@ const MISSED_SHARE = 1 / 20;
 const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;
 const SESSIONS_MAX = 256;
-/** Limits for the requests that are forwarded to all members in one tick. The last one may exceed the bytes. */
-const TICK_REQUESTS_MAX = 16;
+/** In one tick, one request each of so many clients goes to all members. The last request of a tick may exceed the bytes. */
+const TICK_CLIENTS_MAX = 16;
 const TICK_BYTES_MAX = 256 * 1024;
 
 export class Relay {
@@ -37,9 +37,8 @@ export class Relay {
     this.#ordering = ordering;
   }
 
-  /** While this replica refuses requests, the leader has probably refused those that it does not propose. */
-  get #relays(): boolean {
-    return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self && !this.#queue.crowded;
+  get #follows(): boolean {
+    return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self;
   }
 
   decided(): void {
@@ -51,37 +50,39 @@ export class Relay {
   /** A request has come from its client. */
   arrived({ session, key }: PendingRequest["request"]): void {
     const entry = this.#untilUs.has(session) ? this.#queue.find(key) : undefined;
-    if (entry && this.#relays) this.#toLeader(entry);
+    if (entry && this.#follows) this.#toLeader(entry);
   }
 
   tick(): void {
     const { nowUs, options } = this.#context;
     for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
-    if (!this.#relays) return;
+    if (!this.#follows) return;
     const missedUs = options.requestTimeoutMs * 1_000 * MISSED_SHARE + MISSED_INSTANCES * this.#instanceUs;
-    const sessions = new Set<number>();
+    const clients = new Set<Digest>();
     let proposed: ReadonlySet<Digest> | null = null;
     let bytes = 0;
     for (const entry of this.#queue.lateness.waitingDueBefore(nowUs - missedUs)) {
-      const { session, digest } = entry.request;
+      const { client, session, digest } = entry.request;
       proposed ??= new Set(this.#ordering.proposal?.candidate.batch.requests.map((request) => request.digest));
       if (proposed.has(digest)) continue;
       if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
-      if (entry.announcedUs !== null) continue;
-      if (sessions.has(session)) this.#toLeader(entry);
-      else if (sessions.size < TICK_REQUESTS_MAX && bytes < TICK_BYTES_MAX) {
-        sessions.add(session);
-        bytes += entry.request.bytes.length;
+      if (entry.announcedUs !== null || bytes >= TICK_BYTES_MAX) continue;
+      const announces = !clients.has(client) && clients.size < TICK_CLIENTS_MAX;
+      if (announces) {
+        clients.add(client);
         entry.announcedUs = nowUs;
         this.#context.broadcast(this.#forward(entry));
       }
+      if (announces || this.#toLeader(entry)) bytes += entry.request.bytes.length;
     }
   }
 
-  #toLeader(entry: PendingRequest): void {
-    if (entry.relayedUs !== null) return;
+  /** Returns false if nothing was sent. While this replica refuses requests, the leader has probably refused those that it does not propose. */
+  #toLeader(entry: PendingRequest): boolean {
+    if (entry.relayedUs !== null || this.#queue.crowded) return false;
     entry.relayedUs = this.#context.nowUs;
     this.#context.send(this.#ordering.chain.leader, this.#forward(entry));
+    return true;
   }
 
   #forward({ request, envelope }: PendingRequest): MessageOf<"FORWARD"> {

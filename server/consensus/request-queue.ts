@@ -37,7 +37,7 @@ import {
   sourceOf,
 } from "./client-queue.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
-import { blamedSinceUs, Lateness } from "./lateness.ts";
+import { blamedSinceUs, type Judging, Lateness } from "./lateness.ts";
 import { OverdueRequests } from "./overdue-requests.ts";
 import { OverdueUpgrades } from "./overdue-upgrades.ts";
 import { Rooms } from "./rooms.ts";
@@ -58,11 +58,6 @@ export interface Wanted {
 
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
 
-/**
- * To find out how long the requests of a batch have waited, this replica looks at the arrival times of at most this many requests. It uses
- * only requests that it has itself.
- */
-const ARRIVALS_SAMPLED = 8;
 /**
  * A client that must wait because of large results (debts.ts) may have at most this many pending requests. So each of them is served in a
  * bounded time.
@@ -534,16 +529,12 @@ export class RequestQueue {
    * Returns since when requests of this batch have waited for the leader, or null if this replica has none of the requests. The time
    * in which the leader may have lacked a request (`blamedSinceUs`), or in which its client had debts, does not count.
    */
-  waitingSinceUs(requests: readonly Request[], nowUs: number, sampled = ARRIVALS_SAMPLED): number | null {
+  waitingSinceUs(requests: readonly Request[], judging: Judging): number | null {
     let earliest: number | null = null;
-    let found = 0;
     for (const { digest } of requests) {
       const entry = this.#byDigest.get(digest);
-      // Requests that this replica does not have do not count towards `sampled`. Most of them were sent only to the leader. The leader
-      // could put them first in the batch to hide how long it lets the other requests wait.
       if (!entry) continue;
-      if (found++ === sampled) break;
-      const sinceUs = Math.max(blamedSinceUs(entry, nowUs), this.#clients.get(entry.request.client)?.paidUs ?? 0);
+      const sinceUs = Math.max(blamedSinceUs(entry, judging), this.#clients.get(entry.request.client)?.paidUs ?? 0);
       if (earliest === null || sinceUs < earliest) earliest = sinceUs;
     }
     return earliest;

@@ -3,7 +3,12 @@
  * each gets the same amount of work (cost) per round. So a client with many tasks delays other clients by at most one round.
  */
 import type { Digest } from "../../protocol/bytes.ts";
-import { WAITING_BYTES_MAX, WAITING_MAX, WAITING_PER_CLIENT_MAX } from "../../protocol/limits.ts";
+import {
+  INTAKE_BYTES_PER_CLIENT_MAX,
+  WAITING_BYTES_MAX,
+  WAITING_MAX,
+  WAITING_PER_CLIENT_MAX,
+} from "../../protocol/limits.ts";
 import { type Lane, takeRoundRobin } from "../consensus/round-robin.ts";
 
 interface Waiting<T> {
@@ -18,6 +23,7 @@ type PauseEnd = (client: Digest) => number | null;
 
 class TaskLane<T> implements Lane<Waiting<T>> {
   credit = 0;
+  bytes = 0;
   readonly client: Digest;
   readonly #tasks: Waiting<T>[] = [];
   readonly #pauseEndUs: PauseEnd;
@@ -76,7 +82,8 @@ export class FairTasks<T> {
   /** Returns true if there is room for another task of this size from this client. */
   room(client: Digest, bytes: number): boolean {
     if (this.#size >= WAITING_MAX || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
-    return (this.#lanes.get(client)?.size ?? 0) < WAITING_PER_CLIENT_MAX;
+    const lane = this.#lanes.get(client);
+    return !lane || (lane.size < WAITING_PER_CLIENT_MAX && lane.bytes + bytes <= INTAKE_BYTES_PER_CLIENT_MAX);
   }
 
   add(client: Digest, task: T, size: { cost: number; bytes: number }): void {
@@ -88,6 +95,7 @@ export class FairTasks<T> {
     lane.push({ task, lane, ...size });
     this.#size++;
     this.#bytes += size.bytes;
+    lane.bytes += size.bytes;
   }
 
   /**
@@ -103,6 +111,7 @@ export class FairTasks<T> {
         if (!more()) return false;
         this.#size--;
         this.#bytes -= bytes;
+        lane.bytes -= bytes;
         lane.credit -= serve(task);
         return true;
       },

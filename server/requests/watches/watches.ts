@@ -142,6 +142,8 @@ export class Watches {
   readonly #index = new RangeIndex<Watch>();
   readonly #statements: Statements;
   readonly #pauses: ReadPauses;
+  /** The connections that were left out of a round because their client pauses. */
+  readonly #paused = new Set<Feed>();
   #ranges = 0;
   /** This replica has compared all changes up to this revision with the ranges in `#index`. */
   #seen = 0;
@@ -273,6 +275,10 @@ export class Watches {
     this.#look(history);
     this.#wakeQuiet(turn);
     if (this.#round.length === 0 && this.#due.size > 0) this.#beginRound(turn);
+    // Otherwise a read of the same client would come first and begin the next pause.
+    for (const feed of this.#paused) {
+      if (this.#pauses.endUs(feed.connection.client) === null && this.#paused.delete(feed)) this.#round.push(feed);
+    }
     for (let work = TURN_WORK; work > 0; ) {
       const feed = this.#round.pop();
       if (!feed) break;
@@ -356,6 +362,7 @@ export class Watches {
     const pauseEndUs = this.#pauses.endUs(connection.client);
     if (pauseEndUs !== null) {
       this.#nextRoundUs = Math.min(this.#nextRoundUs, pauseEndUs);
+      this.#paused.add(feed);
       return 1;
     }
     const sinceUs = this.#parts.clock.nowUs();

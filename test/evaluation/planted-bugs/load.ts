@@ -352,7 +352,7 @@ export const LOAD_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/ordering.test.ts"],
+    tests: ["test/unit/consensus/slow-leader.test.ts"],
   },
   {
     name: "judged-reads-without-bound",

@@ -59,8 +59,9 @@ export const SHARE_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/consensus/lateness.ts",
-        find: "if (announcedUs === null) return relayedUs ?? arrivedUs;",
-        replace: "if (nowUs > 0) return arrivedUs;",
+        find: "const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;",
+        replace:
+          "const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;\n  if (nowUs > 0) return arrivedUs;",
       },
     ],
     suite: "unit",
@@ -78,5 +79,14 @@ export const SHARE_BUGS: readonly Mutation[] = [
     ],
     suite: "unit",
     tests: ["test/unit/requests/read-pauses.test.ts"],
+  },
+  {
+    name: "leader-blamed-without-witnesses",
+    rule: "5: at most T/8 counts from before enough members have a request",
+    changes: [
+      { file: "server/consensus/ordering.ts", find: "const DOUBT_SHARE = 1 / 8;", replace: "const DOUBT_SHARE = 8;" },
+    ],
+    suite: "unit",
+    tests: ["test/unit/consensus/slow-leader.test.ts"],
   },
 ];

@@ -150,7 +150,7 @@ describe("the queue of a client that owes", () => {
     const queue = indebted({ beside: false });
     expect(queue.lateness.oldestDueUs(1)).toBe(paidUs);
     expect(queue.lateness.neglectedSinceUs(1)).toBe(paidUs);
-    expect(queue.waitingSinceUs([requestOf(0, 5, 100)], paidUs)).toBe(paidUs);
+    expect(queue.waitingSinceUs([requestOf(0, 5, 100)], { nowUs: paidUs, doubtUs: 1_000 })).toBe(paidUs);
     expect(queue.overdue(paidUs + 999, 1_000, 10)).toEqual([]);
     expect(queue.overdue(paidUs + 1_000, 1_000, 10)).toHaveLength(1);
   });

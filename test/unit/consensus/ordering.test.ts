@@ -58,29 +58,6 @@ describe("normal operation (section 4)", () => {
     });
   }
 
-  it.each([
-    ["one leader", 0],
-    ["leaders in turn", 1_000],
-  ])(
-    "5: proposals that come late are slow, but not for what the batch before took to execute: %s",
-    (_name, rotation) => {
-      const reasons = (executionUs: number): string[] => {
-        const cluster = new CoreCluster({ n: 4, seed: 1, rotation });
-        cluster.executionUs = executionUs;
-        cluster.settle(1);
-        for (let round = 0; round < 9; round++) {
-          cluster.request();
-          cluster.tick(2_000);
-          cluster.tick(300_000);
-          cluster.settle(2);
-        }
-        return cluster.suspicions.map(({ reason }) => reason);
-      };
-      expect(reasons(0)).toContain("SLOW_LEADER");
-      expect(reasons(300_000)).not.toContain("SLOW_LEADER");
-    },
-  );
-
   it("4.3: ACCEPT leaves only after the journal record and its certificate are through", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1 });
     cluster.settle(1);

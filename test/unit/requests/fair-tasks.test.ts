@@ -77,3 +77,10 @@ describe("BUSY allowance (section 8)", () => {
     expect(told("a", BUSY_WINDOW_US)).toBe(BUSY_PER_CLIENT_MAX);
   });
 });
+
+it("one client cannot use up the bytes of all", () => {
+  const tasks = new FairTasks<number>();
+  const size = { cost: 1, bytes: 2 ** 20 };
+  while (tasks.room("a", size.bytes)) tasks.add("a", 0, size);
+  expect([tasks.size, tasks.room("b", size.bytes)]).toEqual([16, true]);
+});
