@@ -37,7 +37,7 @@ export const RESTART_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: ["test/unit/simulation/run.test.ts"],
+    tests: ["test/unit/process/host.test.ts"],
   },
   {
     name: "no-abstention",

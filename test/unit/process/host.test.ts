@@ -303,6 +303,24 @@ describe("a full disk", () => {
     expect(world.host.replica?.core.forgotten).toEqual({ until: null, regency: 0 });
   });
 
+  it("after a rollback has ceased to matter: the next replica has forgotten nothing", async () => {
+    await world.start();
+    const core = world.host.replica?.core;
+    if (!core) throw new Error("no replica runs");
+    world.disk.fill();
+    vi.spyOn(core, "step").mockReturnValueOnce([
+      { type: "forgotten", reason: "older" },
+      { type: "remembered" },
+      { type: "journal", ticket: 1_000, records: [{ type: "started" }] },
+    ]);
+    world.host.replica?.input({ type: "draining" });
+    await world.clock.run();
+    world.disk.mend();
+    await world.clock.run(1_000_000);
+    expect(world.host.replica?.core).not.toBe(core);
+    expect(world.host.replica?.core.forgotten).toBeNull();
+  });
+
   it("a stop does not wait for room", async () => {
     world.disk.fill();
     await world.start();
