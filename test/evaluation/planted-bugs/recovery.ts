@@ -366,7 +366,7 @@ const TRIAL_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: ["test/unit/simulation/run.test.ts"],
+    tests: ["test/unit/recovery/one-apart.test.ts"],
   },
   {
     name: "dead-donor-for-ever",

@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from "vitest";
 import { cluster, flipped, lying, type Setup } from "./cluster.ts";
+import { signedStatus } from "./history.ts";
 
 const AT = 300;
 
@@ -55,6 +56,16 @@ describe("6: the others stand one instance apart", () => {
     expect(run.right).toBe(true);
     expect(run.of("try")).toEqual([]);
     expect(run.accepted).toMatchObject({ place: { instance: AT + 1 }, settledFrom: 0 });
+  });
+
+  it("log that only a member could prove which has gone since its offer is not waited for", () => {
+    let answers = 0;
+    const gone: Setup = { height: AT + 1, neverTakes: true, lie: (message) => (answers++ === 0 ? message : null) };
+    const { run, peers } = oneApart({ newer: { checkpoints: [], roots: [AT + 1] }, third: gone });
+    const third = peers[2];
+    if (third) third.status = () => signedStatus(third.id, 0, third.options.history.digest(0));
+    run.until(60);
+    expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
   });
 
   it("what is decided meanwhile settles the state", () => {
