@@ -228,6 +228,6 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
         replace: "this.#queue.overdue(nowUs, forwardAfterUs, 0);",
       },
     ],
-    suite: "targeted",
+    suite: "scenario",
   },
 ];
