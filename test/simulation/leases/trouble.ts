@@ -1,5 +1,6 @@
 /** Carries out the `LeasePlan` of a world. */
 import { QuorateError } from "../../../protocol/errors.ts";
+import { LEVEL_NEWEST } from "../../../protocol/levels.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world.ts";
 import type { LeasePlan } from "./plan.ts";
@@ -52,10 +53,10 @@ export class LeaseTrouble {
     trace.event("fault", -1, 0, setBackMs, () => `all clocks are set back by ${setBackMs} ms`);
   }
 
-  /** There is none if a fault strikes the chosen replica. */
+  /** There is none if a fault strikes the chosen replica, or if the cluster has not reached its level yet. */
   #takeSnapshot(): void {
-    const { machines, scheduler, level } = this.#world;
-    const machine = machines.find((each) => each.trusted && each.replica && each.executor?.level === level);
+    const { machines, scheduler } = this.#world;
+    const machine = machines.find((each) => each.trusted && each.replica && each.executor?.level === LEVEL_NEWEST);
     machine?.replica?.cut((snapshot) => {
       entriesOf(snapshot).then(
         (entries) => {
