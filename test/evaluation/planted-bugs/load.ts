@@ -324,7 +324,7 @@ export const LOAD_BUGS: readonly Mutation[] = [
   {
     name: "passed-over-by-those-before",
     rule: "8: what others are served while a client owes does not bring its turn nearer",
-    changes: [{ file: LATENESS, find: "queue.passedOver += servedEach;", replace: "" }],
+    changes: [{ file: LATENESS, find: "queue.passedOver += servedEach;", replace: "continue;" }],
     suite: "unit",
     tests: DEBT_TESTS,
   },

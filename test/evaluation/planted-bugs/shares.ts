@@ -65,7 +65,7 @@ export const SHARE_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: ["test/unit/simulation/service.test.ts"],
+    tests: ["test/unit/consensus/slow-leader.test.ts"],
   },
   {
     name: "lone-reader-pauses",

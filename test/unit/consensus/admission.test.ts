@@ -41,7 +41,7 @@ describe("admission (section 8)", () => {
     const most = (clients: number): number => {
       let count = 1;
       const standing = () => ({ ...ALONE, wanted: large, cost: count * large, count, clients });
-      while (admission.admits({ ...standing(), total: 3_000_000 + count * large })) count++;
+      while (count < 100_000 && admission.admits({ ...standing(), total: 3_000_000 + count * large })) count++;
       return count;
     };
     expect(admission.capacity).toBeCloseTo(2_000_000, -3);
@@ -83,7 +83,8 @@ describe("admission (section 8)", () => {
     const pending = (lone: boolean) => {
       let count = 0;
       const total = () => count * wanted;
-      while (admission.admits({ ...ALONE, wanted, lone, count, cost: total(), total: total() })) count++;
+      while (count < 1_000_000 && admission.admits({ ...ALONE, wanted, lone, count, cost: total(), total: total() }))
+        count++;
       return count;
     };
     expect(pending(false)).toBeLessThan(500);

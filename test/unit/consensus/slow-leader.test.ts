@@ -24,6 +24,7 @@ const reasonsOf = ({ suspicions }: CoreCluster): string[] => suspicions.map(({ r
 it.each([
   { kept: [1, 2, 3], rotation: 0, executionUs: 0, slow: true },
   { kept: [1, 2, 3], rotation: 1_000, executionUs: 0, slow: true },
+  { kept: [1, 2, 3], rotation: 0, executionUs: 100_000, slow: false },
   { kept: [1, 2, 3], rotation: 0, executionUs: 400_000, slow: false },
   { kept: [1, 2, 3], rotation: 1_000, executionUs: 400_000, slow: false },
 ])("proposals reach $kept 400 ms late, turns of $rotation, execution $executionUs us: slow is $slow", (given) => {

@@ -30,8 +30,7 @@ test.each([
   for (const replica of full) world.machines[replica]?.disk.fill();
   const fullUs = world.scheduler.nowUs;
   await world.run({ untilUs: fullUs + 5 * SECOND_US });
-  // What was on its way when the disks filled up is over after a second.
-  const types = typesOf(seen, fullUs + SECOND_US, fullUs + 5 * SECOND_US);
+  const types = typesOf(seen, fullUs, fullUs + 5 * SECOND_US);
   expect(types.has("get") || types.has("range")).toBe(true);
   expect([...types].filter((type) => type !== "get" && type !== "range")).toEqual([]);
   // A replica notices its full disk when it has to write.
