@@ -79,9 +79,8 @@ export const LEASE_BUGS: readonly Mutation[] = [
   unit("leases-end-in-the-order-of-ids", "store 4: leases end in the order of their ends", LEASE_TESTS, [
     {
       file: TABLE,
-      find: "    return name === undefined ? undefined : this.#byEnd.get(name);",
-      replace:
-        "    const soon = name === undefined ? undefined : this.#byEnd.get(name);\n    if (!soon || soon.endMs > this.nowMs) return soon;\n    for (const [, lease] of this.#byId.entries()) if (lease.endMs <= this.nowMs) return lease;",
+      find: "    return due;",
+      replace: "    return due.sort((a, b) => (a.id < b.id ? -1 : 1));",
     },
   ]),
   unit("half-ended-lease-is-kept", "store 5: a lease that has lost a key is over", LEASE_TESTS, [
