@@ -216,6 +216,15 @@ describe("a watch with liars", () => {
     fc.assert(property, { numRuns: searched(1_000) });
   });
 
+  test("members that reported no change do not confirm one that the sender invents later", () => {
+    const vouching = new Vouching({ crypto, view: viewWith(4, "bft"), after: 0 });
+    for (const position of [0, 1, 2]) vouching.asked(position);
+    for (const position of [1, 2]) vouching.state(position, statementOf(0, 9, []));
+    const changes = [changeAt(7, "invented")];
+    vouching.supply(0, { ...statementOf(0, 9, changes), after: 0, changes });
+    expect(vouching.take()).toEqual({ upTo: 6, changes: [] });
+  });
+
   test("with W in place of Q a later read can miss a change", () => {
     const view = viewWith(4, "bft");
     const faults = new Set<string | null>();
