@@ -74,10 +74,12 @@ export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void
 
 /**
  * Like `retireWhenDone`, for a replica that fetches a state from the members of `view`. They give none to a removed replica. `retired`
- * resolves when enough of them have shown by a STATUS that they know of the removal. It never resolves if this replica is not removed.
+ * resolves when enough of them have shown by a STATUS that they know of the removal. It never resolves without a `removal`.
  */
-export function retirementWithoutState(chain: ViewChain, view: View, self: ReplicaId) {
-  const removal = removalsUpTo(chain, view).get(self);
+export function retirementWithoutState(
+  removal: Removal | undefined,
+  view: View,
+): { readonly retired: Promise<"retired">; heard(from: ReplicaId, message: Message): void } {
   const arrived = new Set<ReplicaId>();
   let retire: (ending: "retired") => void = () => undefined;
   const retired = new Promise<"retired">((resolve) => {

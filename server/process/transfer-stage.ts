@@ -82,7 +82,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     fault,
   });
   const removals = removalsUpTo(views.chain, view);
-  const retirement = retirementWithoutState(views.chain, view, self);
+  const retirement = retirementWithoutState(removals.get(self), view);
   const received = (from: ReplicaId, message: Message): void => {
     const { answer, longer } = views.receive(from, message, view.id);
     if (answer) send(from, answer);
