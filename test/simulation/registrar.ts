@@ -6,7 +6,7 @@ import { Administration } from "../../client/administration.ts";
 import { SessionNumbers } from "../../client/session-numbers.ts";
 import { hex } from "../../protocol/bytes.ts";
 import { QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf, publicKeysBytes } from "../../protocol/identity.ts";
+import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/identity.ts";
 import { identityOf } from "./crypto.ts";
 import { MALLORY_ENDPOINTS, MALLORY_NAME } from "./mallory.ts";
 import type { World } from "./world.ts";
@@ -75,4 +75,14 @@ export function administrationIn(world: World, endpoint: number): Promise<Admini
     timeoutMs: TIMEOUT_MS,
     sessionNumbers: new SessionNumbers(),
   });
+}
+
+/** Lets a client read and write the keys with these prefixes. */
+export async function grantIn(world: World, endpoint: number, client: Identity, prefixes: string[]): Promise<void> {
+  const administration = await administrationIn(world, endpoint);
+  try {
+    await administration.grant({ keys: publicKeysBytes(client), read: prefixes, write: prefixes });
+  } finally {
+    await administration.close();
+  }
 }

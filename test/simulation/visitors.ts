@@ -7,10 +7,10 @@ import type { Kv } from "../../client/kv.ts";
 import { open } from "../../client/open.ts";
 import { SessionNumbers } from "../../client/session-numbers.ts";
 import { QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf, publicKeysBytes } from "../../protocol/identity.ts";
+import { clientIdOf } from "../../protocol/identity.ts";
 import { Violation } from "./contract.ts";
 import { identityOf } from "./crypto.ts";
-import { administrationIn } from "./registrar.ts";
+import { grantIn } from "./registrar.ts";
 import { reportedKv } from "./reported-kv.ts";
 import type { World } from "./world.ts";
 
@@ -49,7 +49,9 @@ export class Visitors {
     let grants = options.rights === true && at === 0;
     while (!this.#stopped) {
       try {
-        await (grants ? this.#grant() : this.#visit(this.#endpoint + at));
+        await (grants
+          ? grantIn(this.#world, this.#endpoint, identityOf(NAME), [PREFIX])
+          : this.#visit(this.#endpoint + at));
         trace.count(grants ? "visitor: granted" : "visitor: served");
         grants = false;
       } catch (error) {
@@ -57,15 +59,6 @@ export class Visitors {
         trace.count(`visitor: ${error.code}`);
       }
       await scheduler.sleep(scheduler.exponential(PAUSE_US));
-    }
-  }
-
-  async #grant(): Promise<void> {
-    const administration = await administrationIn(this.#world, this.#endpoint);
-    try {
-      await administration.grant({ keys: publicKeysBytes(identityOf(NAME)), read: [PREFIX], write: [PREFIX] });
-    } finally {
-      await administration.close();
     }
   }
 

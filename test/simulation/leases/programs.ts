@@ -8,7 +8,6 @@ import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/session-numbers.ts";
 import { fromHex, hex, utf8 } from "../../../protocol/bytes.ts";
 import { QuorateError } from "../../../protocol/errors.ts";
-import { publicKeysBytes } from "../../../protocol/identity.ts";
 import {
   decodeStoreResult,
   encodeStoreCommand,
@@ -16,7 +15,7 @@ import {
   type StoreResult,
 } from "../../../protocol/store-commands.ts";
 import { identityOf } from "../crypto.ts";
-import { administrationIn } from "../registrar.ts";
+import { grantIn } from "../registrar.ts";
 import type { World } from "../world.ts";
 
 const PREFIXES = ["", "l/1/"];
@@ -87,7 +86,7 @@ export class LeasePrograms {
     let program: LeaseProgram | null = null;
     while (!this.#stopped) {
       try {
-        if (!permitted) await this.#permit(at);
+        if (!permitted) await grantIn(this.#world, this.#endpoint + at, identityAt(at), PREFIXES.slice(at, at + 1));
         permitted = true;
         program ??= await LeaseProgram.open(this.#world, this.#endpoint + at, at);
         trace.count(`leases: ${await this.#call(program, at, own)}`);
@@ -98,16 +97,6 @@ export class LeasePrograms {
       await scheduler.sleep(scheduler.exponential(THINK_US));
     }
     await program?.close();
-  }
-
-  async #permit(at: number): Promise<void> {
-    const administration = await administrationIn(this.#world, this.#endpoint + at);
-    const prefixes = PREFIXES.slice(at, at + 1);
-    try {
-      await administration.grant({ keys: publicKeysBytes(identityAt(at)), read: prefixes, write: prefixes });
-    } finally {
-      await administration.close();
-    }
   }
 
   /** Returns what happened, for the counts. */
