@@ -16,7 +16,7 @@ export interface KeyValue {
 }
 
 /** The maximum length of a line. It is enough for the largest key and the largest value with every byte escaped (`\u0000`). */
-export const LINE_BYTES_MAX = 8 * 1024 * 1024;
+export const LINE_BYTES_MAX = 10 * 1024 * 1024;
 
 /** Fields that `kv range -o json` writes in addition to key and value. An import ignores them. */
 const PASSED_OVER = new Set(["createRevision", "modRevision", "version"]);

@@ -46,6 +46,6 @@ async function readValueFile(argument: Uint8Array): Promise<Uint8Array> {
 
 function notTooLarge(value: Uint8Array | null, what: string): Uint8Array {
   if (value) return value;
-  const limit = `a value holds at most ${VALUE_BYTES_MAX} bytes (1 MiB)`;
+  const limit = `a value holds at most ${VALUE_BYTES_MAX} bytes (1.5 MiB)`;
   throw new QuorateError("VALUE_TOO_LARGE", `${what} is too large: ${limit}`, { limit: VALUE_BYTES_MAX });
 }

@@ -26,6 +26,7 @@ import { assertNever, type ErrorCode, isRejection } from "../protocol/errors.ts"
 import { GCM_OFFERED } from "../protocol/gcm-offer.ts";
 import { timeIn } from "../protocol/hello-time.ts";
 import { LARGE_ANSWERS_ACCEPTED } from "../protocol/large-answers.ts";
+import { LARGE_VALUES_READ } from "../protocol/large-values.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../protocol/limits.ts";
 import type { Member } from "../protocol/view.ts";
 import type { Credentials } from "./credentials.ts";
@@ -361,6 +362,7 @@ export class Connection {
     this.#timer = null;
     this.#clusterTimeMs = this.#greetedTimeMs;
     channel.send(encodeFetchLinks(LARGE_ANSWERS_ACCEPTED));
+    channel.send(encodeFetchLinks(LARGE_VALUES_READ));
     channel.send(encodeFetchLinks(COLLECTOR_ASKED));
     this.#options.events.onReady(this.#place.position);
   }
@@ -397,7 +399,7 @@ export class Connection {
   }
 
   #onLinks(links: Links): void {
-    if (links.fromView === LARGE_ANSWERS_ACCEPTED || links.fromView === GCM_OFFERED) return;
+    if ([LARGE_ANSWERS_ACCEPTED, LARGE_VALUES_READ, GCM_OFFERED].includes(links.fromView)) return;
     if (links.fromView === COLLECTOR_ASKED) {
       this.collectorHint = collectorHintIn(links);
       this.#options.events.onLeaderTold();

@@ -73,6 +73,11 @@ export async function getMany<T>(
   return same.map(({ entry }) => entry && scope.entry(entry));
 }
 
+export function oldestOf(result: StoreResult): bigint {
+  if (result.type !== "compacted") throw refusal(result);
+  return BigInt(result.oldest);
+}
+
 export function historyStateOf(result: StoreResult): HistoryState {
   if (result.type !== "history") throw refusal(result);
   const { revision, oldest, seconds, changes, bytes } = result;

@@ -64,6 +64,7 @@ const OPTIONS = {
   elect: LOCK,
   leader: READ,
   compact: WRITE,
+  raiseRevision: WRITE,
   historyState: READ,
   watch: WATCH,
 } as const;

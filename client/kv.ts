@@ -12,7 +12,7 @@ import { systemClock } from "./clock.ts";
 import type { Codec } from "./codecs.ts";
 import { Commands, type CommandsOptions } from "./commands.ts";
 import type { RequestId } from "./errors.ts";
-import { entryAtOf, getAtCommand, getMany, historyStateOf, versionsOf } from "./history.ts";
+import { entryAtOf, getAtCommand, getMany, historyStateOf, oldestOf, versionsOf } from "./history.ts";
 import { checkCall } from "./kv-options.ts";
 import type {
   CallOptions,
@@ -482,11 +482,26 @@ export class Kv<T> implements AsyncDisposable {
    */
   compact(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
     checkCall("compact", options);
-    const command = () => ({ type: "compact", revision: numberOf(revision) }) as const;
-    return this.#parts.commands.write(options, command, (result) => {
-      if (result.type !== "compacted") throw refusal(result);
-      return BigInt(result.oldest);
-    });
+    return this.#parts.commands.write(options, () => ({ type: "compact", revision: numberOf(revision) }), oldestOf);
+  }
+
+  /**
+   * Raises the revision of the store to at least `revision`, and deletes the history before it at once. A watch that continues from an
+   * earlier revision, for example one of the system that this cluster replaces, then ends with COMPACTED. It needs all rights and level 6.
+   * @returns the oldest revision that can be read
+   * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
+   * @example
+   * ```ts
+   * await kv.raiseRevision(1_000_000n);
+   * ```
+   */
+  raiseRevision(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
+    checkCall("raiseRevision", options);
+    return this.#parts.commands.write(
+      options,
+      () => ({ type: "raiseRevision", revision: numberOf(revision) }),
+      oldestOf,
+    );
   }
 
   /**

@@ -1,9 +1,13 @@
 /** Reads the results that a quorum gave for commands of the key-value service, and creates the errors for refused commands. */
 import { COMMANDS, type Command, encodeResult, levelOfCommand, NO_COMMAND } from "../protocol/commands.ts";
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../protocol/errors.ts";
+import { HARDENING_LEVEL } from "../protocol/levels.ts";
+import { EARLIER_LIMITS } from "../protocol/limits.ts";
 import {
+  carriesLargeValue,
   decodeStoreResult,
   levelOfStoreCommand,
+  NO_OPERATION,
   type StoreCommand,
   type StoreResult,
 } from "../protocol/store-commands.ts";
@@ -50,7 +54,12 @@ const isOlder = (command: StoreCommand): command is Command => Object.hasOwn(COM
  * @throws QuorateError LEVEL_TOO_LOW
  */
 export function atLevel(command: StoreCommand, result: StoreResult): StoreResult {
-  if (result.type !== "refused" || result.message !== NO_COMMAND.message) return result;
+  if (result.type !== "refused" || (result.message !== NO_COMMAND.message && result.message !== NO_OPERATION))
+    return result;
+  if (result.message === NO_OPERATION || carriesLargeValue(command)) {
+    const message = `below level ${HARDENING_LEVEL} a value has at most ${EARLIER_LIMITS.valueBytes} bytes; kv view upgrade raises the level`;
+    return { type: "refused", code: "VALUE_TOO_LARGE", message };
+  }
   const level = isOlder(command) ? levelOfCommand(command) : levelOfStoreCommand(command);
   if (level === 0) return result;
   throw levelTooLow(level);

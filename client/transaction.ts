@@ -4,7 +4,7 @@
  */
 import { EMPTY } from "../protocol/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../protocol/errors.ts";
-import { TXN_DEPTH_MAX, TXN_PARTS_MAX } from "../protocol/limits.ts";
+import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../protocol/limits.ts";
 import {
   type Comparison,
   decodeStoreResult,
@@ -138,23 +138,25 @@ function changes<T>({ success, failure }: NestedTxn<T>): boolean {
  * @throws QuorateError TXN_TOO_LARGE
  */
 function requireSize<T>(txn: NestedTxn<T>): void {
-  const { parts, depth } = sizeOf(txn);
-  if (parts <= TXN_PARTS_MAX && depth <= TXN_DEPTH_MAX) return;
-  const has = `${parts} conditions and operations, ${depth} levels deep`;
-  const message = `the transaction has ${has}; at most ${TXN_PARTS_MAX} and ${TXN_DEPTH_MAX} are possible`;
+  const { parts, depth, longest } = sizeOf(txn);
+  if (parts <= TXN_PARTS_MAX && longest <= TXN_LIST_MAX && depth <= TXN_DEPTH_MAX) return;
+  const has = `${parts} conditions and operations, up to ${longest} in one list, ${depth} levels deep`;
+  const message = `the transaction has ${has}; at most ${TXN_PARTS_MAX}, ${TXN_LIST_MAX} and ${TXN_DEPTH_MAX} are possible`;
   throw new QuorateError("TXN_TOO_LARGE", message, { outcome: "not-sent" });
 }
 
-function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: number; depth: number } {
+function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: number; depth: number; longest: number } {
   let parts = conditions.length + success.length + failure.length;
   let below = 0;
+  let longest = Math.max(conditions.length, success.length, failure.length);
   for (const operation of [...success, ...failure]) {
     if (operation.type !== "txn") continue;
     const inner = sizeOf(operation);
     parts += inner.parts;
     below = Math.max(below, inner.depth);
+    longest = Math.max(longest, inner.longest);
   }
-  return { parts, depth: below + 1 };
+  return { parts, depth: below + 1, longest };
 }
 
 function txnCommand<T>(scope: Scope<T>, { conditions, success, failure }: NestedTxn<T>): StoreCommandOf<"txn"> {

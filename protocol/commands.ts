@@ -5,8 +5,9 @@
  */
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, text, u32, u53, union } from "./codec.ts";
 import { Malformed } from "./errors.ts";
+import { isLarge } from "./large-values.ts";
 import { Reader, Writer } from "./layout.ts";
-import { FOUNDING_LEVEL, REPAIRS_LEVEL } from "./levels.ts";
+import { FOUNDING_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL } from "./levels.ts";
 import {
   KEY_BYTES_MAX,
   RANGE_ENTRIES_MAX,
@@ -46,8 +47,10 @@ const LEVEL_OF_COMMAND: Readonly<Partial<Record<Command["type"], number>>> = { l
  * Returns the level that introduced a command. While the cluster has a lower level, replicas answer the command like bytes that are not a
  * command. The reason: replicas of older releases do not know the command, and all replicas must give the same answer.
  */
-export function levelOfCommand({ type }: Command): number {
-  return LEVEL_OF_COMMAND[type] ?? FOUNDING_LEVEL;
+export function levelOfCommand(command: Command): number {
+  if ("value" in command ? isLarge(command.value) : command.type === "noop" && isLarge(command.payload))
+    return HARDENING_LEVEL;
+  return LEVEL_OF_COMMAND[command.type] ?? FOUNDING_LEVEL;
 }
 
 /** The result for a command that the replicas cannot decode, or that does not exist at the level in force. */

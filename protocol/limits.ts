@@ -3,6 +3,7 @@
  * limit has a unit, such as bytes or milliseconds, its name contains the unit.
  */
 import { assert } from "./errors.ts";
+import { HARDENING_LEVEL } from "./levels.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -15,7 +16,8 @@ export const WIRE_VERSION = 4;
 
 export const REPLICAS_MAX = 64;
 export const KEY_BYTES_MAX = 4 * KIB;
-export const VALUE_BYTES_MAX = 1 * MIB;
+/** The size of the largest request that etcd accepts by default. */
+export const VALUE_BYTES_MAX = 1536 * KIB;
 export const REQUEST_BYTES_MAX = 2 * MIB;
 export const REQUEST_COMMANDS_MAX = 10_000;
 /**
@@ -116,11 +118,42 @@ export const RANGE_ENTRIES_MAX = 10_000;
  * The largest number of comparisons and operations in one transaction, including those of nested transactions, and the largest depth of
  * nesting.
  */
-export const TXN_PARTS_MAX = 1_024;
-export const TXN_DEPTH_MAX = 4;
+export const TXN_PARTS_MAX = 10_000;
+export const TXN_DEPTH_MAX = 16;
+/** The length of each of the three lists of a transaction. */
+export const TXN_LIST_MAX = 1_024;
 /** How many keys the ranges in all comparisons of one transaction may have, and how large its results may be. */
 export const TXN_COMPARED_KEYS_MAX = 10_000;
-export const TXN_RESULTS_BYTES_MAX = 2 * MIB;
+export const TXN_RESULTS_BYTES_MAX = 7680 * KIB;
+
+/** The limits that level 6 has raised. */
+export interface StoreLimits {
+  readonly valueBytes: number;
+  readonly txnParts: number;
+  readonly txnDepth: number;
+  readonly txnResultsBytes: number;
+}
+const STORE_LIMITS: StoreLimits = {
+  valueBytes: VALUE_BYTES_MAX,
+  txnParts: TXN_PARTS_MAX,
+  txnDepth: TXN_DEPTH_MAX,
+  txnResultsBytes: TXN_RESULTS_BYTES_MAX,
+};
+export const EARLIER_LIMITS: StoreLimits = {
+  valueBytes: 1 * MIB,
+  txnParts: 1_024,
+  txnDepth: 4,
+  txnResultsBytes: 2 * MIB,
+};
+
+export function storeLimitsAt(level: number): StoreLimits {
+  return level >= HARDENING_LEVEL ? STORE_LIMITS : EARLIER_LIMITS;
+}
+
+/** Releases below level 6, replicas and clients alike, cannot decode a command or result with a longer value. */
+export const EARLIER_DECODED_BYTES_MAX: number = EARLIER_LIMITS.valueBytes + 64 * KIB;
+/** The highest revision that `raiseRevision` accepts. It leaves room for as many further changes. */
+export const RAISED_REVISION_MAX: number = 2 ** 52;
 /**
  * The largest size of the values that one transaction may keep. For example, a `set` that only changes the lease of a key writes the whole
  * entry again, with the old value. The request does not contain this value, so the limits for requests do not count it.
@@ -185,7 +218,7 @@ export const WATCH_RANGES_TOTAL_MAX = 100_000;
  */
 export const WATCH_CHANGES_MAX = 16_384;
 /** How many changes one revision may have. */
-export const REVISION_CHANGES_MAX: number = RANGE_DELETED_KEYS_MAX + TXN_PARTS_MAX;
+export const REVISION_CHANGES_MAX: number = RANGE_DELETED_KEYS_MAX + EARLIER_LIMITS.txnParts;
 
 /**
  * How many requests of one client, in all its sessions together, may be pending, and their total size. Further requests get BUSY. Requests
@@ -418,11 +451,15 @@ assert(
     TXN_KEPT_BYTES_MAX +
     RANGE_DELETED_BYTES_MAX +
     WATCH_CHANGES_MAX * 64 +
+    TXN_PARTS_MAX * 32 +
     REVISION_CHANGES_MAX * 16 <
     FRAME_BYTES_MAX,
   "the changes of one transaction fit a frame, with the changes before them in the same answer",
 );
-assert(DELETED_KEYS_MAX + TXN_PARTS_MAX <= WATCH_CHANGES_MAX, "below level 4, each revision fits an answer to a watch");
+assert(
+  DELETED_KEYS_MAX + EARLIER_LIMITS.txnParts <= WATCH_CHANGES_MAX,
+  "below level 4, each revision fits an answer to a watch",
+);
 assert(REVISION_CHANGES_MAX <= 0xffff, "the index of a change within its revision has two bytes");
 assert(VALUE_BYTES_MAX + KEY_BYTES_MAX + CHUNK_BYTES_TARGET + 64 < CHUNK_BYTES_MAX, "the largest entry fits a chunk");
 assert(SESSION_WINDOW + 64 <= RESERVED_PER_CLIENT_MAX, "a client may ask about every request of a session at once");

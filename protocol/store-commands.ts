@@ -8,13 +8,15 @@
  */
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u32, u53, union } from "./codec.ts";
 import { COMMANDS, condition, key, RESULTS, value } from "./commands.ts";
+import { isLarge } from "./large-values.ts";
 import { HARDENING_LEVEL, STORE_LEVEL } from "./levels.ts";
 import {
+  FRAME_BYTES_MAX,
   LEASES_PER_COMMAND_MAX,
   RANGE_ENTRIES_MAX,
   REQUEST_BYTES_MAX,
   REVISION_CHANGES_MAX,
-  TXN_PARTS_MAX,
+  TXN_LIST_MAX,
   WATCH_RANGES_MAX,
 } from "./limits.ts";
 import { decodePut, decodeWritten, encodePut } from "./put-codec.ts";
@@ -38,7 +40,7 @@ const comparison = record({ from: key, to: nullable(key), target: u32, relation:
 export type Comparison = Infer<typeof comparison>;
 
 /** Encoded commands of a transaction. Only commands for which `isOperation` returns true are allowed. */
-const operations = list(bytes({ max: REQUEST_BYTES_MAX }), { max: TXN_PARTS_MAX });
+const operations = list(bytes({ max: REQUEST_BYTES_MAX }), { max: TXN_LIST_MAX });
 
 export const storeCommandSchema = union({
   ...COMMANDS,
@@ -57,7 +59,7 @@ export const storeCommandSchema = union({
   set: [12, { key, value: nullable(value), lease: nullable(leaseOf), ifRevision: condition }],
   /** Deletes the keys of a range at one revision, at most 32,768 keys. Below level 4, it deletes at most 10,000 keys. */
   deleteRange: [13, { from: key, to: nullable(key) }],
-  txn: [14, { conditions: list(comparison, { max: TXN_PARTS_MAX }), success: operations, failure: operations }],
+  txn: [14, { conditions: list(comparison, { max: TXN_LIST_MAX }), success: operations, failure: operations }],
   /** Deletes the old changes before this revision, as soon as they are 30 s old. */
   compact: [15, { revision: u53 }],
   /** Returns the newest revision, the oldest revision that can still be read, and the limits for the old changes that are kept. */
@@ -81,6 +83,8 @@ export const storeCommandSchema = union({
   unwatch: [23, { sequence: u53 }],
   /** Like `revokeLease`, but only if the lease belongs to `owner`. From level 6 on. */
   revokeLeaseOf: [24, { id: leaseId, owner: bytes({ min: 32, max: 32 }) }],
+  /** Raises the revision of the store to at least this one, which becomes the oldest that can be read. From level 6 on. */
+  raiseRevision: [25, { revision: u53 }],
 });
 export type StoreCommand = Infer<typeof storeCommandSchema>;
 export type StoreCommandOf<T extends StoreCommand["type"]> = Extract<StoreCommand, { type: T }>;
@@ -127,7 +131,7 @@ export const storeResultSchema = union({
   /** `next` is the first key of the range that was not deleted, or null if no key is left. */
   deletedRange: [14, { revision: u53, deleted: u32, next: nullable(key) }],
   /** The answer to a transaction. `results` has the encoded result of each operation that was executed. */
-  txn: [15, { succeeded: bool, revision: u53, results: operations }],
+  txn: [15, { succeeded: bool, revision: u53, results: list(bytes({ max: FRAME_BYTES_MAX }), { max: TXN_LIST_MAX }) }],
   /**
    * Answers a read at a revision below `oldest`, the oldest revision that can be read. Also answers `compact`: the store deletes the old
    * changes before revision `oldest` as soon as they are 30 s old.
@@ -160,9 +164,19 @@ export const decodeStoreResult = (input: Uint8Array): StoreResult =>
   decodeWritten(input) ?? decode(storeResultSchema, input, RESULT_ITEMS_MAX);
 
 /** The level from which replicas execute a command that level 1 does not have. */
-export function levelOfStoreCommand({ type }: StoreCommand): number {
-  return type === "revokeLeaseOf" ? HARDENING_LEVEL : STORE_LEVEL;
+export function levelOfStoreCommand(command: StoreCommand): number {
+  const isNewest = command.type === "revokeLeaseOf" || command.type === "raiseRevision" || carriesLargeValue(command);
+  return isNewest ? HARDENING_LEVEL : STORE_LEVEL;
 }
+
+/** The operations of a transaction are not examined: they are commands of their own. */
+export function carriesLargeValue(command: StoreCommand): boolean {
+  if (command.type === "txn") return command.conditions.some((condition) => isLarge(condition.bytes));
+  return command.type === "noop" ? isLarge(command.payload) : "value" in command && isLarge(command.value);
+}
+
+/** The answer to a transaction with an operation that cannot be decoded, or that does not exist at the level in force. */
+export const NO_OPERATION = "an operation of the transaction is no command";
 
 /** The commands that a transaction may contain. */
 const OPERATIONS: ReadonlySet<StoreCommand["type"]> = new Set([

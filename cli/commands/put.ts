@@ -38,7 +38,7 @@ export function putCommand(io: Io): Command {
   return new Command("put")
     .description("write a value")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
-    .addArgument(bytesArgument("[value]", "value, up to 1 MiB"))
+    .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
     .addOption(
       new Option("--if-revision <revision>", "write only if the key is at this revision").argParser(parseRevision),
     )
@@ -99,7 +99,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
   return new Command("cas")
     .description("compare and swap: write only if the key is at the expected revision")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
-    .addArgument(bytesArgument("[value]", "value, up to 1 MiB"))
+    .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
     .addOption(
       new Option("--expect <revision>", "the revision that the key must have, or absent")
         .argParser(parseExpectation)

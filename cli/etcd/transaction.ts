@@ -4,7 +4,7 @@
  */
 import Long from "long";
 import { EMPTY } from "../../protocol/bytes.ts";
-import { TXN_DEPTH_MAX, TXN_PARTS_MAX } from "../../protocol/limits.ts";
+import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/limits.ts";
 import {
   type Comparison,
   decodeStoreResult,
@@ -112,6 +112,9 @@ function requireSize(transaction: Transaction): void {
 }
 
 function sizeOf({ conditions, success, failure }: Transaction): { readonly parts: number; readonly depth: number } {
+  const commandsIn = (list: Transaction["success"]): number =>
+    list.reduce((sum, part) => sum + (isStep(part) ? part.operation.commands.length : 1), 0);
+  if (Math.max(conditions.length, commandsIn(success), commandsIn(failure)) > TXN_LIST_MAX) throw tooManyOperations();
   let parts = conditions.length;
   let below = 0;
   for (const part of [...success, ...failure]) {

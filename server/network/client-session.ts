@@ -23,6 +23,7 @@ import { GCM_OFFERED } from "../../protocol/gcm-offer.ts";
 import { nonceAt } from "../../protocol/hello-time.ts";
 import { clientIdOf, type Identity, publicKeysFrom, sharedMacKey } from "../../protocol/identity.ts";
 import { LARGE_ANSWERS_ACCEPTED } from "../../protocol/large-answers.ts";
+import { LARGE_VALUES_READ } from "../../protocol/large-values.ts";
 import {
   CLIENT_FRAME_BYTES_MAX,
   CONNECTION_QUEUE_BYTES_MAX,
@@ -161,6 +162,7 @@ export class ClientSession implements ClientConnection, Receiver {
   /** True if this client asked to be told who the leader is. */
   followsLeader = false;
   acceptsLargeAnswers = false;
+  readsLargeValues = false;
   /** Null if the gateway cannot encrypt. */
   encryption: GatewayEncryption | null = null;
   /**
@@ -263,6 +265,7 @@ export class ClientSession implements ClientConnection, Receiver {
     if (isRejection(decoded)) this.fail("BAD_FRAME", decoded.code);
     else if (decoded.type === "FETCH_LINKS" && decoded.fromView === LARGE_ANSWERS_ACCEPTED)
       this.acceptsLargeAnswers = true;
+    else if (decoded.type === "FETCH_LINKS" && decoded.fromView === LARGE_VALUES_READ) this.readsLargeValues = true;
     else if (decoded.type === "FETCH_LINKS" && decoded.fromView === GCM_OFFERED) this.encryption?.acceptGcm();
     else if (decoded.type === "FETCH_LINKS") this.#owner.answerLinks(this, decoded.fromView);
     else if (decoded.type === "AUTH") this.#owner.auth(this, decoded);

@@ -69,6 +69,8 @@ export interface ClientConnection {
   readonly encrypted: boolean;
   /** True if the client accepts answers to watches with more than `WATCH_CHANGES_MAX` changes. */
   readonly acceptsLargeAnswers?: boolean;
+  /** True if the client can decode the values that level 6 allows. */
+  readonly readsLargeValues?: boolean;
   /** Bytes that the client has not read yet, as far as this is known. */
   readonly queuedBytes: number;
   /**

@@ -15,6 +15,7 @@ import {
 import type { Cluster } from "../../protocol/cluster.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { expiryReport } from "../../protocol/expiry-report.ts";
+import { isLarge } from "../../protocol/large-values.ts";
 import { CACHED_REPLY_BYTES_MAX, LARGE_RESULT_BYTES } from "../../protocol/limits.ts";
 import { asksCollector, COLLECTOR, EVERYBODY, type Request } from "../../protocol/request.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
@@ -22,6 +23,7 @@ import type { RequestQueue } from "../consensus/request-queue.ts";
 import type { ClientConnection, Gateway } from "../network/contract.ts";
 import type { Executor, OrderedReply } from "../service/executor.ts";
 import type { Authenticity } from "./authenticity.ts";
+import { readableResults } from "./readable-results.ts";
 import { type CollectedMac, macsByPlace, ReplyCollector } from "./reply-collector.ts";
 import type { RequestHooks } from "./request-hooks.ts";
 
@@ -30,7 +32,7 @@ interface Parts {
   readonly cluster: Cluster;
   readonly self: ReplicaId;
   readonly hooks: Pick<RequestHooks, "leaves">;
-  readonly executor: Pick<Executor, "applied">;
+  readonly executor: Pick<Executor, "applied" | "history">;
 }
 
 /** The members of the running replica (replica/driver.ts) that this module uses. */
@@ -222,8 +224,16 @@ export class Replies {
     const keys = this.#replica.authenticity.keysOf(client, null);
     if (!keys) return false;
     const { crypto, cluster } = this.#parts;
-    const reply = this.#sent(request, answer, this.#bodyOf(answer.result, answer.replier));
+    const given = isLarge(answer.result) && !connection.readsLargeValues ? this.#readable(answer) : answer;
+    const reply = this.#sent(request, given, this.#bodyOf(given.result, answer.replier));
     return connection.send(encodeReply(crypto, keys.outgoing, { cluster: cluster.id, client }, reply));
+  }
+
+  /** Only the store has a history. The results of other services are not examined. */
+  #readable(answer: Answer): Answer {
+    const { crypto, executor } = this.#parts;
+    const result = executor.history && answer.result && readableResults(answer.result);
+    return result ? { ...answer, result, resultDigest: crypto.sha256(result) } : answer;
   }
 
   /** Decides whether the reply contains the result or only its digest. Only one replica sends a large result in full. */

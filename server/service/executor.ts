@@ -20,7 +20,7 @@ import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { assert, assertNever, decoded, InvariantViolation, Malformed, QuorateError } from "../../protocol/errors.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/grants.ts";
 import { ENCRYPTION_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/levels.ts";
-import { BYTES_PER_COST, COMMAND_COST } from "../../protocol/limits.ts";
+import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/limits.ts";
 import type { Position } from "../../protocol/position.ts";
 import type { Request } from "../../protocol/request.ts";
 import type { View } from "../../protocol/view.ts";
@@ -53,6 +53,14 @@ export const BATCH_RESULTS_BYTES_MAX = 32 * MIB;
  * So one request cannot keep the event loop busy for long.
  */
 const QUERY_COST_MAX = REQUEST_RESULTS_BYTES_MAX / BYTES_PER_COST;
+
+/** The size of a result that is given although the reply is full, and of the fields of a reply around its results. */
+const SMALL_RESULT_BYTES = 192;
+const REPLY_FIELDS_BYTES = 128 * 1024;
+
+function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
+  return FRAME_BYTES_MAX - REPLY_FIELDS_BYTES - usedBytes - SMALL_RESULT_BYTES * commandsLeft;
+}
 
 /** The answer to one ordered request. */
 export interface OrderedReply extends Answer {
@@ -111,6 +119,7 @@ interface Context {
   allRights: boolean;
   readPrefixes?: readonly string[];
   replyFull: boolean;
+  replyBytesLeft: number;
 }
 
 export class Executor {
@@ -276,7 +285,14 @@ export class Executor {
     this.#work = null;
     this.#clients.beginBatch(timestampMs);
     const place: MutablePlace = { instance, timestampMs, index: 0, upgrades: upgrade !== undefined };
-    const context: Context = { instance, timestampMs, client: "" as Digest, allRights: false, replyFull: false };
+    const context: Context = {
+      instance,
+      timestampMs,
+      client: "" as Digest,
+      allRights: false,
+      replyFull: false,
+      replyBytesLeft: 0,
+    };
     const replies: OrderedReply[] = [];
     let roomBytes = BATCH_RESULTS_BYTES_MAX;
     this.#beginBatch(batch);
@@ -357,6 +373,10 @@ export class Executor {
       const result = refusal ?? this.#service.query(command);
       if (refusal === null) this.#queryCost += this.#service.queryCost ?? 0;
       if (result === null) return null;
+      if (results.length > 0 && result.length > replyBytesLeft(bytes, 1)) {
+        this.#queryCost += (bytes + result.length) / BYTES_PER_COST;
+        return null;
+      }
       bytes += result.length;
       results.push(result);
     }
@@ -477,6 +497,7 @@ export class Executor {
     let cost = COMMAND_COST * uncountedCommands(request.commands);
     for (const command of request.commands) {
       context.replyFull = left <= 0;
+      context.replyBytesLeft = replyBytesLeft(roomBytes - left, request.commands.length - results.length);
       const forbidden = this.#refusalFor(rights, command);
       const result = forbidden ?? this.#service.execute(command, context);
       if (forbidden === null) cost += this.#service.executionCost ?? 0;

@@ -38,7 +38,7 @@ import { accessOf } from "./store/access.ts";
 import type { StoreHistory } from "./store/contract.ts";
 import { FurtherCommands } from "./store/further-commands.ts";
 import { KvStore } from "./store/kv-store.ts";
-import { keyFault, refused, valueFault } from "./store/refusal.ts";
+import { keyFault, REPLY_FULL, refused, valueFault } from "./store/refusal.ts";
 import { conditionHolds, conflict } from "./store/writes.ts";
 import { ValueCache } from "./value-cache.ts";
 
@@ -65,9 +65,7 @@ function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
 
 type Variant<T extends Command["type"]> = Extract<Command, { type: T }>;
 
-const REPLY_FULL = new Uint8Array(
-  encodeResult(refused("BUSY", "the results before this one fill the reply; ask again in a request of its own")),
-);
+const CROWDED_OUT = new Uint8Array(encodeResult(REPLY_FULL));
 const MALFORMED = new Uint8Array(encodeResult(NO_COMMAND));
 const NOT_PERMITTED = new Uint8Array(
   encodeResult(
@@ -116,7 +114,7 @@ export class KvService implements Service {
     access: (bytes) => {
       const command = this.#decode(bytes);
       this.#checked = { bytes, level: this.#level(), command };
-      return command && accessOf(command);
+      return command && accessOf(command, this.#level());
     },
     notPermitted: NOT_PERMITTED,
   };
@@ -269,11 +267,11 @@ export class KvService implements Service {
       case "delete":
         return encodeResult(this.#delete(command));
       case "get":
-        return replyFull ? REPLY_FULL : this.#get(command.key);
+        return replyFull ? CROWDED_OUT : this.#get(command.key);
       case "range":
-        return replyFull ? REPLY_FULL : encodeResult(this.#range(command));
+        return replyFull ? CROWDED_OUT : encodeResult(this.#range(command));
       case "noop":
-        return replyFull ? REPLY_FULL : encodeResult(this.#noop(command));
+        return replyFull ? CROWDED_OUT : encodeResult(this.#noop(command));
       case "level":
         return encodeResult({ type: "level", level: this.#level() });
       default:
@@ -282,7 +280,7 @@ export class KvService implements Service {
   }
 
   #put(keyBytes: Uint8Array, value: Uint8Array, condition: number | null): Result {
-    const fault = keyFault(keyBytes) ?? valueFault(value);
+    const fault = keyFault(keyBytes) ?? valueFault(value, this.#level());
     if (fault) return fault;
     const key = latin1(keyBytes);
     const present = this.#store.find(key);

@@ -13,14 +13,15 @@
 import { bytesOf, type Digest, EMPTY } from "../../../protocol/bytes.ts";
 import { encodeResults } from "../../../protocol/commands.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { DELETED_KEYS_MAX, RANGE_BYTES_MAX, TXN_PARTS_MAX, WATCH_CHANGES_MAX } from "../../../protocol/limits.ts";
+import { hasLargeValue } from "../../../protocol/large-values.ts";
+import { DELETED_KEYS_MAX, EARLIER_LIMITS, RANGE_BYTES_MAX, WATCH_CHANGES_MAX } from "../../../protocol/limits.ts";
 import { encodeStoreResult, type WireChange } from "../../../protocol/store-commands.ts";
 import type { StoredChange, StoreHistory } from "../../service/store/contract.ts";
 import { type Filter, wants } from "./filter.ts";
 
 /** When an answer has this many bytes or changes, no other revision is added to it. */
 const STATEMENT_BYTES = RANGE_BYTES_MAX;
-const STATEMENT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - TXN_PARTS_MAX;
+const STATEMENT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
 /**
  * After this many changes were examined, no other revision is added to an answer. Changes that do not match the filter are also counted.
  */
@@ -42,6 +43,8 @@ export class Statement {
   readonly upTo: number;
   /** The number of changes in the answer. */
   readonly size: number;
+  /** True if clients of the released packages cannot decode one of the values. */
+  readonly hasLargeValue: boolean;
   readonly #crypto: Crypto;
   /** The changes, until they are encoded. As objects they take several times as much memory as in the encoded answer. */
   #changes: readonly WireChange[];
@@ -55,6 +58,7 @@ export class Statement {
     this.after = after;
     this.upTo = upTo;
     this.size = changes.length;
+    this.hasLargeValue = changes.some(hasLargeValue);
     this.#changes = changes;
   }
 

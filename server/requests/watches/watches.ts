@@ -17,6 +17,7 @@ import { encodeResults } from "../../../protocol/commands.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { decoded, isRejection } from "../../../protocol/errors.ts";
 import type { Rights } from "../../../protocol/grants.ts";
+import { UNREADABLE_VALUE } from "../../../protocol/large-values.ts";
 import { ENTRY_COST, WATCH_CHANGES_MAX, WATCH_RANGES_MAX } from "../../../protocol/limits.ts";
 import type { Envelope, Request } from "../../../protocol/request.ts";
 import {
@@ -401,6 +402,10 @@ export class Watches {
       this.#remove(watch);
       const result: StoreResult = { type: "compacted", oldest: statement.upTo };
       return this.#say(feed.connection, watch, { position: history.revision, result });
+    }
+    if (statement.hasLargeValue && !feed.connection.readsLargeValues) {
+      this.#remove(watch);
+      return this.#say(feed.connection, watch, { position: history.revision, result: UNREADABLE_VALUE });
     }
     watch.clean = statement.upTo;
     // If the watch has not reached the newest revision, it goes to the end of the queue.

@@ -14,7 +14,7 @@ const NOTHING: Access = { reads: [], writes: [] };
  * limit would stop the command earlier. Returns null for an invalid transaction: it reads and writes nothing, because it is refused when it
  * is executed.
  */
-export function accessOf(command: StoreCommand): Access | null {
+export function accessOf(command: StoreCommand, level: number): Access | null {
   switch (command.type) {
     case "get":
     case "getAt":
@@ -34,8 +34,9 @@ export function accessOf(command: StoreCommand): Access | null {
     case "deleteRange":
       return { reads: [], writes: [rangeOf(command)] };
     case "txn":
-      return accessOfTransaction(command);
+      return accessOfTransaction(command, level);
     case "compact":
+    case "raiseRevision":
       return { reads: [EVERY_KEY], writes: [EVERY_KEY] };
     // For a command for leases, this function returns no keys. Whether the client may use the lease is checked when the command is
     // executed.
@@ -56,10 +57,10 @@ export function accessOf(command: StoreCommand): Access | null {
 }
 
 /** Returns all keys that both branches could read and write, including inner transactions. A comparison counts as a read. */
-function accessOfTransaction(command: StoreCommandOf<"txn">): Access | null {
-  const transaction = refusable(() => decodeTransaction(command));
+function accessOfTransaction(command: StoreCommandOf<"txn">, level: number): Access | null {
+  const transaction = refusable(() => decodeTransaction(command, level));
   if (transaction instanceof Refusal) return null;
-  const parts = operationsOf(transaction).map((operation) => accessOf(operation) ?? NOTHING);
+  const parts = operationsOf(transaction).map((operation) => accessOf(operation, level) ?? NOTHING);
   return {
     reads: [...comparisonsOf(transaction).map(rangeOf), ...parts.flatMap(({ reads }) => reads)],
     writes: parts.flatMap(({ writes }) => writes),

@@ -8,14 +8,15 @@
  */
 import { latin1 } from "../../../protocol/bytes.ts";
 import { ETCD_LEVEL } from "../../../protocol/levels.ts";
-import type { StoreCommandOf, StoreResult } from "../../../protocol/store-commands.ts";
+import { EARLIER_LIMITS, TXN_RESULTS_BYTES_MAX } from "../../../protocol/limits.ts";
+import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store-commands.ts";
 import type { ExecutionContext, Resource } from "../contract.ts";
 import type { LeaseRights, Store, StoreHistory } from "./contract.ts";
 import { requireDistinctKeys } from "./distinct-keys.ts";
 import { isRead, type Operation, Operations, requireSound } from "./operations.ts";
 import { Overlay } from "./overlay.ts";
 import { Reads } from "./reads.ts";
-import { answered, Refusal, refusable, refuse, requireKey } from "./refusal.ts";
+import { answered, REPLY_FULL, Refusal, refusable, requireKey } from "./refusal.ts";
 import { requireSingleWrites } from "./single-writes.ts";
 import { decodeTransaction, operationsOf, type Transaction } from "./steps.ts";
 import { executeTransaction } from "./transaction.ts";
@@ -58,12 +59,11 @@ export class StoreCommands {
     return answered(() => {
       const level = this.#level();
       const sound = soundOf(command, level);
-      if (context.replyFull && !hasSmallResult(sound)) {
-        refuse("BUSY", "the results before this one fill the reply; ask again in a request of its own");
-      }
+      if (context.replyFull && !hasSmallResult(sound)) return REPLY_FULL;
       const view = new Overlay(this.#store, this.#history);
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
       const result = this.#execute(sound, view, { work, level, leaseRefusal });
+      if (result.type === "txn" && !fits(result, context)) return REPLY_FULL;
       view.commit();
       return result;
     });
@@ -94,7 +94,7 @@ export class StoreCommands {
       (resource === "disk" || this.#store.find(latin1(operation.key)) === null);
     if (command.type === "versions") return false;
     if (command.type !== "txn") return adds(command);
-    const transaction = refusable(() => decodeTransaction(command));
+    const transaction = refusable(() => decodeTransaction(command, this.#level()));
     return !(transaction instanceof Refusal) && operationsOf(transaction).some(adds);
   }
 
@@ -108,19 +108,28 @@ export class StoreCommands {
 /** Makes all checks of a command that do not depend on the state. @throws Refusal if the command is invalid */
 function soundOf(command: KeyCommand, level: number): Sound {
   if (command.type === "txn") {
-    const transaction = decodeTransaction(command);
+    const transaction = decodeTransaction(command, level);
     if (level >= ETCD_LEVEL) requireSingleWrites(transaction);
     else requireDistinctKeys(transaction);
     return transaction;
   }
   if (command.type === "versions") requireKey(command.key);
-  else requireSound(command);
+  else requireSound(command, level);
   return command;
 }
 
 function mayWrite(sound: Sound): boolean {
   if (sound.type === "versions") return false;
   return sound.type === "transaction" ? !operationsOf(sound).every(isRead) : !isRead(sound);
+}
+
+/** Results of the size that earlier levels allow always fit, because `replyFull` leaves room for one of them. */
+function fits(
+  { results }: StoreResultOf<"txn">,
+  { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext,
+): boolean {
+  const bytes = results.reduce((sum, result) => sum + result.length, 0);
+  return bytes <= Math.max(replyBytesLeft, EARLIER_LIMITS.txnResultsBytes);
 }
 
 function hasSmallResult(sound: Sound): boolean {

@@ -4,6 +4,7 @@
  */
 import { type Command, NO_COMMAND } from "../../../protocol/commands.ts";
 import { assertNever } from "../../../protocol/errors.ts";
+import { RAISED_REVISION_MAX } from "../../../protocol/limits.ts";
 import type { StoreCommand, StoreResult, StoreResultOf } from "../../../protocol/store-commands.ts";
 import type { ExecutionContext, Resource } from "../contract.ts";
 import { StoreCommands } from "./commands.ts";
@@ -12,6 +13,7 @@ import type { KvStore } from "./kv-store.ts";
 import type { BatchTime } from "./lease-table.ts";
 import { LeasedStore } from "./leased-store.ts";
 import { Leases } from "./leases.ts";
+import { refused } from "./refusal.ts";
 import { BatchWork, Work } from "./work.ts";
 
 /** All commands except the older ones, which exist at every level. */
@@ -94,6 +96,10 @@ export class FurtherCommands {
         return this.#leases.execute(command, context, this.#counted(this.#work.of(context.client)));
       case "compact":
         return this.#compact(command.revision);
+      case "raiseRevision":
+        return command.revision > RAISED_REVISION_MAX
+          ? refused("INVALID_ARGUMENT", `the revision can be raised to at most ${RAISED_REVISION_MAX}`)
+          : { type: "compacted", oldest: this.#history.raiseRevision(command.revision) };
       case "history":
         return this.#state();
       case "watch":

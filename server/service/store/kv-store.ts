@@ -9,15 +9,15 @@
  * Invariants from level 2 on
  * 1. The store keeps all changes with a revision above `#removed`. For each key, the store also keeps the newest version with a revision up
  *    to `#removed`, unless this version is a deletion.
- * 2. `#removed` <= `compacted` <= `#wanted` <= `revision`. The newest change of the whole store is never removed, because it contains the
- *    revision of the store.
+ * 2. `#removed` <= `compacted` <= `#wanted` <= `revision`. The revision of the store is that of its newest change, or `compacted` if that is
+ *    higher. Below level 6 it is never higher, so the newest change is never removed.
  * 3. The data in memory and the entries depend only on the history. A restart does not change them.
  *
  * A `Version` and an iterator that this class returns are valid until the next change of the store.
  */
 import { assert, Malformed, QuorateError } from "../../../protocol/errors.ts";
 import { Reader, Writer } from "../../../protocol/layout.ts";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../../protocol/levels.ts";
+import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/levels.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/retention.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
 import { Ages } from "./ages.ts";
@@ -221,6 +221,14 @@ export class KvStore implements Store, StoreHistory {
     return revision;
   }
 
+  /** Raises the revision to at least `revision`, and ends the history before it at once. Returns the oldest revision that can be read. */
+  raiseRevision(revision: number): number {
+    this.#found();
+    this.#revision = Math.max(this.#revision, revision);
+    this.#raise(revision);
+    return this.#compacted;
+  }
+
   /**
    * The agreed time at which the store needs the next batch, or null (`Service.wakeMs`). The store removes old changes only at the end of a
    * batch. So it must request a batch if nothing else is ordered, for example because the memory is full and new keys are refused.
@@ -229,7 +237,14 @@ export class KvStore implements Store, StoreHistory {
     const log = this.#log;
     const oldest = log.size > 0 ? log.revision(log.start) : this.#revision;
     if (oldest <= this.#compacted && oldest !== this.#revision) return 0;
-    return this.#wanted > this.#compacted ? this.#ages.passedMs(this.#wanted) + REMOVED_AGE_MS_MIN : null;
+    const wantedMs = this.#wanted > this.#compacted ? this.#ages.passedMs(this.#wanted) + REMOVED_AGE_MS_MIN : null;
+    if (this.#level() < HARDENING_LEVEL || log.size === 0) return wantedMs;
+    if (oldest <= this.#compacted) return 0;
+    const { seconds, changes, bytes } = this.#retention;
+    const mayYield = oldest !== this.#revision;
+    if (mayYield && (log.bytes > bytes || log.size > Math.max(changes, YOUNG_CHANGES_MIN))) return 0;
+    const keptMs = mayYield && log.size > changes ? REMOVED_AGE_MS_MIN : Math.max(REMOVED_AGE_MS_MIN, seconds * 1000);
+    return Math.min(this.#ages.passedMs(oldest) + keptMs, wantedMs ?? Number.MAX_SAFE_INTEGER);
   }
 
   /** Sets how much history is kept. The new setting is used at the end of the batch. */
@@ -326,6 +341,7 @@ export class KvStore implements Store, StoreHistory {
     const { wanted, compacted, removed, entries, nameSum } = readSummary(value);
     if (this.#summary !== null) throw new Malformed("STORED_SUMMARY");
     if (entries !== this.#entries.count || nameSum !== this.#entries.sum) throw new Malformed("STORED_ENTRIES");
+    if (this.#level() >= HARDENING_LEVEL) this.#revision = Math.max(this.#revision, compacted);
     const founded = this.#versions.founded ?? 0;
     const isOrdered = founded <= removed && removed <= compacted && compacted <= wanted && wanted <= this.#revision;
     if (!isOrdered) throw new Malformed("STORED_SUMMARY");
@@ -451,8 +467,9 @@ export class KvStore implements Store, StoreHistory {
       const revision = log.revision(log.start);
       const changesMax = revision <= grown ? changes : youngChanges;
       const goes = revision <= old || log.size > changesMax || log.bytes > bytes;
-      if (!goes || revision === this.#revision) break;
-      while (log.revision(log.start) === revision) this.#removeReplaced();
+      const stays = revision === this.#revision && (revision > old || this.#level() < HARDENING_LEVEL);
+      if (!goes || stays) break;
+      while (log.size > 0 && log.revision(log.start) === revision) this.#removeReplaced();
       this.#removed = revision;
       this.#dirty = true;
     }

@@ -15,9 +15,9 @@ export type Operation = StoreCommandOf<
 >;
 
 /** Makes all checks of an operation that do not depend on the state. @throws Refusal */
-export function requireSound(operation: Operation): void {
+export function requireSound(operation: Operation, level: number): void {
   if ("key" in operation) requireKey(operation.key);
-  if ("value" in operation && operation.value) requireValue(operation.value);
+  if ("value" in operation && operation.value) requireValue(operation.value, level);
   if ("lease" in operation && operation.lease) requireLease(operation.lease);
 }
 

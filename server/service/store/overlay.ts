@@ -39,6 +39,10 @@ export class Overlay {
     return this.#store.revision;
   }
 
+  get changes(): number {
+    return this.#writes.length;
+  }
+
   get compacted(): number {
     return this.#store.compacted;
   }

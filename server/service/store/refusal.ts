@@ -4,7 +4,7 @@
  */
 import type { ResultOf } from "../../../protocol/commands.ts";
 import type { ErrorCode } from "../../../protocol/errors.ts";
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../protocol/limits.ts";
+import { KEY_BYTES_MAX, storeLimitsAt } from "../../../protocol/limits.ts";
 import type { StoreResult } from "../../../protocol/store-commands.ts";
 
 const LEASE_BYTES = 8;
@@ -45,6 +45,12 @@ export function refuse(code: ErrorCode, message: string): never {
   throw new Refusal(refused(code, message));
 }
 
+/** The client sends a command with this answer again, with fewer other commands. */
+export const REPLY_FULL: ResultOf<"refused"> = refused(
+  "BUSY",
+  "the results before this one fill the reply; ask again in a request of its own",
+);
+
 /** Returns the refusal if the bytes cannot be a key, otherwise null. */
 export function keyFault(key: Uint8Array): ResultOf<"refused"> | null {
   if (key.length === 0) return refused("KEY_EMPTY", "a key must have at least one byte");
@@ -55,9 +61,10 @@ export function keyFault(key: Uint8Array): ResultOf<"refused"> | null {
 }
 
 /** Returns the refusal if the bytes are too long for a value, otherwise null. */
-export function valueFault(value: Uint8Array): ResultOf<"refused"> | null {
-  if (value.length <= VALUE_BYTES_MAX) return null;
-  return refused("VALUE_TOO_LARGE", `the value has ${value.length} bytes; at most ${VALUE_BYTES_MAX} are allowed`);
+export function valueFault(value: Uint8Array, level: number): ResultOf<"refused"> | null {
+  const { valueBytes } = storeLimitsAt(level);
+  if (value.length <= valueBytes) return null;
+  return refused("VALUE_TOO_LARGE", `the value has ${value.length} bytes; at most ${valueBytes} are allowed`);
 }
 
 /** @throws Refusal if the bytes cannot be a key */
@@ -67,8 +74,8 @@ export function requireKey(key: Uint8Array): void {
 }
 
 /** @throws Refusal if the bytes are too long for a value */
-export function requireValue(value: Uint8Array): void {
-  const fault = valueFault(value);
+export function requireValue(value: Uint8Array, level: number): void {
+  const fault = valueFault(value, level);
   if (fault) throw new Refusal(fault);
 }
 

@@ -3,12 +3,12 @@
  * are checked, also the one that will not be executed. So the result of these checks never depends on the stored data.
  */
 import { decoded, isRejection } from "../../../protocol/errors.ts";
-import { STORE_LEVEL } from "../../../protocol/levels.ts";
-import { TXN_DEPTH_MAX, TXN_PARTS_MAX } from "../../../protocol/limits.ts";
+import { storeLimitsAt } from "../../../protocol/limits.ts";
 import {
   type Comparison,
   decodeStoreCommand,
   levelOfStoreCommand,
+  NO_OPERATION,
   type StoreCommand,
   type StoreCommandOf,
 } from "../../../protocol/store-commands.ts";
@@ -32,24 +32,21 @@ export type Step = Operation | Transaction;
 const decodedOf = new WeakMap<StoreCommandOf<"txn">, Transaction>();
 
 /** Decodes and checks a transaction. @throws Refusal if it is invalid or too large */
-export function decodeTransaction(command: StoreCommandOf<"txn">): Transaction {
+export function decodeTransaction(command: StoreCommandOf<"txn">, level: number): Transaction {
   const known = decodedOf.get(command);
   if (known) return known;
+  const { txnParts, txnDepth } = storeLimitsAt(level);
   let parts = 0;
   const decode = ({ conditions, success, failure }: StoreCommandOf<"txn">, depth: number): Transaction => {
     parts += conditions.length + success.length + failure.length;
-    if (parts > TXN_PARTS_MAX) {
-      refuse("TXN_TOO_LARGE", `a transaction has at most ${TXN_PARTS_MAX} comparisons and operations`);
-    }
-    if (depth > TXN_DEPTH_MAX) refuse("TXN_TOO_LARGE", `transactions lie at most ${TXN_DEPTH_MAX} deep in each other`);
+    if (parts > txnParts) refuse("TXN_TOO_LARGE", `a transaction has at most ${txnParts} comparisons and operations`);
+    if (depth > txnDepth) refuse("TXN_TOO_LARGE", `transactions lie at most ${txnDepth} deep in each other`);
     conditions.forEach(requireComparison);
     const step = (bytes: Uint8Array): Step => {
       const inner = decoded(() => decodeStoreCommand(bytes));
       // Earlier levels do not know the commands of later ones, and their answer must stay the same.
-      if (isRejection(inner) || levelOfStoreCommand(inner) > STORE_LEVEL) {
-        return refuse("INVALID_ARGUMENT", "an operation of the transaction is no command");
-      }
-      return inner.type === "txn" ? decode(inner, depth + 1) : operationOf(inner);
+      if (isRejection(inner) || levelOfStoreCommand(inner) > level) return refuse("INVALID_ARGUMENT", NO_OPERATION);
+      return inner.type === "txn" ? decode(inner, depth + 1) : operationOf(inner, level);
     };
     return { type: "transaction", conditions, success: success.map(step), failure: failure.map(step) };
   };
@@ -69,7 +66,7 @@ export function operationsOf({ success, failure }: Transaction): Operation[] {
   return [...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step) : [step]));
 }
 
-function operationOf(command: StoreCommand): Operation {
+function operationOf(command: StoreCommand, level: number): Operation {
   switch (command.type) {
     case "put":
     case "set":
@@ -77,7 +74,7 @@ function operationOf(command: StoreCommand): Operation {
       if (command.ifRevision !== null) {
         refuse("INVALID_ARGUMENT", "an operation of a transaction has no condition; use a comparison");
       }
-      requireSound(command);
+      requireSound(command, level);
       return command;
     case "get":
     case "range":
@@ -85,7 +82,7 @@ function operationOf(command: StoreCommand): Operation {
     case "rangeAt":
     case "count":
     case "deleteRange":
-      requireSound(command);
+      requireSound(command, level);
       return command;
     default:
       return refuse("INVALID_ARGUMENT", `a transaction cannot contain the command "${command.type}"`);

@@ -7,7 +7,7 @@
  *  2. All changes are first made in an overlay. If one operation is refused, the whole transaction is refused, and the store has not
  *     changed.
  */
-import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/limits.ts";
+import { REVISION_CHANGES_MAX, storeLimitsAt } from "../../../protocol/limits.ts";
 import { encodeStoreResult, type StoreResult, type StoreResultOf } from "../../../protocol/store-commands.ts";
 import { Comparisons } from "./comparison.ts";
 import { type Operation, Operations } from "./operations.ts";
@@ -34,6 +34,7 @@ export function executeTransaction(
 ): StoreResultOf<"txn"> {
   const branch = branchOf(transaction, new Comparisons(view, options));
   const operations = new Operations(view, options);
+  const { txnResultsBytes } = storeLimitsAt(options.level);
   let bytes = 0;
   const run = ({ succeeded, steps }: Branch): StoreResultOf<"txn"> => {
     const results = steps.map((step) => {
@@ -41,14 +42,17 @@ export function executeTransaction(
       const result = encodeStoreResult(isBranch ? run(step) : executed(operations, step));
       // The result of an inner transaction is not counted again, because the results inside it were already counted.
       bytes += RESULT_FRAME_BYTES + (isBranch ? 0 : result.length);
-      if (bytes > TXN_RESULTS_BYTES_MAX) {
-        refuse("TXN_TOO_LARGE", `the results of the transaction have more than ${TXN_RESULTS_BYTES_MAX} bytes`);
+      if (bytes > txnResultsBytes) {
+        refuse("TXN_TOO_LARGE", `the results of the transaction have more than ${txnResultsBytes} bytes`);
       }
       return result;
     });
     return { type: "txn", succeeded, revision: view.revision, results };
   };
-  return run(branch);
+  const result = run(branch);
+  if (view.changes > REVISION_CHANGES_MAX)
+    refuse("TXN_TOO_LARGE", `one revision has at most ${REVISION_CHANGES_MAX} changes`);
+  return result;
 }
 
 function branchOf({ conditions, success, failure }: Transaction, comparisons: Comparisons): Branch {

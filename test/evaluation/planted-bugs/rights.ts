@@ -110,7 +110,7 @@ export const RIGHTS_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/service/store/access.ts",
-        find: "return accessOfTransaction(command);",
+        find: "return accessOfTransaction(command, level);",
         replace: "return NOTHING;",
       },
     ],

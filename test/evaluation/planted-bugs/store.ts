@@ -53,7 +53,7 @@ export const STORE_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: KV_STORE,
-        find: "while (log.revision(log.start) === revision) this.#removeReplaced();",
+        find: "while (log.size > 0 && log.revision(log.start) === revision) this.#removeReplaced();",
         replace: "this.#removeReplaced();",
       },
     ],
@@ -62,10 +62,8 @@ export const STORE_BUGS: readonly Mutation[] = [
   },
   {
     name: "newest-change-removed",
-    rule: "history: the newest change tells the revision, so it stays",
-    changes: [
-      { file: KV_STORE, find: "if (!goes || revision === this.#revision) break;", replace: "if (!goes) break;" },
-    ],
+    rule: "history: below level 6, the newest change tells the revision, so it stays",
+    changes: [{ file: KV_STORE, find: "if (!goes || stays) break;", replace: "if (!goes) break;" }],
     suite: "unit",
     tests: TESTS,
   },
@@ -97,7 +95,7 @@ export const STORE_BUGS: readonly Mutation[] = [
   {
     name: "large-deletions-forgotten-at-once",
     rule: "history 4: from level 4 on, the store keeps 100,000 changes until they are 30 s old",
-    changes: [{ file: KV_STORE, find: "Math.max(changes, YOUNG_CHANGES_MIN)", replace: "changes" }],
+    changes: [{ file: KV_STORE, find: "? Math.max(changes, YOUNG_CHANGES_MIN)", replace: "? changes" }],
     suite: "unit",
     tests: ["test/unit/service/store/removal.test.ts"],
   },
@@ -160,5 +158,51 @@ export const STORE_BUGS: readonly Mutation[] = [
     changes: [{ file: "server/service/store/ages.ts", find: "(this.#ages[0]?.period ?? 0)", replace: "0" }],
     suite: "unit",
     tests: ["test/unit/service/store/removal.test.ts"],
+  },
+  {
+    name: "revision-lost-with-the-newest-change",
+    rule: "history 5: from level 6 on, the summary tells the revision",
+    changes: [
+      {
+        file: "server/service/store/kv-store.ts",
+        find: "this.#revision = Math.max(this.#revision, compacted);",
+        replace: "void 0;",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/service/store/level-6.test.ts"],
+  },
+  {
+    name: "old-history-waits-for-a-write",
+    rule: "history 5: from level 6 on, the store asks for the batches that remove old changes",
+    changes: [
+      {
+        file: "server/service/store/kv-store.ts",
+        find: "this.#level() < HARDENING_LEVEL || log.size === 0",
+        replace: "true",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/service/store/level-6.test.ts"],
+  },
+  {
+    name: "large-value-below-level-6",
+    rule: "large values: below level 6, a command with one is no command",
+    changes: [
+      {
+        file: "protocol/large-values.ts",
+        find: "bytes.length > EARLIER_DECODED_BYTES_MAX",
+        replace: "bytes.length > 2 * EARLIER_DECODED_BYTES_MAX",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/service/store/level-6.test.ts"],
+  },
+  {
+    name: "transaction-outgrows-the-reply",
+    rule: "transactions 8: the results of a request fit a frame",
+    changes: [{ file: "server/service/store/commands.ts", find: "!fits(result, context)", replace: "false" }],
+    suite: "unit",
+    tests: ["test/unit/service/store/level-6.test.ts"],
   },
 ];

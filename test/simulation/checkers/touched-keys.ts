@@ -38,6 +38,7 @@ export function touchedBy(command: StoreCommand, known: ReadonlySet<string>): To
     case "deleteRange":
       return { reads: [], writes: keysIn(command, known) };
     case "compact":
+    case "raiseRevision":
       return { reads: ["", LAST_KEY], writes: ["", LAST_KEY] };
     case "txn": {
       const operations = [...command.success, ...command.failure].map(decodeStoreCommand);

@@ -110,7 +110,7 @@ describe("kv import", () => {
 
   test("a line that is never finished is named too", async () => {
     const store = new Store();
-    const error = await failure(store.import(`${line("a", "b")}{"key":"${"k".repeat(9 * 1024 * 1024)}`), CommandExit);
+    const error = await failure(store.import(`${line("a", "b")}{"key":"${"k".repeat(11 * 1024 * 1024)}`), CommandExit);
     expect(error.message).toMatch(/^line 2: longer than .* \(1 record was imported before it\)$/);
   });
 

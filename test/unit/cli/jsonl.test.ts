@@ -59,7 +59,7 @@ describe("records", () => {
     ['{"key":"k","value":"v","ttl":3}', /unknown field "ttl"/],
     ['{"key":"\\ud800","value":"v"}', /surrogate/],
     [`{"key":"${"k".repeat(KEY_BYTES_MAX + 1)}","value":"v"}`, /at most 4096/],
-    [`{"key":"k","value":"${"v".repeat(VALUE_BYTES_MAX + 1)}"}`, /at most 1048576/],
+    [`{"key":"k","value":"${"v".repeat(VALUE_BYTES_MAX + 1)}"}`, /at most 1572864/],
   ])("%.60s is refused", (line, reason) => {
     expect(() => parseRecordLine(utf8(line))).toThrow(LineError);
     expect(() => parseRecordLine(utf8(line))).toThrow(reason);
@@ -109,7 +109,7 @@ describe("lines", () => {
   });
 
   test("one that never ends is refused before it fills the memory", async () => {
-    const endless = Array.from({ length: 9 }, () => new Uint8Array(1024 * 1024));
+    const endless = Array.from({ length: 11 }, () => new Uint8Array(1024 * 1024));
     await expect(linesOf(endless)).rejects.toThrow(/longer than/);
   });
 

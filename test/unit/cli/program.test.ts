@@ -227,14 +227,14 @@ describe("VALUE", () => {
   });
 
   test("too large, missing or a directory is refused", async () => {
-    const large = "x".repeat(1024 * 1024 + 1);
+    const large = "x".repeat(1536 * 1024 + 1);
     await expect(readValue(large, testIo())).rejects.toMatchObject({ code: "VALUE_TOO_LARGE" });
     await expect(readValue("-", testIo({ stdin: large }))).rejects.toMatchObject({ code: "VALUE_TOO_LARGE" });
     await expect(readValue(`@${folder.in("no")}`, testIo())).rejects.toThrow(/does not exist/);
     mkdirSync(folder.in("dir"));
     await expect(readValue(`@${folder.in("dir")}`, testIo())).rejects.toThrow(/is a directory/);
     await expect(readValue("@", testIo())).rejects.toThrow(/has no file name/);
-    expect((await readValue("-", testIo({ stdin: large.slice(1) }))).length).toBe(1024 * 1024);
+    expect((await readValue("-", testIo({ stdin: large.slice(1) }))).length).toBe(1536 * 1024);
   });
 });
 

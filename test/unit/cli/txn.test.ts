@@ -92,7 +92,7 @@ describe("the text form", () => {
 
 test("keys and values have the limits of the store", () => {
   expect(() => read(`get ${"k".repeat(4_097)}`)).toThrow(/^line 1: the key has 4097 bytes/);
-  expect(() => read(`put k ${"v".repeat(1024 * 1024 + 1)}`)).toThrow(/^line 1: the value has 1048577 bytes/);
+  expect(() => read(`put k ${"v".repeat(1536 * 1024 + 1)}`)).toThrow(/^line 1: the value has 1572865 bytes/);
 });
 
 describe("the JSON form", () => {

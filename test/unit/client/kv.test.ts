@@ -6,7 +6,7 @@ import { ConflictError } from "../../../client/errors.ts";
 import type { Entry } from "../../../client/kv-types.ts";
 import { utf8 as utf8Bytes } from "../../../protocol/bytes.ts";
 import { encodeResults } from "../../../protocol/commands.ts";
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../protocol/limits.ts";
+import { EARLIER_LIMITS, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../protocol/limits.ts";
 import { behaviours } from "./fake-replicas.ts";
 import { answerOf, connected, errorOf } from "./fixture.ts";
 
@@ -48,8 +48,12 @@ describe("writes", () => {
   test("the largest key and value pass; a larger value, a wrong revision and both conditions do not", async () => {
     const { clock, kv } = await connected();
     const key = "k".repeat(KEY_BYTES_MAX);
-    await answerOf(clock, kv.put(key, "v".repeat(VALUE_BYTES_MAX)));
-    expect((await answerOf(clock, kv.get(key), 500))?.value).toHaveLength(VALUE_BYTES_MAX);
+    await answerOf(clock, kv.put(key, "v".repeat(EARLIER_LIMITS.valueBytes)));
+    expect((await answerOf(clock, kv.get(key), 500))?.value).toHaveLength(EARLIER_LIMITS.valueBytes);
+    expect(await errorOf(clock, kv.put("a", "v".repeat(VALUE_BYTES_MAX)))).toMatchObject({
+      code: "VALUE_TOO_LARGE",
+      message: expect.stringContaining("kv view upgrade"),
+    });
     const wrong = [
       [kv.put("a", "v".repeat(VALUE_BYTES_MAX + 1)), "VALUE_TOO_LARGE"],
       [kv.put("a", "", { ifRevision: -1n }), "INVALID_ARGUMENT"],

@@ -6,7 +6,7 @@ import type { Deleted, Entry, KeyEntry, Page, Written } from "../../../client/kv
 import { compare, op } from "../../../client/operations.ts";
 import type { DeletedRange } from "../../../client/store-types.ts";
 import type { Condition, Counted, TxnResult } from "../../../client/txn-types.ts";
-import { TXN_PARTS_MAX } from "../../../protocol/limits.ts";
+import { TXN_DEPTH_MAX, TXN_LIST_MAX } from "../../../protocol/limits.ts";
 import { behaviours } from "./fake-replicas.ts";
 import { answerOf, connectedToStore, errorOf } from "./fixture.ts";
 
@@ -188,9 +188,11 @@ test("in a namespace all keys lie below its prefix", async () => {
 describe("a transaction that is not executed", () => {
   test("wrong arguments and too many parts are found before anything is sent", async () => {
     const { clock, kv, store } = await connectedToStore();
-    const many = Array.from({ length: TXN_PARTS_MAX }, (_, index) => op.put(`${index}`, ""));
+    const many = Array.from({ length: TXN_LIST_MAX }, (_, index) => op.put(`${index}`, ""));
     const [one, two] = [kv.txn().do(op.get("a")), kv.txn().do(kv.txn().do(op.get("a")))];
     const deepest = kv.txn().do(kv.txn().do(two));
+    const nested = (depth: number): typeof two =>
+      depth === 2 ? two : (kv.txn().do(nested(depth - 1)) as unknown as typeof two);
     const wrong = [
       [kv.txn().do(op.put("", "1")), "KEY_EMPTY"],
       [kv.txn().do(op.put("a", 1 as unknown as string)), "INVALID_ARGUMENT"],
@@ -199,14 +201,8 @@ describe("a transaction that is not executed", () => {
       [kv.txn().if(compare("a").version("=", 1 as unknown as bigint)), "INVALID_ARGUMENT"],
       [kv.txn().if(compare("a").version("==" as "=", 1n)), "INVALID_ARGUMENT"],
       [kv.txn().do(...many, ...many), "TXN_TOO_LARGE"],
-      [
-        kv
-          .txn()
-          .if(compare("a").exists())
-          .do(...many),
-        "TXN_TOO_LARGE",
-      ],
-      [kv.txn().do(deepest), "TXN_TOO_LARGE"],
+      [kv.txn().do(...Array.from({ length: 10 }, () => kv.txn().do(...many))), "TXN_TOO_LARGE"],
+      [nested(TXN_DEPTH_MAX + 1), "TXN_TOO_LARGE"],
     ] as const;
     for (const [txn, code] of wrong) expect(await errorOf(clock, txn.commit())).toMatchObject({ code });
     expect(store.seen).toHaveLength(0);

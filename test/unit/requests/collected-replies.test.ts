@@ -36,7 +36,7 @@ class Replying {
     const applied = { instance: 0, digest: cluster.genesis, timestampMs: 0 };
     const hooks = { leaves: (reply: OrderedReply) => !this.withholds(reply) };
     this.replies = new Replies(
-      { crypto: nodeCrypto, cluster, self: id, hooks, executor: { applied } },
+      { crypto: nodeCrypto, cluster, self: id, hooks, executor: { applied, history: null } },
       { authenticity: this.authenticity, core: { queue: this.queue } },
     );
   }

@@ -4,7 +4,7 @@ import { EMPTY, latin1, textOf, utf8 } from "../../../protocol/bytes.ts";
 import { decodeResults } from "../../../protocol/commands.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { InvariantViolation, QuorateError } from "../../../protocol/errors.ts";
-import { FRAME_BYTES_MAX, VALUE_BYTES_MAX } from "../../../protocol/limits.ts";
+import { EARLIER_LIMITS, FRAME_BYTES_MAX } from "../../../protocol/limits.ts";
 import type { Service } from "../../../server/service/contract.ts";
 import { BATCH_RESULTS_BYTES_MAX } from "../../../server/service/executor.ts";
 import { CounterService } from "./counter-service.ts";
@@ -47,7 +47,9 @@ describe("execute", () => {
     const bench = new Bench();
     bench.one(
       request({
-        commands: [command({ type: "put", key: utf8("a"), value: new Uint8Array(VALUE_BYTES_MAX), ifRevision: null })],
+        commands: [
+          command({ type: "put", key: utf8("a"), value: new Uint8Array(EARLIER_LIMITS.valueBytes), ifRevision: null }),
+        ],
       }),
     );
     const commands = [

@@ -4,11 +4,11 @@ import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
 import { type Command, decodeResult, encodeCommand, type Result, type ResultOf } from "../../../protocol/commands.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import {
+  EARLIER_LIMITS,
   KEY_BYTES_MAX,
   RANGE_BYTES_MAX,
   RANGE_ENTRIES_MAX,
   REQUEST_BYTES_MAX,
-  VALUE_BYTES_MAX,
 } from "../../../protocol/limits.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
@@ -212,7 +212,7 @@ describe("range", () => {
   test("pages are bounded by bytes, with at least one entry", () => {
     const kv = new Kv();
     for (const key of ["a", "b", "c"]) kv.put(key, new Uint8Array(RANGE_BYTES_MAX / 2 - 1));
-    kv.put("d", new Uint8Array(VALUE_BYTES_MAX));
+    kv.put("d", new Uint8Array(EARLIER_LIMITS.valueBytes));
     expect(`${kv.keys()} ${kv.page().more}`).toBe("a b true");
     expect(`${kv.keys({ from: utf8("d") })} ${kv.page({ from: utf8("d") }).more}`).toBe("d false");
     expect(`${kv.keys({ reverse: true })} ${kv.page({ reverse: true }).more}`).toBe("d true");
@@ -237,8 +237,8 @@ describe("refusals", () => {
     expect(code(kv.put("", "v"))).toBe("KEY_EMPTY");
     expect(code(kv.put(new Uint8Array(KEY_BYTES_MAX + 1)))).toBe("KEY_TOO_LARGE");
     expect(code(kv.put(new Uint8Array(KEY_BYTES_MAX)))).toBe("written");
-    expect(code(kv.put("a", new Uint8Array(VALUE_BYTES_MAX + 1)))).toBe("VALUE_TOO_LARGE");
-    expect(code(kv.put("a", new Uint8Array(VALUE_BYTES_MAX)))).toBe("written");
+    expect(code(kv.put("a", new Uint8Array(EARLIER_LIMITS.valueBytes + 1)))).toBe("VALUE_TOO_LARGE");
+    expect(code(kv.put("a", new Uint8Array(EARLIER_LIMITS.valueBytes)))).toBe("written");
     expect(code(kv.get(""))).toBe("KEY_EMPTY");
     expect(code(kv.delete(""))).toBe("KEY_EMPTY");
     expect(code(kv.get("x".repeat(KEY_BYTES_MAX + 1)))).toBe("KEY_TOO_LARGE");
@@ -314,7 +314,7 @@ test("a get that was answered before is answered as the store is now: found agai
   const plain = (result: Result) => (result.type === "found" ? { ...result, value: digestOf(result.value) } : result);
   const queried = (): Result => decodeResult(kv.service.query(encodeCommand({ type: "get", key })) as Uint8Array);
   const answers = () => [queried(), kv.get("a"), queried(), kv.get("a")].map(plain);
-  for (const [step, size] of [0, 1, 100, 0, 5_000, 100, VALUE_BYTES_MAX, 1].entries()) {
+  for (const [step, size] of [0, 1, 100, 0, 5_000, 100, EARLIER_LIMITS.valueBytes, 1].entries()) {
     const value = new Uint8Array(size).fill(step);
     const written = kv.put(key, value);
     if (written.type !== "written") throw new Error(written.type);

@@ -1,11 +1,14 @@
 /** The rights that commands need (docs/store.md, "Transactions"). */
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/levels.ts";
 import type { StoreCommand } from "../../../../protocol/store-commands.ts";
-import { accessOf } from "../../../../server/service/store/access.ts";
+import { accessOf as accessAt } from "../../../../server/service/store/access.ts";
 import { compare, count, deleteRange, get, getAt, lease, put, range, rangeAt, remove, set, txn } from "./fixture.ts";
 
 const keyRange = (key: string) => ({ from: key, to: `${key}\0` });
+
+const accessOf = (command: Parameters<typeof accessAt>[0]) => accessAt(command, LEVEL_NEWEST);
 
 test("a transaction needs the rights for all its comparisons and operations, in both branches", () => {
   const inner = txn([compare("e", "lease", "=", "")], [set("f", null)], [getAt("g"), deleteRange("h", null)]);

@@ -148,7 +148,7 @@ test("no bytes make execution fail, and a refusal changes nothing", () => {
       const bench = new Bench();
       for (const first of FIRST) bench.execute(first);
       const { revision: before } = bench.store;
-      const isSound = accessOf(command) !== null;
+      const isSound = accessOf(command, STORE_LEVEL) !== null;
       bench.commands.grows(command, "memory");
       bench.query(command);
       expect(bench.store.revision).toBe(before);
