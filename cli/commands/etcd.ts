@@ -2,7 +2,6 @@
  * `kv etcd`: serves etcd's v3 API on this machine (docs/etcd-api.md). Guarantee: other machines can use the API server only if the user
  * allows this with an option, because every program that uses the API server has all rights of the key of `kv etcd`.
  */
-import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { Command, InvalidArgumentError, Option } from "commander";
@@ -29,7 +28,7 @@ interface Address {
   readonly port: number;
 }
 
-type ListenOptions = Omit<ApiServerOptions, "connect" | "ask">;
+type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn">;
 
 interface EtcdOptions {
   readonly listen: Address;
@@ -69,7 +68,8 @@ export function etcdCommand(io: Io): Command {
       const session = { timeoutMs: TIMEOUT_MS };
       const connect = () => openKv(globals, io, session);
       const ask = () => reportsOf(globals);
-      await withKv(globals, io, (kv) => serve(kv, { ...wanted, connect, ask }, io), session);
+      const warn = (text: string): void => void io.stderr.write(`kv: ${text}\n`);
+      await withKv(globals, io, (kv) => serve(kv, { ...wanted, connect, ask, warn }, io), session);
     });
 }
 
@@ -92,9 +92,7 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
   }
   if (tlsCert === undefined && tlsKey === undefined && tlsClientCa === undefined) return listen;
   if (tlsCert === undefined || tlsKey === undefined) throw usageError("TLS needs both --tls-cert and --tls-key");
-  const tls = { cert: readFileSync(tlsCert), key: readFileSync(tlsKey) };
-  if (tlsClientCa === undefined) return { ...listen, tls };
-  return { ...listen, tls: { ...tls, ca: readFileSync(tlsClientCa), requestCert: true, rejectUnauthorized: true } };
+  return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
 }
 
 /** Asks all replicas what they report about themselves. Leaves out those that do not answer soon. */

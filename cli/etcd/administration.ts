@@ -3,16 +3,15 @@
  * the only member of the cluster. Replicas do not appear, because these clients cannot connect to them.
  */
 import { crc32 } from "node:zlib";
-import { status } from "@grpc/grpc-js";
 import type Long from "long";
 import { encodeStoreResult, type StoreResultOf } from "../../protocol/store-commands.ts";
 import type { Call } from "./calls.ts";
-import { authenticationOff, EtcdError } from "./errors.ts";
+import { authenticationOff, EtcdError, status } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
 import type { Header } from "./messages.ts";
 import { pageCommand } from "./moment.ts";
 import { readRevisionOf } from "./numbers.ts";
-import type { Reports } from "./reports.ts";
+import { ALARM, type Reports } from "./reports.ts";
 import { as, type Store } from "./store.ts";
 
 /**
@@ -36,8 +35,10 @@ export class ClusterService {
 
   /** Returns the API server as the only member. Clients that look for further addresses then stay with this API server. */
   async memberList(_: unknown, { address }: Call) {
-    const member = { ID: this.#store.memberId, name: "quorate", clientURLs: [`${this.#scheme}://${address}`] };
-    return { header: this.#store.header(), members: [member] };
+    const urls = [`${this.#scheme}://${address}`];
+    const member = { ID: this.#store.memberId, name: "quorate", peerURLs: urls, clientURLs: urls };
+    // As in etcd, this answer needs no quorum and names no revision.
+    return { header: this.#store.header(0), members: [member] };
   }
 }
 
@@ -55,16 +56,13 @@ export class MaintenanceService {
   /** Asks the cluster, so the answer shows that a quorum of replicas works. */
   async status() {
     const store = this.#store;
-    const [revision, dbSize] = await Promise.all([this.newestRevision(), this.#reports.storeBytes(store.view)]);
+    const asked = [store.history(), this.#reports.storeBytes(store.view), this.#reports.alarms(store.view)] as const;
+    const [{ revision }, dbSize, alarms] = await Promise.all(asked);
+    const errors = alarms.map((alarm) => `memberID:${store.memberId} alarm:${ALARM[alarm]} `);
     const raft = { raftIndex: revision, raftAppliedIndex: revision, raftTerm: store.term };
     // The two sizes are equal, because the store needs no defragmentation.
     const sizes = { dbSize, dbSizeInUse: dbSize };
-    return { header: store.header(revision), version: ETCD_VERSION, leader: store.memberId, ...raft, ...sizes };
-  }
-
-  /** Returns the newest revision. The answer of the cluster shows that a quorum of replicas works. */
-  async newestRevision(): Promise<number> {
-    return as("history", await this.#store.read({ type: "history" })).revision;
+    return { header: store.header(revision), version: ETCD_VERSION, leader: store.memberId, errors, ...raft, ...sizes };
   }
 
   /** Returns the alarms of the cluster. An alarm ends when its cause has ended, so a client cannot deactivate it. */
@@ -75,7 +73,7 @@ export class MaintenanceService {
     const store = this.#store;
     const raised = action === ACTION.GET ? await this.#reports.alarms(store.view) : [];
     const alarms = raised.filter((alarm) => wanted === 0 || alarm === wanted);
-    return { header: store.header(), alarms: alarms.map((alarm) => ({ memberID: store.memberId, alarm })) };
+    return { header: await store.newestHeader(), alarms: alarms.map((alarm) => ({ memberID: store.memberId, alarm })) };
   }
 
   /** Does nothing, because the store needs no defragmentation. etcd sends this answer without a header, too. */
@@ -90,10 +88,10 @@ export class MaintenanceService {
 
   async hashKV(request: { readonly revision: Long }) {
     const asked = readRevisionOf(request.revision);
-    this.#store.requireKept(asked);
+    this.#store.compaction.requireKept(asked);
     const { hash, revision } = await this.#hashAt(asked);
-    const { oldest } = as("history", await this.#store.read({ type: "history" }));
-    return { header: this.#store.header(), hash, compact_revision: oldest, hash_revision: revision };
+    const compact_revision = await this.#store.compaction.last();
+    return { header: this.#store.header(), hash, compact_revision, hash_revision: revision };
   }
 
   /** Computes a hash of all entries at a revision. Clusters with the same entries have the same hash. */
@@ -121,7 +119,7 @@ export class AuthService {
   }
 
   async authStatus(): Promise<Answer & { readonly enabled: boolean; readonly authRevision: number }> {
-    return { header: this.#store.header(), enabled: false, authRevision: 1 };
+    return { header: await this.#store.newestHeader(), enabled: false, authRevision: 1 };
   }
 
   /** The error says that nobody needs a user name and a password. Clients that have sent them then continue without them. */

@@ -5,18 +5,19 @@
  * This module and the npm packages that it uses are large. So they are a bundle of their own, which only `kv etcd` loads (build/bundle.ts).
  */
 import { createServer as createHttpServer } from "node:http";
+import { createServer as createHttp2Server, Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import { createServer as createTlsServer, type TlsOptions } from "node:tls";
-import { ServerCredentials } from "@grpc/grpc-js";
+import { systemClock } from "../../client/clock.ts";
 import type { Kv } from "../../client/kv.ts";
-import { utf8 } from "../../protocol/bytes.ts";
-import { loadDefinitions } from "./definitions/load.ts";
-import { codeOf } from "./errors.ts";
-import { grpcServer } from "./grpc.ts";
-import { jsonListener } from "./json.ts";
-import type { AskReplicas } from "./reports.ts";
+import { type TlsFiles, tlsServer } from "./certificates.ts";
+import { grpcListener, isGrpc } from "./grpc.ts";
+import { JsonServer } from "./json.ts";
+import { Leader } from "./leader.ts";
+import { Monitoring } from "./monitoring.ts";
+import { type AskReplicas, Reports } from "./reports.ts";
+import { routesOf } from "./routes.ts";
 import { servicesOf } from "./services.ts";
-import { as, Store } from "./store.ts";
+import { Store } from "./store.ts";
 
 export interface ApiServerOptions {
   readonly host: string;
@@ -27,8 +28,9 @@ export interface ApiServerOptions {
   readonly connect: () => Promise<Kv<unknown>>;
   /** Asks the replicas what they report about themselves. */
   readonly ask: AskReplicas;
-  /** The certificate and its key, if clients use TLS. */
-  readonly tls?: TlsOptions | undefined;
+  readonly tls?: TlsFiles | undefined;
+  /** Tells the user of a fault that does not end the API server. */
+  readonly warn: (text: string) => void;
 }
 
 export interface ApiServer {
@@ -39,14 +41,15 @@ export interface ApiServer {
 
 /** Every HTTP/2 connection begins with these bytes. All other connections use HTTP/1.1. */
 const HTTP2_BEGINS = Buffer.from("PRI * HTTP/2");
-/** The API server writes this key to a new store and deletes it again, because some programs refuse revision 0 (see `haveRevision`). */
-const FIRST_KEY = utf8("quorate/etcd");
+/** Without this, Node.js refuses further calls of a connection while 10 MB of answers wait. */
+const HTTP2_OPTIONS = { maxSessionMemory: Number.MAX_SAFE_INTEGER };
 
 /** Starts the API server. When it is closed, the connection `kv` stays open. @throws Error if the address cannot be used; QuorateError */
 export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Promise<ApiServer> {
-  const { host, port, tls, ask } = options;
-  const store = new Store(kv, options.connect);
-  await haveRevision(store);
+  const { host, port, tls, ask, warn } = options;
+  const clock = systemClock();
+  const store = new Store(kv, options.connect, clock);
+  await store.compaction.firstRevision();
   const scheme = tls ? "https" : "http";
   const sockets = new Set<Socket>();
   let accept: (socket: Socket) => void = () => undefined;
@@ -56,19 +59,25 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
     socket.on("error", () => socket.destroy());
     accept(socket);
   };
-  const listener = tls
-    ? createTlsServer({ ...tls, ALPNProtocols: ["h2", "http/1.1"] }, onConnection)
-    : createServer({ noDelay: true }, onConnection);
+  const listener = tls ? tlsServer(tls, onConnection, warn) : createServer({ noDelay: true }, onConnection);
   await new Promise<void>((resolve, reject) => {
     listener.once("error", reject);
     listener.listen({ host, port }, resolve);
   });
   const address = addressText(listener.address() as AddressInfo);
-  const definitions = loadDefinitions();
-  const services = servicesOf(store, scheme, ask);
-  const grpc = grpcServer(definitions, services, address);
-  const injector = grpc.createConnectionInjector(ServerCredentials.createInsecure());
-  const json = createHttpServer(jsonListener(definitions, services, address));
+  const reports = new Reports(ask);
+  const leader = new Leader(store, clock);
+  const routes = routesOf(servicesOf(store, scheme, reports), leader);
+  const grpc = grpcListener(routes, address);
+  const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address);
+  // The body of a watch may stay open. Other upgrades, such as `curl --http2` asks for, get a plain answer.
+  const http1 = createHttpServer({ requestTimeout: 0 }, json.request);
+  const webSockets = createHttpServer(json.request).on("upgrade", json.upgrade);
+  const http2 = createHttp2Server(HTTP2_OPTIONS).on("stream", (stream, headers) => {
+    stream.on("error", () => undefined);
+    if (isGrpc(headers)) grpc(stream, headers);
+    else void json.request(new Http2ServerRequest(stream, headers, {}, []), new Http2ServerResponse(stream));
+  });
   accept = (socket) =>
     socket.once("data", (first: Buffer) => {
       socket.pause();
@@ -76,17 +85,16 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
       const isHttp2 = first.subarray(0, HTTP2_BEGINS.length).equals(HTTP2_BEGINS.subarray(0, first.length));
       // The HTTP/2 server itself reads the bytes that have already arrived. So the socket must stay paused.
       if (isHttp2) {
-        injector.injectConnection(socket);
+        http2.emit("connection", socket);
         return;
       }
-      json.emit("connection", socket);
+      (/^upgrade: *websocket/im.test(first.toString("latin1")) ? webSockets : http1).emit("connection", socket);
       socket.resume();
     });
   return {
     url: `${scheme}://${address}`,
     async close() {
       const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
-      grpc.forceShutdown();
       for (const socket of sockets) socket.destroy();
       await Promise.all([closed, store.watches.close()]);
     },
@@ -95,19 +103,4 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
 
 function addressText({ address, family, port }: AddressInfo): string {
   return family === "IPv6" ? `[${address}]:${port}` : `${address}:${port}`;
-}
-
-/**
- * A new store of etcd has revision 1, but a new store of Quorate has revision 0, and some programs refuse this revision. So if nobody has
- * written to the store yet, the API server writes a key and deletes it again.
- */
-async function haveRevision(store: Store): Promise<void> {
-  const { revision } = as("history", await store.read({ type: "history" }));
-  if (revision > 0) return;
-  try {
-    await store.write({ type: "put", key: FIRST_KEY, value: utf8(""), ifRevision: null });
-    await store.write({ type: "delete", key: FIRST_KEY, ifRevision: null });
-  } catch (error) {
-    if (codeOf(error) !== "NOT_PERMITTED") throw error;
-  }
 }

@@ -3,6 +3,7 @@ import type { Writable } from "node:stream";
 
 /** Resolves when the stream has sent what it holds, or when the client is gone. */
 export function drained(stream: Pick<Writable, "once" | "off">, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const ready = (): void => {
       stream.off("drain", ready);

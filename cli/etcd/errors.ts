@@ -2,22 +2,38 @@
  * The errors of etcd's API. etcd's clients recognize an error by its text, so the texts and codes are exactly those of etcd
  * (api/v3rpc/rpctypes/error.go).
  */
-import { status } from "@grpc/grpc-js";
 import type { ErrorCode } from "../../protocol/errors.ts";
+
+/** The status codes of gRPC. */
+export const status = {
+  OK: 0,
+  CANCELLED: 1,
+  UNKNOWN: 2,
+  INVALID_ARGUMENT: 3,
+  NOT_FOUND: 5,
+  PERMISSION_DENIED: 7,
+  RESOURCE_EXHAUSTED: 8,
+  FAILED_PRECONDITION: 9,
+  OUT_OF_RANGE: 11,
+  UNIMPLEMENTED: 12,
+  INTERNAL: 13,
+  UNAVAILABLE: 14,
+  UNAUTHENTICATED: 16,
+} as const;
 
 /** The error with which a call to the API server ends: a status of gRPC, and a text. */
 export class EtcdError extends Error {
   override name = "EtcdError";
-  readonly code: status;
+  readonly code: number;
   readonly details: string;
-  constructor(code: status, details: string) {
+  constructor(code: number, details: string) {
     super(details);
     this.code = code;
     this.details = details;
   }
 }
 
-const etcd = (code: status, text: string) => (): EtcdError => new EtcdError(code, `etcdserver: ${text}`);
+const etcd = (code: number, text: string) => (): EtcdError => new EtcdError(code, `etcdserver: ${text}`);
 
 export const emptyKey = etcd(status.INVALID_ARGUMENT, "key is not provided");
 export const keyNotFound = etcd(status.INVALID_ARGUMENT, "key not found");
@@ -25,6 +41,7 @@ export const valueProvided = etcd(status.INVALID_ARGUMENT, "value is provided");
 export const leaseProvided = etcd(status.INVALID_ARGUMENT, "lease is provided");
 export const tooManyOperations = etcd(status.INVALID_ARGUMENT, "too many operations in txn request");
 export const duplicateKey = etcd(status.INVALID_ARGUMENT, "duplicate key given in txn request");
+export const invalidSort = etcd(status.INVALID_ARGUMENT, "invalid sort option");
 export const tooLarge = etcd(status.INVALID_ARGUMENT, "request is too large");
 export const compacted = etcd(status.OUT_OF_RANGE, "mvcc: required revision has been compacted");
 export const futureRevision = etcd(status.OUT_OF_RANGE, "mvcc: required revision is a future revision");
@@ -38,6 +55,7 @@ export const authenticationOff = etcd(status.FAILED_PRECONDITION, "authenticatio
 export const noLeader = etcd(status.UNAVAILABLE, "no leader");
 export const stopped = etcd(status.UNAVAILABLE, "server stopped");
 export const timedOut = etcd(status.UNAVAILABLE, "request timed out");
+export const clientGone = (): EtcdError => new EtcdError(status.CANCELLED, "the client has cancelled the call");
 
 /** The errors of the SDK that have a counterpart in etcd. */
 const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {

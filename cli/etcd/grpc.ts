@@ -1,144 +1,131 @@
-/** Serves the calls in services.ts over gRPC. Calls that the API server does not serve get the status UNIMPLEMENTED with a reason. */
-import {
-  type handleBidiStreamingCall,
-  type handleUnaryCall,
-  type MethodDefinition,
-  Server,
-  type ServerDuplexStream,
-  type ServiceDefinition,
-  status,
-  type UntypedHandleCall,
-  type UntypedServiceImplementation,
-} from "@grpc/grpc-js";
-import type { Method, Root, Type } from "protobufjs";
+/** Serves the calls in services.ts as gRPC, each on a stream of HTTP/2. Other streams of the same connection may carry JSON. */
+import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
+import type { Type } from "protobufjs";
 import { REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
-import type { Call } from "./calls.ts";
-import { typesOf } from "./definitions/load.ts";
+import { addressOf, type Call } from "./calls.ts";
 import { drained } from "./drained.ts";
-import { EtcdError, etcdErrorOf } from "./errors.ts";
-import type { Services, StreamHandler, UnaryHandler } from "./services.ts";
-import { UNSERVED } from "./unserved.ts";
+import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";
+import { FrameReader, frameOf } from "./grpc-frames.ts";
+import { type Route, type Routes, routeOf } from "./routes.ts";
 
-/** The part of a call that all kinds of calls have. */
-interface SurfaceCall {
-  readonly cancelled: boolean;
-  getHost(): string;
-  once(event: "cancelled", run: () => void): unknown;
+const HEADERS = { ":status": 200, "content-type": "application/grpc", "grpc-accept-encoding": "identity,deflate,gzip" };
+
+export function isGrpc(headers: IncomingHttpHeaders): boolean {
+  return /^application\/grpc($|[+;])/.test(headers["content-type"] ?? "");
 }
 
-/** `listening` is the address of the API server, for clients that do not say by which address they reached it. */
-export function grpcServer(definitions: Root, services: Services, listening: string): Server {
-  const server = new Server({
-    // A larger request would not fit into a request to the cluster.
-    "grpc.max_receive_message_length": REQUEST_BYTES_MAX,
-    "grpc.max_send_message_length": -1,
-    // Without this, the server collects statistics about each call, which nobody reads.
-    "grpc.enable_channelz": 0,
-  });
-  for (const [name, handlers] of Object.entries(services)) {
-    const methods: Record<string, MethodDefinition<object, object>> = {};
-    const implementation: Record<string, UntypedHandleCall> = {};
-    for (const [method, handler] of Object.entries(handlers)) {
-      methods[method] = methodOf(name, definitions.lookupService(name).methods[method] as Method);
-      const implement = handler.streams ? streamed(handler, listening) : answered(handler, listening);
-      implementation[method] = implement as UntypedHandleCall;
-    }
-    server.addService(methods as ServiceDefinition, implementation as UntypedServiceImplementation);
-  }
-  for (const [path, reason] of Object.entries(UNSERVED)) {
-    server.addService(...refusing(path, reason));
-  }
-  return server;
-}
-
-function methodOf(service: string, method: Method): MethodDefinition<object, object> {
-  const { request, response } = typesOf(method);
-  const serialize = (type: Type) => (message: object) => type.encode(message).finish() as Buffer;
-  const deserialize = (type: Type) => (bytes: Buffer) => type.decode(bytes);
-  return {
-    path: `/${service}/${method.name}`,
-    requestStream: method.requestStream === true,
-    responseStream: method.responseStream === true,
-    requestSerialize: serialize(request),
-    requestDeserialize: deserialize(request),
-    responseSerialize: serialize(response),
-    responseDeserialize: deserialize(response),
-  };
-}
-
-/** One call of a gRPC client. Its `signal` is created when it is first read, because most calls do not need it. */
-class GrpcCall implements Call {
-  readonly #call: SurfaceCall;
-  readonly #listening: string;
-  #signal: AbortSignal | null = null;
-
-  constructor(call: SurfaceCall, listening: string) {
-    this.#call = call;
-    this.#listening = listening;
-  }
-
-  get signal(): AbortSignal {
-    if (this.#signal) return this.#signal;
-    const gone = new AbortController();
-    const abort = (): void => gone.abort(new EtcdError(status.CANCELLED, "the client has cancelled the call"));
-    if (this.#call.cancelled) abort();
-    else this.#call.once("cancelled", abort);
-    this.#signal = gone.signal;
-    return gone.signal;
-  }
-
-  /**
-   * Returns the address that the client has sent with the call. Some clients send a name instead. Then the result is the address of the API
-   * server.
-   */
-  get address(): string {
-    const host = this.#call.getHost();
-    return /^[\w.-]+:\d+$|^\[[\da-f:]+\]:\d+$/i.test(host) ? host : this.#listening;
-  }
-}
-
-function answered({ answer }: UnaryHandler, listening: string): handleUnaryCall<never, object> {
-  return (call, callback) => {
-    answer(call.request, new GrpcCall(call, listening)).then(
-      (message) => callback(null, message),
-      (error: unknown) => callback(etcdErrorOf(error)),
+/** `listening` is the address of the API server. */
+export function grpcListener(routes: Routes, listening: string) {
+  return (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {
+    const call = new GrpcCall(stream, headers, listening);
+    call.serve(routes).then(
+      () => call.end(null),
+      (error: unknown) => call.end(etcdErrorOf(error)),
     );
   };
 }
 
-function streamed({ answer }: StreamHandler, listening: string): handleBidiStreamingCall<never, object> {
-  return async (call) => {
-    const { signal, address } = new GrpcCall(call, listening);
-    const send = async (message: object): Promise<void> => {
-      if (!signal.aborted && !call.write(message)) await drained(call, signal);
-    };
-    try {
-      await answer(requestsOf(call), { signal, address, send });
-      call.end();
-    } catch (error) {
-      if (!signal.aborted) call.emit("error", etcdErrorOf(error));
+class GrpcCall implements Call {
+  readonly requiresLeader: boolean;
+  readonly #stream: ServerHttp2Stream;
+  readonly #headers: IncomingHttpHeaders;
+  readonly #listening: string;
+  #signal: AbortSignal | null = null;
+
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, listening: string) {
+    this.requiresLeader = headers.hasleader === "true";
+    this.#stream = stream;
+    this.#headers = headers;
+    this.#listening = listening;
+  }
+
+  /** Created when it is first read, because most calls do not need it. */
+  get signal(): AbortSignal {
+    if (this.#signal) return this.#signal;
+    const gone = new AbortController();
+    if (this.#isOver) gone.abort(clientGone());
+    else this.#stream.once("close", () => gone.abort(clientGone()));
+    this.#signal = gone.signal;
+    return gone.signal;
+  }
+
+  get address(): string {
+    return addressOf(this.#headers[":authority"], this.#listening);
+  }
+
+  get #isOver(): boolean {
+    return this.#stream.destroyed || this.#stream.closed || this.#stream.writableEnded;
+  }
+
+  async serve(routes: Routes): Promise<void> {
+    const route = routeOf(routes, this.#headers[":path"] ?? "");
+    const { handler, request } = route;
+    if (!handler.streams) {
+      this.#write(route, await handler.answer(decoded(request, await this.#onlyMessage()), this));
+      return;
     }
-  };
+    const { signal, address, requiresLeader } = this;
+    const send = async (answer: object): Promise<void> => {
+      if (!this.#write(route, answer)) await drained(this.#stream, signal);
+    };
+    await handler.answer(this.#requests(request), { signal, address, requiresLeader, send });
+  }
+
+  end(error: EtcdError | null): void {
+    if (this.#isOver) return;
+    const stream = this.#stream;
+    const outcome = error
+      ? { "grpc-status": error.code, "grpc-message": escaped(error.details) }
+      : { "grpc-status": status.OK };
+    if (stream.headersSent) stream.once("wantTrailers", () => stream.sendTrailers(outcome)).end();
+    else stream.respond({ ...HEADERS, ...outcome }, { endStream: true });
+    // A stream with unread requests would never close.
+    stream.removeAllListeners("readable").resume();
+  }
+
+  /** Returns false if the caller should wait before it writes more. */
+  #write({ response }: Route, answer: object): boolean {
+    if (this.#isOver) return true;
+    if (!this.#stream.headersSent) this.#stream.respond(HEADERS, { waitForTrailers: true });
+    return this.#stream.write(frameOf(response.encode(answer).finish()));
+  }
+
+  #onlyMessage(): Promise<Buffer> {
+    const frames = new FrameReader(REQUEST_BYTES_MAX);
+    return new Promise((resolve, reject) => {
+      const stream = this.#stream;
+      const ended = (): void => reject(new EtcdError(status.INTERNAL, "grpc: the call has no request"));
+      const take = (chunk: Buffer): void => {
+        try {
+          const [message] = frames.push(chunk);
+          if (!message) return;
+          resolve(message);
+        } catch (error) {
+          reject(error);
+        }
+        stream.off("data", take).off("end", ended);
+      };
+      stream.on("data", take).on("end", ended);
+    });
+  }
+
+  async *#requests(type: Type): AsyncGenerator<never> {
+    const frames = new FrameReader(REQUEST_BYTES_MAX);
+    // Without `destroyOnReturn: false`, no answer could be sent after the client's last request.
+    for await (const chunk of this.#stream.iterator({ destroyOnReturn: false })) {
+      for (const message of frames.push(chunk)) yield decoded(type, message);
+    }
+  }
 }
 
-/** Returns the requests of a call. If the client may send only one request, gRPC gives it in the field `request`. */
-async function* requestsOf(
-  call: ServerDuplexStream<never, object> & { readonly request?: never },
-): AsyncGenerator<never> {
-  if (call.request !== undefined) yield call.request;
-  // Without `destroyOnReturn: false`, the call would end after the client's last request, and no more answers could be sent.
-  else for await (const request of call.iterator({ destroyOnReturn: false })) yield request as never;
+function decoded(type: Type, message: Buffer): never {
+  try {
+    return type.decode(message) as never;
+  } catch (error) {
+    throw new EtcdError(status.INTERNAL, `grpc: the request is no ${type.name}: ${(error as Error).message}`);
+  }
 }
 
-function refusing(path: string, reason: string): [ServiceDefinition, UntypedServiceImplementation] {
-  const same = (bytes: Buffer): Buffer => bytes;
-  const codec = {
-    requestSerialize: same,
-    requestDeserialize: same,
-    responseSerialize: same,
-    responseDeserialize: same,
-  };
-  const refuse: handleUnaryCall<Buffer, Buffer> = (_, callback) =>
-    callback(new EtcdError(status.UNIMPLEMENTED, reason));
-  return [{ refuse: { path, requestStream: false, responseStream: false, ...codec } }, { refuse }];
+function escaped(text: string): string {
+  return text.replace(/[^ -$&-~]+/g, (part) => Buffer.from(part).toString("hex").replace(/../g, "%$&"));
 }

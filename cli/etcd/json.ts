@@ -1,21 +1,26 @@
 /**
- * Serves etcd's API as JSON over HTTP, on the port of the gRPC API: `POST /v3/kv/range` and others. Some programs use only this form. Also
- * answers `/version` and `/health`.
+ * Serves etcd's API as JSON, on the port of the gRPC API: `POST /v3/kv/range` and others, over HTTP/1.1, HTTP/2 and WebSocket. Some programs
+ * use only this form.
  *
  * A web page can send requests to a server on the user's own machine. Browsers then name the page in the header `Origin`, so requests with
  * this header are refused.
  */
-import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { status } from "@grpc/grpc-js";
-import type { Method, Root, Type } from "protobufjs";
-import { fromJson } from "protobufjs/ext/protojson.js";
-import { REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
-import { ETCD_VERSION } from "./administration.ts";
-import { typesOf } from "./definitions/load.ts";
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
+import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
+import type { Duplex, Writable } from "node:stream";
+import { createWebSocketStream, WebSocketServer } from "ws";
+import { addressOf, type StreamCall } from "./calls.ts";
 import { drained } from "./drained.ts";
-import { EtcdError, etcdErrorOf, tooLarge } from "./errors.ts";
-import type { Services } from "./services.ts";
-import { UNSERVED } from "./unserved.ts";
+import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";
+import { JSON_BYTES_MAX, jsonOf, requestsIn } from "./json-messages.ts";
+import type { Monitoring, Page } from "./monitoring.ts";
+import { type Route, type Routes, routeOf } from "./routes.ts";
+
+type Request = IncomingMessage | Http2ServerRequest;
+type Response = Writable & {
+  readonly headersSent: boolean;
+  writeHead(code: number, headers: Readonly<Record<string, string>>): unknown;
+};
 
 /** For each path of a URL: the service, and the name of the call in this service. */
 const PATHS: Readonly<Record<string, readonly [service: string, call: string]>> = {
@@ -74,7 +79,7 @@ const PATHS: Readonly<Record<string, readonly [service: string, call: string]>> 
 };
 
 /** The HTTP status for each status of gRPC. etcd uses the same ones. Every status that is missing here becomes 500. */
-const HTTP_STATUS: Readonly<Partial<Record<status, number>>> = {
+const HTTP_STATUS: Readonly<Record<number, number>> = {
   [status.INVALID_ARGUMENT]: 400,
   [status.FAILED_PRECONDITION]: 400,
   [status.OUT_OF_RANGE]: 400,
@@ -85,116 +90,120 @@ const HTTP_STATUS: Readonly<Partial<Record<status, number>>> = {
   [status.UNAVAILABLE]: 503,
 };
 
-/** JSON contains bytes as base64, which needs a third more space than the bytes. Twice the limit of a request is enough for this. */
-const BODY_BYTES_MAX = 2 * REQUEST_BYTES_MAX;
+const JSON_TYPE = { "content-type": "application/json" };
 
-/** `listening` is the address of the API server. */
-export function jsonListener(definitions: Root, services: Services, listening: string): RequestListener {
-  return async (request, response) => {
+export class JsonServer {
+  readonly #routes: Routes;
+  readonly #monitoring: Monitoring;
+  readonly #listening: string;
+  readonly #webSockets = new WebSocketServer({ noServer: true, maxPayload: JSON_BYTES_MAX });
+
+  /** `listening` is the address of the API server. */
+  constructor(routes: Routes, monitoring: Monitoring, listening: string) {
+    this.#routes = routes;
+    this.#monitoring = monitoring;
+    this.#listening = listening;
+  }
+
+  readonly request = async (request: Request, given: ServerResponse | Http2ServerResponse): Promise<void> => {
+    const response: Response = given;
     try {
-      const path = request.url?.split("?", 1)[0] ?? "";
-      if (request.headers.origin !== undefined) {
-        throw new EtcdError(status.PERMISSION_DENIED, "this API server does not serve web pages");
-      }
-      if (path === "/version") return end(response, 200, { etcdserver: ETCD_VERSION, etcdcluster: "3.5.0" });
-      if (path === "/health") return await health(response, services);
-      const [service = "", name = ""] = PATHS[path] ?? [];
-      const reason = UNSERVED[`/${service}/${name}`];
-      if (reason !== undefined) throw new EtcdError(status.UNIMPLEMENTED, reason);
-      const handler = services[service]?.[name];
-      if (!handler) return end(response, 404, { error: "Not Found", message: "Not Found", code: status.NOT_FOUND });
-      if (request.method !== "POST") return end(response, 405, { error: "use POST", message: "use POST" });
-      const { request: requestType, response: responseType } = typesOf(
-        definitions.lookupService(service).methods[name] as Method,
-      );
-      const message = messageOf(requestType, await bodyOf(request));
-      const address = request.headers.host ?? listening;
-      const gone = new AbortController();
-      response.once("close", () => gone.abort(new EtcdError(status.CANCELLED, "the client is gone")));
-      const { signal } = gone;
-      if (!handler.streams) {
-        return end(response, 200, jsonOf(responseType, await handler.answer(message, { signal, address })));
-      }
-      response.writeHead(200, { "content-type": "application/json" });
-      const send = async (answer: object): Promise<void> => {
-        const line = `${JSON.stringify({ result: jsonOf(responseType, answer) })}\n`;
-        if (!response.write(line) && !signal.aborted) await drained(response, signal);
-      };
-      await handler.answer(one(message), { signal, address, send });
-      response.end();
+      const { path, query } = targetOf(request);
+      const page = await this.#monitoring.page(path, query);
+      if (page) return end(response, page);
+      const route = this.#routeOf(path);
+      if (request.method !== "POST")
+        return end(response, { code: 405, body: { error: "use POST", message: "use POST" } });
+      const call = this.#callOf(request, response);
+      const body = request.iterator({ destroyOnReturn: false });
+      // One answer is sent with its length, which simple clients need.
+      const send = route.handler.streams ? call.send : async (json: object) => end(response, { code: 200, body: json });
+      await answer(route, body, { ...call, send });
+      if (!response.writableEnded) response.end();
     } catch (error) {
-      fail(response, error);
+      if (response.headersSent) response.end(streamFailure(error));
+      else end(response, failure(error));
+    } finally {
+      request.removeAllListeners("readable").resume();
     }
   };
-}
 
-async function* one(message: never): AsyncGenerator<never> {
-  yield message;
-}
+  /** Over a WebSocket, each message is one request or one answer. */
+  readonly upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
+    try {
+      const route = this.#routeOf(targetOf(request).path);
+      this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => {
+        const stream = createWebSocketStream(webSocket, { decodeStrings: false }).on("error", () => undefined);
+        webSocket.once("close", () => stream.destroy());
+        answer(route, stream.iterator({ destroyOnReturn: false }), this.#callOf(request, stream)).then(
+          () => stream.end(),
+          (error: unknown) => stream.end(streamFailure(error)),
+        );
+      });
+    } catch (error) {
+      const { code, body } = failure(error);
+      socket.end(`HTTP/1.1 ${code} ${STATUS_CODES[code]}\r\nconnection: close\r\n\r\n${JSON.stringify(body)}`);
+    }
+  };
 
-/** Converts JSON to a message as gRPC clients send it: fields that are missing have the value 0. @throws Error if the JSON does not fit */
-export function messageOf(type: Type, json: object): never {
-  return type.decode(type.encode(fromJson(type, json)).finish()) as never;
-}
-
-/** @throws EtcdError if the body is too large, or no JSON */
-async function bodyOf(request: IncomingMessage): Promise<object> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of request) {
-    bytes += chunk.length;
-    if (bytes > BODY_BYTES_MAX) throw tooLarge();
-    chunks.push(chunk);
+  /** @throws EtcdError */
+  #routeOf(path: string): Route {
+    const names = PATHS[path.replace(/^\/v3(alpha|beta)\//, "/v3/")];
+    if (!Array.isArray(names)) throw new EtcdError(status.NOT_FOUND, "Not Found");
+    return routeOf(this.#routes, `/${names.join("/")}`);
   }
-  try {
-    return bytes === 0 ? {} : JSON.parse(Buffer.concat(chunks).toString());
-  } catch {
-    throw new EtcdError(status.INVALID_ARGUMENT, "the body of the request is not JSON");
+
+  #callOf({ headers }: Request, output: Writable | Response): StreamCall<object> {
+    const gone = new AbortController();
+    output.once("close", () => gone.abort(clientGone()));
+    const { signal } = gone;
+    return {
+      signal,
+      address: addressOf((headers[":authority"] as string | undefined) ?? headers.host, this.#listening),
+      requiresLeader: headers["grpc-metadata-hasleader"] === "true",
+      async send(json) {
+        if (signal.aborted || output.writableEnded) return;
+        if ("writeHead" in output && !output.headersSent) output.writeHead(200, JSON_TYPE);
+        if (!output.write(`${JSON.stringify(json)}\n`)) await drained(output, signal);
+      },
+    };
   }
 }
 
-async function health(response: ServerResponse, services: Services): Promise<void> {
-  const check = services["grpc.health.v1.Health"]?.Check;
-  try {
-    if (check && !check.streams) await check.answer(undefined as never, undefined as never);
-    end(response, 200, { health: "true", reason: "" });
-  } catch (error) {
-    end(response, 503, { health: "false", reason: etcdErrorOf(error).details });
+/** @throws EtcdError if a web page has sent the request */
+function targetOf({ url = "", headers }: Request): { readonly path: string; readonly query: URLSearchParams } {
+  if (headers.origin !== undefined) {
+    throw new EtcdError(status.PERMISSION_DENIED, "this API server does not serve web pages");
   }
+  const [path = "", query] = url.split("?", 2);
+  return { path, query: new URLSearchParams(query) };
 }
 
-/** Converts an answer to JSON in etcd's form: 64-bit numbers are strings, bytes are base64, and fields with the value 0 are left out. */
-function jsonOf(type: Type, message: object): object {
-  const decoded = type.decode(type.encode(message).finish());
-  return withoutZeros(type.toObject(decoded, { longs: String, enums: String, bytes: String }), type);
-}
-
-function withoutZeros(value: Record<string, unknown>, type: Type): Record<string, unknown> {
-  const kept: Record<string, unknown> = {};
-  for (const [name, field] of Object.entries(value)) {
-    const definition = type.fields[name];
-    const inner = definition?.resolvedType;
-    const below = inner && "fields" in inner ? inner : null;
-    if (below && Array.isArray(field)) kept[name] = field.map((each) => withoutZeros(each, below));
-    else if (below) kept[name] = withoutZeros(field as Record<string, unknown>, below);
-    else if (inner && "values" in inner && inner.values[field as string] === 0) continue;
-    else if (field !== "0" && field !== 0 && field !== "" && field !== false) kept[name] = field;
+async function answer(route: Route, body: AsyncIterable<Uint8Array>, call: StreamCall<object>): Promise<void> {
+  const { handler, request, response } = route;
+  const requests = requestsIn(request, body);
+  if (handler.streams) {
+    return handler.answer(requests, { ...call, send: (each) => call.send({ result: jsonOf(response, each) }) });
   }
-  return kept;
+  for await (const first of requests) return call.send(jsonOf(response, await handler.answer(first, call)));
 }
 
-function end(response: ServerResponse, code: number, body: object): void {
-  response.writeHead(code, { "content-type": "application/json" }).end(JSON.stringify(body));
+function end(response: Response, { code, body }: Page): void {
+  const isText = typeof body === "string";
+  const text = isText ? body : JSON.stringify(body);
+  const type = isText ? { "content-type": "text/plain; charset=utf-8" } : JSON_TYPE;
+  response.writeHead(code, { ...type, "content-length": String(Buffer.byteLength(text)) });
+  response.end(text);
 }
 
-function fail(response: ServerResponse, error: unknown): void {
-  const { code, details } = error instanceof Error && !("code" in error) ? wrongInput(error) : etcdErrorOf(error);
-  const body = { error: details, message: details, code };
-  if (response.headersSent) response.end(`${JSON.stringify({ error: body })}\n`);
-  else end(response, HTTP_STATUS[code] ?? 500, body);
+function failure(error: unknown): { readonly code: number; readonly body: object } {
+  const { code, details } = etcdErrorOf(error);
+  return { code: HTTP_STATUS[code] ?? 500, body: { error: details, message: details, code } };
 }
 
-/** Returns the error for JSON with a wrong field or value. */
-function wrongInput({ message }: Error): EtcdError {
-  return new EtcdError(status.INVALID_ARGUMENT, message);
+/** The last line of a stream that fails. etcd 3.5 names the status `grpc_code`, and later releases name it `code`. */
+function streamFailure(error: unknown): string {
+  const { code, body } = failure(error);
+  const more = { grpc_code: etcdErrorOf(error).code, http_code: code, http_status: STATUS_CODES[code] };
+  return `${JSON.stringify({ error: { ...body, ...more } })}\n`;
 }

@@ -9,6 +9,7 @@ import {
   type StoreCommand,
   type StoreResult,
 } from "../../protocol/store-commands.ts";
+import type { StreamCall } from "./calls.ts";
 import { codeOf } from "./errors.ts";
 import { boundsOf } from "./key-range.ts";
 import type {
@@ -23,12 +24,14 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "./messages.ts";
-import { AtRevision } from "./moment.ts";
+import { AtRevision, pageCommand } from "./moment.ts";
 import { numberOf, readRevisionOf } from "./numbers.ts";
 import {
   deleteOperation,
   hasChanged,
+  isPlainRange,
   keyValueOf,
+  limitOf,
   type Operation,
   putOperation,
   rangeOperation,
@@ -46,12 +49,55 @@ export class KvService {
 
   async range(request: RangeRequest): Promise<RangeResponse> {
     const asked = readRevisionOf(request.revision);
-    this.#store.requireKept(asked);
+    this.#store.compaction.requireKept(asked);
     const { serializable } = request;
-    const { revision, fields } = await this.#execute(rangeOperation(request), { serializable });
+    const [{ revision, fields }, newest] = await Promise.all([
+      this.#execute(rangeOperation(request), { serializable }),
+      asked > 0 ? this.#store.history({ serializable }) : null,
+    ]);
     // Many clients read entries, and then watch for changes after the revision in the header. If this revision were newer than the entries,
     // these clients would miss changes. For a read at an older revision, the header names the newest revision, as in etcd.
-    return { header: this.#store.header(asked > 0 ? Math.max(asked, this.#store.revision) : revision), ...fields };
+    return { header: this.#store.header(Math.max(revision, newest?.revision ?? 0)), ...fields };
+  }
+
+  /** Sends a range in parts, all from one revision. Only the last part has `header`, `more` and `count`. */
+  async rangeStream(
+    requests: AsyncIterable<RangeRequest>,
+    { signal, send }: StreamCall<{ readonly range_response: Partial<RangeResponse> }>,
+  ): Promise<void> {
+    for await (const request of requests) {
+      if (!isPlainRange(request)) return send({ range_response: await this.range(request) });
+      const store = this.#store;
+      const options = { serializable: request.serializable, signal };
+      const { from, to } = boundsOf(request);
+      const limit = limitOf(request);
+      let revision = readRevisionOf(request.revision);
+      let header = revision > 0 ? await store.newestHeader(options) : null;
+      for (let next = from, count = 0; ; ) {
+        store.compaction.requireKept(revision);
+        const wanted = {
+          bounds: { from: next, to },
+          limit: limit - count,
+          reverse: false,
+          keysOnly: request.keys_only,
+        };
+        const page = as("pageAt", await store.read(pageCommand(wanted, revision), options));
+        revision = page.revision;
+        header ??= store.header(revision);
+        count += page.entries.length;
+        const kvs = page.entries.map(keyValueOf);
+        if (page.next === null || count === limit) {
+          const rest = await new AtRevision(store, revision, options).count(wanted.bounds, {
+            ...page,
+            type: "counted",
+            count: 0,
+          });
+          return send({ range_response: { header, kvs, more: rest > 0, count: count + rest } });
+        }
+        if (kvs.length > 0) await send({ range_response: { kvs } });
+        next = page.next;
+      }
+    }
   }
 
   async put(request: PutRequest): Promise<PutResponse> {
@@ -77,7 +123,7 @@ export class KvService {
   }
 
   async compact({ revision }: { readonly revision: Long }): Promise<{ readonly header: Header }> {
-    await this.#store.compact(numberOf(revision));
+    await this.#store.compaction.compact(numberOf(revision));
     return { header: this.#store.header() };
   }
 

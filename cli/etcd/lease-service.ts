@@ -26,14 +26,19 @@ interface TimeToLive extends Granted {
 }
 
 /** Creates a lease. If `id` is 0, it gets a new id. @throws QuorateError LEASE_EXISTS, EtcdError */
-export async function grantLease(store: Store, id: Long, ttl: number, options: CallOptions = {}): Promise<Granted> {
+export async function grantLease(
+  store: Store,
+  id: Long,
+  ttl: number,
+  options: CallOptions = {},
+): Promise<Omit<Granted, "header">> {
   if (ttl > LEASE_SECONDS_MAX) throw leaseTooLong();
   // Like etcd, the API server replaces a time that is too short by the shortest possible one.
   const seconds = Math.max(ttl, LEASE_SECONDS_MIN);
   const granted = id.isZero()
     ? await store.granting.grant(seconds, (command) => store.write(command, options))
     : as("leaseGranted", await store.write({ type: "grantLease", id: leaseBytes(id), seconds }, options));
-  return { header: store.header(), ID: leaseNumber(granted.id), TTL: granted.seconds };
+  return { ID: leaseNumber(granted.id), TTL: granted.seconds };
 }
 
 export class LeaseService {
@@ -43,8 +48,9 @@ export class LeaseService {
     this.#store = store;
   }
 
-  leaseGrant({ ID, TTL }: LeaseId & { readonly TTL: Long }): Promise<Granted> {
-    return grantLease(this.#store, ID, numberOf(TTL));
+  async leaseGrant({ ID, TTL }: LeaseId & { readonly TTL: Long }): Promise<Granted> {
+    const [header, lease] = await Promise.all([this.#store.newestHeader(), grantLease(this.#store, ID, numberOf(TTL))]);
+    return { header, ...lease };
   }
 
   async leaseRevoke({ ID }: LeaseId): Promise<{ readonly header: Header }> {
@@ -75,13 +81,14 @@ export class LeaseService {
   async #renew(ID: Long, call: StreamCall<Granted>): Promise<void> {
     // The header tells the client at which revision the lease still existed. This must be a revision from before the renewal, because the
     // lease may end directly after it, and its keys are then deleted.
-    const header = this.#store.header();
     const { signal } = call;
+    const header = await this.#store.newestHeader({ signal });
     const result = await this.#store.repeat({ type: "keepLeases", ids: [leaseBytes(ID)] }, { signal });
     await call.send({ header, ID, TTL: as("leasesKept", result).seconds[0] ?? 0 });
   }
 
   async leaseTimeToLive({ ID, keys: withKeys }: LeaseId & { readonly keys: boolean }): Promise<TimeToLive> {
+    const header = await this.#store.newestHeader();
     const id = leaseBytes(ID);
     const keys: Uint8Array[] = [];
     try {
@@ -90,11 +97,11 @@ export class LeaseService {
         for (const key of page.keys) keys.push(key);
         if (page.more && page.keys.length > 0) continue;
         const { seconds, leftMs } = page.lease;
-        return { header: this.#store.header(), ID, TTL: Math.floor(leftMs / 1_000), grantedTTL: seconds, keys };
+        return { header, ID, TTL: Math.floor(leftMs / 1_000), grantedTTL: seconds, keys };
       }
     } catch (error) {
       if (codeOf(error) !== "LEASE_NOT_FOUND") throw error;
-      return { header: this.#store.header(), ID, TTL: -1, grantedTTL: 0, keys: [] };
+      return { header, ID, TTL: -1, grantedTTL: 0, keys: [] };
     }
   }
 
@@ -104,7 +111,7 @@ export class LeaseService {
       const page: StoreResultOf<"leases"> = as("leases", await this.#store.repeat({ type: "leases", after }));
       for (const { id } of page.leases) leases.push({ ID: leaseNumber(id) });
       after = page.leases.at(-1)?.id ?? null;
-      if (!page.more || after === null) return { header: this.#store.header(), leases };
+      if (!page.more || after === null) return { header: await this.#store.newestHeader(), leases };
     }
   }
 }

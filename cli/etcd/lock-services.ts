@@ -1,10 +1,9 @@
 /** etcd's services `Lock` and `Election` (queue.ts). */
-import { status } from "@grpc/grpc-js";
 import type Long from "long";
 import { EMPTY } from "../../protocol/bytes.ts";
 import type { StoreEntry } from "../../protocol/store-commands.ts";
 import type { Call, StreamCall } from "./calls.ts";
-import { EtcdError } from "./errors.ts";
+import { EtcdError, status } from "./errors.ts";
 import { requireKey } from "./key-range.ts";
 import type { Header, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";

@@ -5,7 +5,7 @@
 import { EMPTY } from "../../protocol/bytes.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/limits.ts";
 import type { StoreCommand, StoreEntry, StoreResult } from "../../protocol/store-commands.ts";
-import { keyNotFound, leaseProvided, tooLarge, valueProvided } from "./errors.ts";
+import { invalidSort, keyNotFound, leaseProvided, tooLarge, valueProvided } from "./errors.ts";
 import { type Bounds, boundsOf, compareBytes, isSingle, only, requireKey } from "./key-range.ts";
 import type {
   DeleteRangeRequest,
@@ -55,6 +55,8 @@ export function keyValueOf({ key, value, createRevision, modRevision, version, l
 /** @throws EtcdError */
 export function rangeOperation(request: RangeRequest): Operation<RangeResponse> {
   const bounds = boundsOf(request);
+  const { sort_order: order, sort_target: target } = request;
+  if (order < SORT.NONE || order > SORT.DESCEND || !COMPARE[target]) throw invalidSort();
   const revision = readRevisionOf(request.revision);
   if (request.count_only) return countOperation(bounds, revision);
   const filter = filterOf(request);
@@ -69,8 +71,7 @@ export function rangeOperation(request: RangeRequest): Operation<RangeResponse> 
       },
     };
   }
-  const { sort_order: order, sort_target: target } = request;
-  const limit = numberOf(request.limit) > 0 ? numberOf(request.limit) : Number.POSITIVE_INFINITY;
+  const limit = limitOf(request);
   // The store itself can return the entries in the order of their keys, and stop at a limit. For another order, or with a filter, the API
   // server must read all entries of the range.
   const isStoreOrder = target === TARGET.KEY && filter === everything;
@@ -101,6 +102,17 @@ export function rangeOperation(request: RangeRequest): Operation<RangeResponse> 
       return { kvs, more, count };
     },
   };
+}
+
+export function limitOf({ limit }: RangeRequest): number {
+  return numberOf(limit) > 0 ? numberOf(limit) : Number.POSITIVE_INFINITY;
+}
+
+/** True if the answer is a range as the store reads it, page by page: in the order of the keys, and without a filter. */
+export function isPlainRange(request: RangeRequest): boolean {
+  const isInOrder =
+    request.sort_target === TARGET.KEY && (request.sort_order === SORT.NONE || request.sort_order === SORT.ASCEND);
+  return isInOrder && !request.count_only && !isSingle(request) && filterOf(request) === everything;
 }
 
 function countOperation(bounds: Bounds, revision: number): Operation<RangeResponse> {

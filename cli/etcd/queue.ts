@@ -4,7 +4,6 @@
  * these libraries can wait for the same lock.
  */
 
-import { status } from "@grpc/grpc-js";
 import Long from "long";
 import { concat, EMPTY, sameBytes, utf8 } from "../../protocol/bytes.ts";
 import {
@@ -16,7 +15,7 @@ import {
   type StoreResult,
   TARGETS,
 } from "../../protocol/store-commands.ts";
-import { EtcdError } from "./errors.ts";
+import { EtcdError, status } from "./errors.ts";
 import { type Bounds, below, only, requireKey } from "./key-range.ts";
 import { grantLease } from "./lease-service.ts";
 import { AtRevision, pageCommand } from "./moment.ts";

@@ -3,6 +3,7 @@
  * only in these ways: an alarm counts when so many replicas report it that the others cannot form a quorum, and a size is never larger than
  * the largest one of the correct replicas.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { credibleMaximum } from "../../client/quorum.ts";
 import type { View } from "../../protocol/view.ts";
 
@@ -19,6 +20,9 @@ export interface ReplicaReport {
  */
 export type AskReplicas = () => Promise<readonly ReplicaReport[]>;
 
+/** The names of etcd's alarms, by their numbers. */
+export const ALARM: readonly string[] = ["NONE", "NOSPACE", "CORRUPT"];
+
 /** The alarms of etcd, with their numbers in etcd's messages, and the alarms of replicas that mean the same. */
 const ALARMS: readonly { readonly alarm: number; readonly codes: readonly string[] }[] = [
   { alarm: 1, codes: ["DISK_FULL", "DISK_LOW", "MEMORY_LOW"] },
@@ -27,10 +31,13 @@ const ALARMS: readonly { readonly alarm: number; readonly codes: readonly string
 
 /** The API server does not ask the replicas again before this time has passed. */
 const KEPT_MS = 2_000;
+/** A probe waits this long for new reports, and then uses the last ones. */
+const PROBE_MS = 300;
 
 export class Reports {
   readonly #ask: AskReplicas;
   #newest: Promise<readonly ReplicaReport[]> = Promise.resolve([]);
+  #last: readonly ReplicaReport[] = [];
   #askedMs = Number.NEGATIVE_INFINITY;
 
   constructor(ask: AskReplicas) {
@@ -38,8 +45,9 @@ export class Reports {
   }
 
   /** Returns the numbers of etcd's alarms. */
-  async alarms({ blocking }: Pick<View, "blocking">): Promise<readonly number[]> {
-    const reports = await this.#reports();
+  async alarms({ blocking }: Pick<View, "blocking">, { waits = true } = {}): Promise<readonly number[]> {
+    const last = waits ? [] : [sleep(PROBE_MS, null, { ref: false }).then(() => this.#last)];
+    const reports = await Promise.race([this.#reports(), ...last]);
     const isRaised = (codes: readonly string[]): boolean =>
       reports.filter(({ alarms }) => alarms.some((code) => codes.includes(code))).length >= blocking;
     return ALARMS.filter(({ codes }) => isRaised(codes)).map(({ alarm }) => alarm);
@@ -56,6 +64,9 @@ export class Reports {
     if (nowMs >= this.#askedMs + KEPT_MS) {
       this.#askedMs = nowMs;
       this.#newest = this.#ask().catch(() => []);
+      void this.#newest.then((reports) => {
+        this.#last = reports;
+      });
     }
     return this.#newest;
   }

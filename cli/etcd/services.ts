@@ -4,7 +4,7 @@ import type { Call, StreamCall } from "./calls.ts";
 import { KvService } from "./kv-service.ts";
 import { LeaseService } from "./lease-service.ts";
 import { ElectionService, LockService } from "./lock-services.ts";
-import { type AskReplicas, Reports } from "./reports.ts";
+import type { Reports } from "./reports.ts";
 import type { Store } from "./store.ts";
 import { serveWatches } from "./watch-service.ts";
 
@@ -34,17 +34,18 @@ const streaming = (answer: Streaming): Handler => ({ streams: true, answer });
 const SERVING = 1;
 
 /** Returns all calls. `scheme` is the beginning of the API server's own URL. */
-export function servicesOf(store: Store, scheme: "http" | "https", ask: AskReplicas): Services {
+export function servicesOf(store: Store, scheme: "http" | "https", reports: Reports): Services {
   const kv = new KvService(store);
   const lease = new LeaseService(store);
   const cluster = new ClusterService(store, scheme);
-  const maintenance = new MaintenanceService(store, new Reports(ask));
+  const maintenance = new MaintenanceService(store, reports);
   const auth = new AuthService(store);
   const lock = new LockService(store);
   const election = new ElectionService(store);
   return {
     "etcdserverpb.KV": {
       Range: unary((request) => kv.range(request)),
+      RangeStream: streaming((requests, call) => kv.rangeStream(requests, call)),
       Put: unary((request) => kv.put(request)),
       DeleteRange: unary((request) => kv.deleteRange(request)),
       Txn: unary((request) => kv.txn(request)),
@@ -87,7 +88,7 @@ export function servicesOf(store: Store, scheme: "http" | "https", ask: AskRepli
     },
     "grpc.health.v1.Health": {
       Check: unary(async () => {
-        await maintenance.newestRevision();
+        await store.history();
         return { status: SERVING };
       }),
     },

@@ -4,10 +4,10 @@
  */
 import { randomBytes } from "node:crypto";
 import Long from "long";
-import { systemClock } from "../../client/clock.ts";
 import { Commands } from "../../client/commands.ts";
 import type { Kv } from "../../client/kv.ts";
 import { LeaseGranting } from "../../client/lease-granting.ts";
+import type { Clock } from "../../client/ports.ts";
 import { refusal, unexpected } from "../../client/results.ts";
 import { waitUntilDeleted } from "../../client/wait-until-deleted.ts";
 import type { Wanted } from "../../client/watching/stream.ts";
@@ -15,7 +15,7 @@ import type { Subscription } from "../../client/watching/watches.ts";
 import { bytesOf, fromHex } from "../../protocol/bytes.ts";
 import type { StoreCommand, StoreResult, StoreResultOf } from "../../protocol/store-commands.ts";
 import type { View } from "../../protocol/view.ts";
-import { compacted } from "./errors.ts";
+import { Compaction } from "./compaction.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";
 import { type Connection, WatchConnections } from "./watch-connections.ts";
@@ -40,6 +40,7 @@ export class Store {
    */
   readonly memberId: Long;
   readonly watches: WatchConnections;
+  readonly compaction: Compaction;
   readonly granting = new LeaseGranting(randomBytes);
   readonly previous = new PreviousEntries(async (key, revision) => {
     const options = { timeoutMs: Number.POSITIVE_INFINITY };
@@ -47,15 +48,14 @@ export class Store {
   });
   /** The highest revision that a quorum has confirmed to this API server. */
   #revision = 0;
-  /** Clients of this API server have compacted the history up to this revision. */
-  #compacted = 0;
 
   /** `kv` is the first connection to the cluster. `open` opens another one with the same client key. */
-  constructor(kv: Kv<unknown>, open: () => Promise<Connection>) {
+  constructor(kv: Kv<unknown>, open: () => Promise<Connection>, clock: Clock) {
+    this.compaction = new Compaction(this, clock);
     this.watches = new WatchConnections(kv, open);
     this.#kv = kv;
     this.#commands = new Commands(kv.service, {
-      clock: systemClock(),
+      clock,
       orderedReads: false,
       consistency: "linearizable",
     });
@@ -77,14 +77,22 @@ export class Store {
     return this.#revision;
   }
 
-  /** The revision up to which clients of this API server have compacted the history. The API server refuses to read older revisions. */
-  get compacted(): number {
-    return this.#compacted;
+  get isConnected(): boolean {
+    return this.#kv.replicas().filter(({ connected }) => connected).length >= this.view.quorum;
   }
 
   /** Returns the header of an answer. By default it has the highest revision that this API server knows. */
   header(revision = this.#revision): Header {
     return { cluster_id: this.#clusterId, member_id: this.memberId, revision, raft_term: this.term };
+  }
+
+  /** Returns a header with the newest revision of the cluster, for an answer whose command names none. @throws QuorateError */
+  async newestHeader(options: ReadOptions = {}): Promise<Header> {
+    return this.header((await this.history(options)).revision);
+  }
+
+  async history(options: ReadOptions = {}): Promise<StoreResultOf<"history">> {
+    return as("history", await this.read({ type: "history" }, options));
   }
 
   /** Sends a command that changes nothing. @throws QuorateError */
@@ -108,25 +116,15 @@ export class Store {
     return this.#commands.repeat(options, () => command, same);
   }
 
-  /** @throws EtcdError if clients of this API server have compacted this revision. 0 stands for the newest revision. */
-  requireKept(revision: number): void {
-    if (revision > 0 && revision < this.#compacted) throw compacted();
-  }
-
-  /** Deletes the history before `revision`. @throws QuorateError, EtcdError */
-  async compact(revision: number): Promise<void> {
-    if (revision <= this.#compacted) throw compacted();
-    const { oldest } = as("compacted", await this.write({ type: "compact", revision }));
-    if (oldest > revision) throw compacted();
-    this.#compacted = Math.max(this.#compacted, revision);
-  }
-
   /**
    * Returns the newest revision. This function reads only one key of the range, because the client may have no right to read other keys.
    */
-  async newestRevision(range: { readonly from: Uint8Array; readonly to: Uint8Array | null }): Promise<number> {
+  async newestRevision(
+    range: { readonly from: Uint8Array; readonly to: Uint8Array | null },
+    options: CallOptions,
+  ): Promise<number> {
     const page = { ...range, revision: 0, limit: 1, reverse: false, keysOnly: true };
-    return as("pageAt", await this.read({ type: "rangeAt", ...page })).revision;
+    return as("pageAt", await this.read({ type: "rangeAt", ...page }, options)).revision;
   }
 
   /** Resolves when the key is deleted. The key must exist at the given revision. @throws QuorateError ABORTED, and others */

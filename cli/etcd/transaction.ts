@@ -68,7 +68,7 @@ function transactionOf(store: Store, { compare, success, failure }: TxnRequest):
 function stepOf(store: Store, request: RequestOp): Step | Transaction {
   const { request_range: range, request_put: put, request_delete_range: remove, request_txn: txn } = request;
   if (range) {
-    store.requireKept(readRevisionOf(range.revision));
+    store.compaction.requireKept(readRevisionOf(range.revision));
     return { name: "response_range", operation: rangeOperation(range) };
   }
   if (put) return { name: "response_put", operation: putOperation(put) };

@@ -6,12 +6,13 @@
  */
 import Long from "long";
 import type { StreamCall } from "./calls.ts";
+import { isFiller } from "./compaction.ts";
 import { codeOf, compacted, etcdErrorOf } from "./errors.ts";
 import { type Bounds, boundsOf, compareBytes } from "./key-range.ts";
 import type { Header, KeyRange, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
-import { as, type Store } from "./store.ts";
+import type { Store } from "./store.ts";
 import type { WatchPlace } from "./watch-connections.ts";
 import { type Told, Watcher } from "./watcher.ts";
 
@@ -137,8 +138,10 @@ class Watches {
     if (bounds.to && compareBytes(bounds.from, bounds.to) >= 0) throw new Error("mvcc: watcher range is empty");
     const start = numberOf(request.start_revision);
     if (start < 0) throw compacted();
-    const after = start > 0 ? start - 1 : await this.#store.newestRevision(bounds);
-    return { bounds, after, place: await this.#store.watches.take() };
+    // A watch waits through an outage. Clients that do not want this send `hasleader`.
+    const patient = { signal: this.#call.signal, timeoutMs: Number.POSITIVE_INFINITY };
+    const newest = await this.#store.newestRevision(bounds, patient);
+    return { bounds, after: start > 0 ? start - 1 : newest, place: await this.#store.watches.take() };
   }
 
   async #create(request: CreateRequest, begin: Promise<Beginning>): Promise<void> {
@@ -163,8 +166,8 @@ class Watches {
     // again later, it continues from there.
     const header = this.#store.header(isNow ? watcher.position : undefined);
     await this.#send({ header, watch_id: watcher.id, created: true });
-    const oldest = this.#store.compacted;
-    const ending = !isNow && watcher.position + 1 < oldest ? this.#end(watcher, oldest) : this.#follow(watcher);
+    const isKept = isNow || this.#store.compaction.keeps(watcher.position + 1);
+    const ending = isKept ? this.#follow(watcher) : this.#endCompacted(watcher);
     void ending.catch(this.#fail);
   }
 
@@ -178,7 +181,8 @@ class Watches {
       deletes: !filters.includes(FILTER.NO_DELETE),
       keysOnly: false,
     };
-    const tell = async (changes: readonly Told[], upTo: number): Promise<void> => {
+    const tell = async (all: readonly Told[], upTo: number): Promise<void> => {
+      const changes = all.filter(({ change }) => !isFiller(change.key));
       if (changes.length > 0) await this.#tell(id, { events: changes.map(eventOf), upTo, fragment });
       else if (progress) await this.#send({ header: this.#store.header(upTo), watch_id: id });
     };
@@ -200,18 +204,14 @@ class Watches {
       await watcher.follow();
     } catch (error) {
       const code = codeOf(error);
-      if (code === "COMPACTED") await this.#end(watcher, await this.#firstKept());
+      if (code === "COMPACTED") await this.#endCompacted(watcher);
       else if (code === "NOT_PERMITTED") await this.#end(watcher, 0, etcdErrorOf(error).details);
       else throw error;
     }
   }
 
-  /**
-   * Returns the first revision at which a watch can begin. The cluster does not keep the changes of the oldest revision that can be read.
-   * With that revision, a client would begin its watch again and again.
-   */
-  async #firstKept(): Promise<number> {
-    return as("history", await this.#store.read({ type: "history" })).oldest + 1;
+  async #endCompacted(watcher: Watcher): Promise<void> {
+    await this.#end(watcher, await this.#store.compaction.firstRevision());
   }
 
   /** Tells the client that the cluster has ended the watch. */
@@ -238,7 +238,7 @@ class Watches {
     if (this.#asksForProgress || !first) return;
     this.#asksForProgress = true;
     try {
-      const newest = as("history", await this.#store.read({ type: "history" })).revision;
+      const newest = (await this.#store.history()).revision;
       const watchers = [...this.#watchers.values()];
       // A client may create a watch that begins at a future revision. Such a watch has no progress yet, so there is no answer.
       if (watchers.some(({ position }) => position > this.#store.revision)) return;

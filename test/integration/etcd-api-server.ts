@@ -1,5 +1,5 @@
 /** `kv etcd` as a process of its own, and etcd's command line. */
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { Client, type ClientDuplexStream, credentials } from "@grpc/grpc-js";
 import { Etcd3, type IOptions } from "etcd3";
 import type Long from "long";
@@ -81,4 +81,11 @@ export async function etcdctl(apiServer: ApiServer, args: readonly string[], std
   program.input(stdin);
   const exit = await program.exited;
   return { ...exit, stdout: program.stdout, stderr: program.stderr };
+}
+
+/** Writes a certificate for 127.0.0.1 that is its own authority, and its key. */
+export function issueCertificate(files: { readonly cert: string; readonly key: string }, name: string): void {
+  const subject = ["-subj", `/CN=${name}`, "-addext", "subjectAltName=IP:127.0.0.1"];
+  const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", files.key];
+  execFileSync("openssl", ["req", "-x509", ...key, ...subject, "-out", files.cert], { stdio: "ignore" });
 }

@@ -1,11 +1,8 @@
-/** Real clients of etcd use `kv etcd` (docs/etcd-api.md): npm's etcd3, etcd's own command line, and plain HTTP. */
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { Etcd3, EtcdLockFailedError, type IKeyValue } from "etcd3";
-import { expect, onTestFinished, test } from "vitest";
+/** Real clients of etcd use `kv etcd` (docs/etcd-api.md): npm's etcd3, and etcd's own command line. */
+import { EtcdLockFailedError, type IKeyValue } from "etcd3";
+import { expect, test } from "vitest";
 import { op } from "../../client/index.ts";
-import { TestCluster, temporaryFolder, until } from "./cluster.ts";
+import { TestCluster, until } from "./cluster.ts";
 import {
   connectEtcd3,
   ETCDCTL_MISSING,
@@ -162,78 +159,6 @@ test("one call has many watches, and tells their progress on request", async () 
   await until(() => (own().length >= 2 ? true : null), { what: "progress without a request" });
   expect(own()).toMatchObject([{ created: true }, { created: false, events: [] }]);
   expect(own()[1]?.header.revision.toNumber()).toBeGreaterThanOrEqual(Number(revision));
-});
-
-test("JSON over HTTP, but not for web pages", async () => {
-  const { address } = await startApiServer(await TestCluster.start());
-  const ask = async (path: string, body: object, headers: Record<string, string> = {}) => {
-    const options = { method: "POST", body: JSON.stringify(body), headers };
-    const response = await fetch(`http://${address}${path}`, options);
-    return {
-      status: response.status,
-      body: (await response.json()) as { readonly header: { readonly revision: string } },
-    };
-  };
-  const key = Buffer.from("a").toString("base64");
-  const { body: written } = await ask("/v3/kv/put", { key, value: key });
-  expect(written.header.revision).toMatch(/^\d+$/);
-  const { revision } = written.header;
-  const entry = { key, value: key, create_revision: revision, mod_revision: revision, version: "1" };
-  expect((await ask("/v3/kv/range", { key })).body).toMatchObject({ count: "1", kvs: [entry] });
-  expect(await ask("/v3/kv/range", {})).toMatchObject({
-    status: 400,
-    body: { message: "etcdserver: key is not provided" },
-  });
-  expect(await ask("/v3/kv/range", { key, wrong: 1 })).toMatchObject({ status: 400 });
-  expect(await ask("/v3/kv/range", { key }, { origin: "http://example.test" })).toMatchObject({ status: 403 });
-  const unserved = { status: 501, body: { message: expect.stringContaining("kv client grant") } };
-  expect(await ask("/v3/auth/user/list", {})).toMatchObject(unserved);
-  expect(await (await fetch(`http://${address}/health`)).json()).toEqual({ health: "true", reason: "" });
-  expect(await (await fetch(`http://${address}/version`)).json()).toMatchObject({ etcdcluster: "3.5.0" });
-
-  const watch = await fetch(`http://${address}/v3/watch`, {
-    method: "POST",
-    body: JSON.stringify({ create_request: { key, start_revision: revision } }),
-  });
-  let text = "";
-  for await (const chunk of watch.body ?? []) {
-    text += Buffer.from(chunk).toString();
-    if (text.includes("events")) break;
-  }
-  const [created, change] = text
-    .trim()
-    .split("\n")
-    .map((line) => JSON.parse(line).result);
-  expect(created).toMatchObject({ created: true });
-  expect(change.events).toEqual([{ kv: entry }]);
-});
-
-test("other machines can connect only if the user allows it, and TLS can demand a certificate", async () => {
-  const cluster = await TestCluster.start();
-  const refused = await cluster.kv(["etcd", "--listen", "0.0.0.0:0"]);
-  expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("--allow-remote") });
-
-  const folder = temporaryFolder();
-  const [keyFile, certFile] = [join(folder, "key.pem"), join(folder, "cert.pem")];
-  const subject = ["-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1"];
-  const request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", ...subject, "-keyout", keyFile, "-out", certFile];
-  execFileSync("openssl", request, { stdio: "ignore" });
-  const [key, cert] = [readFileSync(keyFile), readFileSync(certFile)];
-  const options = ["--tls-cert", certFile, "--tls-key", keyFile, "--tls-client-ca", certFile];
-  const { address } = await startApiServer(cluster, 0, options);
-  const credentials = { rootCertificate: cert, privateKey: key, certChain: cert };
-  const etcd = new Etcd3({ hosts: `https://${address}`, credentials });
-  onTestFinished(() => etcd.close());
-  await etcd.put("a").value("1");
-  expect(await etcd.get("a").string()).toBe("1");
-  const stranger = new Etcd3({ hosts: `https://${address}`, credentials: { rootCertificate: cert } });
-  onTestFinished(() => stranger.close());
-  await expect(
-    stranger
-      .get("a")
-      .options({ deadline: Date.now() + 5_000 })
-      .string(),
-  ).rejects.toThrow();
 });
 
 test("a large range is deleted at one revision, a watch gets all deletions, and the store has a size", async () => {

@@ -1,6 +1,6 @@
 /**
  * The part of etcd's v3 API that concerns keys, watches and leases, in the language of Protocol Buffers. Names and numbers of fields are
- * those of etcd's wire format (kv.proto and rpc.proto of etcd 3.6).
+ * those of etcd's wire format (kv.proto and rpc.proto of etcd 3.7).
  */
 
 export const KEY_VALUE = `
@@ -30,6 +30,7 @@ package etcdserverpb;
 
 service KV {
   rpc Range(RangeRequest) returns (RangeResponse);
+  rpc RangeStream(RangeRequest) returns (stream RangeStreamResponse);
   rpc Put(PutRequest) returns (PutResponse);
   rpc DeleteRange(DeleteRangeRequest) returns (DeleteRangeResponse);
   rpc Txn(TxnRequest) returns (TxnResponse);
@@ -78,6 +79,10 @@ message RangeResponse {
   repeated mvccpb.KeyValue kvs = 2;
   bool more = 3;
   int64 count = 4;
+}
+
+message RangeStreamResponse {
+  RangeResponse range_response = 1;
 }
 
 message PutRequest {

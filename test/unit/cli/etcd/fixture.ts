@@ -2,26 +2,25 @@
  * The API server for etcd's clients over fake replicas that run the real service. Requests are written as in etcd's JSON, and go through
  * the definitions of the messages, as requests of real clients do.
  */
-import type { Method, Type } from "protobufjs";
-import { loadDefinitions, typesOf } from "../../../../cli/etcd/definitions/load.ts";
+import type { Type } from "protobufjs";
 import { etcdErrorOf } from "../../../../cli/etcd/errors.ts";
-import { messageOf } from "../../../../cli/etcd/json.ts";
-import type { ReplicaReport } from "../../../../cli/etcd/reports.ts";
+import { messageOf } from "../../../../cli/etcd/json-messages.ts";
+import { Leader } from "../../../../cli/etcd/leader.ts";
+import { Monitoring } from "../../../../cli/etcd/monitoring.ts";
+import { type ReplicaReport, Reports } from "../../../../cli/etcd/reports.ts";
+import { routeOf, routesOf } from "../../../../cli/etcd/routes.ts";
 import { servicesOf } from "../../../../cli/etcd/services.ts";
 import { Store } from "../../../../cli/etcd/store.ts";
 import type { FakeClock } from "../../client/fake-replicas.ts";
 import { answerOf } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 
-const definitions = loadDefinitions();
 const ADDRESS = "127.0.0.1:2379";
 /** Of the time of the test: a few answers need a second request. */
 const ANSWER_MS = 500;
 
 // biome-ignore lint/suspicious/noExplicitAny: tests look into answers of many types.
 export type Answer = any;
-
-const methodOf = (service: string, call: string) => definitions.lookupService(service).methods[call] as Method;
 
 /** Keys and values are text in tests. */
 export const base64 = (text: string): string => Buffer.from(text).toString("base64");
@@ -41,8 +40,15 @@ function shown(type: Type, answer: object): Answer {
 export interface ApiServer {
   readonly clock: FakeClock;
   /** Answers one request, such as `call("etcdserverpb.KV/Range", { key: base64("a") })`. */
-  call(path: string, request?: object): Promise<Answer>;
-  stream(path: string): Stream;
+  call(path: string, request?: object, options?: Asking): Promise<Answer>;
+  stream(path: string, options?: Asking): Stream;
+  /** Gets a page such as `/health?serializable=true`. */
+  page(url: string): Promise<Answer>;
+  readonly store: Store;
+}
+
+interface Asking {
+  readonly requiresLeader?: boolean;
 }
 
 /** A call with a stream of requests and answers. */
@@ -56,31 +62,37 @@ export interface Stream {
 
 /** `reports` is what the replicas report about themselves. */
 export async function startApiServer(
-  reports: readonly ReplicaReport[] = [],
+  reported: readonly ReplicaReport[] | Promise<never> = [],
   service?: Awaited<ReturnType<typeof connectedToService>>,
 ): Promise<ApiServer> {
   const { clock, kv } = service ?? (await connectedToService());
-  const services = servicesOf(new Store(kv, async () => kv), "http", async () => reports);
-  const handlerOf = (path: string) => {
-    const [service = "", name = ""] = path.split("/");
-    const handler = services[service]?.[name];
-    if (!handler) throw new Error(`the apiServer does not serve ${path}`);
-    return { handler, ...typesOf(methodOf(service, name)) };
-  };
+  const store = new Store(kv, async () => kv, clock);
+  const reports = new Reports(async () => reported);
+  const leader = new Leader(store, clock);
+  const routes = routesOf(servicesOf(store, "http", reports), leader);
+  const monitoring = new Monitoring({ store, reports, leader, routes });
+  const handlerOf = (path: string) => routeOf(routes, `/${path}`);
   return {
     clock,
-    async call(path, json = {}) {
+    store,
+    async page(url) {
+      const [path = "", query] = url.split("?");
+      const page = monitoring.page(path, new URLSearchParams(query));
+      await clock.advance(6_000);
+      return page;
+    },
+    async call(path, json = {}, { requiresLeader = false } = {}) {
       const { handler, request, response } = handlerOf(path);
       if (handler.streams) throw new Error(`${path} is a stream`);
       const message = messageOf(request, json);
       const { signal } = new AbortController();
-      const answering = handler.answer(message, { signal, address: ADDRESS });
+      const answering = handler.answer(message, { signal, address: ADDRESS, requiresLeader });
       const answer = await answerOf(clock, answering, ANSWER_MS).catch((error) => {
         throw etcdErrorOf(error);
       });
       return shown(response, answer);
     },
-    stream(path) {
+    stream(path, { requiresLeader = false } = {}) {
       const { handler, request, response } = handlerOf(path);
       if (!handler.streams) throw new Error(`${path} is no stream`);
       const gone = new AbortController();
@@ -98,7 +110,9 @@ export async function startApiServer(
       }
       const answers: Answer[] = [];
       const send = async (answer: object): Promise<void> => void answers.push(shown(response, answer));
-      const ended = handler.answer(requests(), { signal: gone.signal, address: ADDRESS, send }).catch((error) => error);
+      const ended = handler
+        .answer(requests(), { signal: gone.signal, address: ADDRESS, requiresLeader, send })
+        .catch((error) => error);
       return {
         answers,
         ended,

@@ -68,7 +68,7 @@ test("a lock without a key cannot be released", async () => {
 });
 
 test("a renewal that fails ends the call of a client that only waits", async () => {
-  const store = { header: () => ({}), repeat: () => Promise.reject(new Error("no quorum")) };
+  const store = { newestHeader: async () => ({}), repeat: () => Promise.reject(new Error("no quorum")) };
   async function* once() {
     yield { ID: Long.ONE };
     await new Promise(() => undefined);

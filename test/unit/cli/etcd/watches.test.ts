@@ -103,22 +103,6 @@ test("a watch that cannot begin is answered with the reason", async () => {
   stream.cancel();
 });
 
-test("a watch that ends because changes were removed names a revision at which the client can begin again", async () => {
-  const apiServer = await startApiServer();
-  for (const value of ["1", "2", "3"]) await put(apiServer, "a", value);
-  await apiServer.call("etcdserverpb.KV/Compact", { revision: 3 });
-  // The replicas remove the changes when they are old enough.
-  await apiServer.clock.advance(60_000);
-  await put(apiServer, "a", "4");
-  const stream = apiServer.stream(WATCH);
-  await create(stream, { ...ALL, start_revision: 3, prev_kv: true });
-  const { canceled, compact_revision } = stream.answers.at(-1);
-  expect({ canceled, compact_revision }).toEqual({ canceled: true, compact_revision: 4 });
-  await create(stream, { ...ALL, start_revision: compact_revision, prev_kv: true, watch_id: 8 });
-  expect(eventsOf(stream, 8)).toEqual(["a=4@4"]);
-  stream.cancel();
-});
-
 test("a large revision is divided only for clients that allow it", async () => {
   const apiServer = await startApiServer();
   const stream = apiServer.stream(WATCH);

@@ -1,0 +1,43 @@
+/** TLS of the API server. Each new connection gets what the files hold then, so a renewed certificate needs no restart. */
+import { readFileSync } from "node:fs";
+import { createServer, type Server, type TLSSocket } from "node:tls";
+
+/** The paths of PEM files. With `ca`, clients need a certificate from this authority. */
+export interface TlsFiles {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca?: string | undefined;
+}
+
+/** @throws Error if the files cannot be used now. Later, `warn` is told once, and the last good ones stay in use. */
+export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, warn: (text: string) => void): Server {
+  let used = contentOf(files);
+  let warned = "";
+  const clients = files.ca === undefined ? {} : { requestCert: true, rejectUnauthorized: true };
+  const server = createServer({ ...used, ...clients, ALPNProtocols: ["h2", "http/1.1"], noDelay: true }, accept);
+  return server.prependListener("connection", () => {
+    try {
+      const content = contentOf(files);
+      if (content.cert !== used.cert || content.key !== used.key || content.ca !== used.ca) {
+        server.setSecureContext(content);
+        used = content;
+      }
+      warned = "";
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== warned) warn(`the files for TLS cannot be used (${message}); the former ones stay in use`);
+      warned = message;
+    }
+  });
+}
+
+function contentOf({ cert, key, ca }: TlsFiles): TlsFiles {
+  return { cert: pemOf(cert), key: pemOf(key), ca: ca === undefined ? undefined : pemOf(ca) };
+}
+
+/** Node.js takes an empty text for "none": no certificate, or the public authorities. A file is empty while it is rewritten. */
+function pemOf(path: string): string {
+  const text = readFileSync(path, "utf8");
+  if (text.includes("-----END ")) return text;
+  throw Object.assign(new Error(`${path} is not PEM`), { code: "ERR_TLS_NOT_PEM" });
+}

@@ -1,0 +1,123 @@
+/**
+ * Where the history begins for etcd's clients. In etcd, the first revision can be read, and a watch can begin with its changes. The store
+ * has the state of its oldest revision, but not its changes. So the first revision for etcd's clients is the one after the oldest.
+ */
+import type { Clock } from "../../client/ports.ts";
+import { refusal } from "../../client/results.ts";
+import type { Wanted } from "../../client/watching/stream.ts";
+import type { Subscription } from "../../client/watching/watches.ts";
+import { EMPTY, sameBytes, utf8 } from "../../protocol/bytes.ts";
+import {
+  encodeStoreCommand,
+  type StoreCommand,
+  type StoreResult,
+  type StoreResultOf,
+} from "../../protocol/store-commands.ts";
+import { codeOf, compacted, futureRevision, timedOut } from "./errors.ts";
+import { ALL_KEYS } from "./key-range.ts";
+
+/** The part of `Store` that this module uses. */
+interface Store {
+  readonly revision: number;
+  history(): Promise<StoreResultOf<"history">>;
+  write(command: StoreCommand): Promise<StoreResult>;
+  watch(wanted: Wanted, after: number): Subscription;
+}
+
+/** To make a revision that changes nothing, the API server puts this key and deletes it. Watches of etcd's clients leave it out. */
+const FILLER = utf8("quorate/etcd");
+/** A compaction keeps the changes of its revision only if they are so few, because that also keeps the values that they have replaced. */
+const KEPT_CHANGES_MAX = 16;
+const CHANGES_MS = 10_000;
+
+export function isFiller(key: Uint8Array): boolean {
+  return sameBytes(key, FILLER);
+}
+
+export class Compaction {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  /** The revision of the last compaction through this API server. The replicas keep older ones for some more seconds. */
+  #compacted = -1;
+  #filling: Promise<void> | null = null;
+
+  constructor(store: Store, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  keeps(revision: number): boolean {
+    return revision >= this.#compacted;
+  }
+
+  /** 0 stands for the newest revision. @throws EtcdError */
+  requireKept(revision: number): void {
+    if (revision > 0 && !this.keeps(revision)) throw compacted();
+  }
+
+  /** Deletes the history before `revision`. @throws QuorateError, EtcdError */
+  async compact(revision: number): Promise<void> {
+    if (revision <= this.#compacted) throw compacted();
+    if (revision > (await this.#store.history()).revision) throw futureRevision();
+    const oldest = revision > 0 && (await this.#changesAt(revision)) <= KEPT_CHANGES_MAX ? revision - 1 : revision;
+    const result = await this.#store.write({ type: "compact", revision: oldest });
+    if (result.type !== "compacted") throw refusal(result);
+    if (result.oldest > oldest) throw compacted();
+    this.#compacted = Math.max(this.#compacted, revision);
+  }
+
+  /**
+   * Returns the first revision at which clients can both read and watch. If the store has not reached it, this method makes it. So an empty
+   * cluster has revision 1, as in etcd.
+   */
+  async firstRevision(): Promise<number> {
+    const { oldest, revision } = await this.#store.history();
+    if (revision === oldest && this.#store.revision === oldest) {
+      this.#filling ??= this.#fill().finally(() => {
+        this.#filling = null;
+      });
+      await this.#filling;
+    }
+    return Math.max(oldest + 1, this.#compacted);
+  }
+
+  /** The revision of the last compaction, or -1 as in etcd. It can be read. */
+  async last(): Promise<number> {
+    const { oldest, revision } = await this.#store.history();
+    return Math.max(oldest === 0 ? -1 : Math.min(oldest + 1, revision), this.#compacted);
+  }
+
+  async #fill(): Promise<void> {
+    const put = { type: "put", key: FILLER, value: EMPTY, ifRevision: null } as const;
+    const remove = { type: "delete", key: FILLER, ifRevision: null } as const;
+    try {
+      // Only inner transactions may put and delete one key, and only from level 4 on.
+      const result = await this.#store.write(together(together(put), together(remove)));
+      if (result.type !== "txn") throw refusal(result);
+    } catch (error) {
+      const code = codeOf(error) ?? "";
+      if (code === "DUPLICATE_KEY") for (const command of [put, remove]) await this.#store.write(command);
+      else if (!["NOT_PERMITTED", "STORAGE_FULL", "MEMORY_FULL", "REFUSED"].includes(code)) throw error;
+    }
+  }
+
+  /** @throws QuorateError COMPACTED, EtcdError */
+  async #changesAt(revision: number): Promise<number> {
+    const wanted = { ranges: [ALL_KEYS], puts: true, deletes: true, keysOnly: true };
+    const { feed, close } = this.#store.watch(wanted, revision - 1);
+    const timer = this.#clock.after(CHANGES_MS, () => feed.fail(timedOut()));
+    try {
+      for (;;) {
+        const { upTo, changes } = await feed.next();
+        if (upTo >= revision) return changes.filter((change) => change.revision === revision).length;
+      }
+    } finally {
+      timer.cancel();
+      close();
+    }
+  }
+}
+
+function together(...commands: readonly StoreCommand[]): StoreCommand {
+  return { type: "txn", conditions: [], success: commands.map(encodeStoreCommand), failure: [] };
+}

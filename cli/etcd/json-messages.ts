@@ -1,0 +1,96 @@
+/** Converts between etcd's messages and their JSON form. Guarantee: a number is read with all its digits, or refused. */
+import type { Field, Type } from "protobufjs";
+import { fromJson } from "protobufjs/ext/protojson.js";
+import { REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
+import { JsonObjects } from "../json-objects.ts";
+import { EtcdError, status, tooLarge } from "./errors.ts";
+
+/** JSON contains bytes as base64, which needs a third more space than the bytes. Twice the limit of a request is enough for this. */
+export const JSON_BYTES_MAX: number = 2 * REQUEST_BYTES_MAX;
+
+/** Returns the requests in a body, each as soon as it has arrived. An empty body is one empty request. @throws EtcdError */
+export async function* requestsIn(type: Type, body: AsyncIterable<Uint8Array>): AsyncGenerator<never> {
+  const objects = new JsonObjects(0);
+  let isEmpty = true;
+  for await (const piece of body) {
+    const texts = objects.push(piece);
+    if (objects.pendingBytes > JSON_BYTES_MAX) throw tooLarge();
+    if (objects.around.replace(/\s/g, "") !== "0".repeat(texts.length)) throw notJson();
+    objects.around = "";
+    isEmpty &&= texts.length === 0;
+    for (const text of texts) yield messageOf(type, parsed(text.toString()));
+  }
+  if (objects.pendingBytes > 0) throw notJson();
+  if (isEmpty) yield messageOf(type, {});
+}
+
+const notJson = (): EtcdError => new EtcdError(status.INVALID_ARGUMENT, "the body of the request is not a JSON object");
+
+/** `JSON.parse` would round long numbers. So each of them first becomes an object with its digits in this field. */
+const DIGITS = "\u0000digits";
+const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|(?<![\w.+-])-?[1-9]\d{15,}(?![\w.])/g;
+
+function parsed(text: string): object {
+  let inText = false;
+  const exact = !/\d{16}/.test(text)
+    ? text
+    : text.replace(ESCAPE_QUOTE_OR_NUMBER, (found) => {
+        if (found === '"') inText = !inText;
+        return inText || /^["\\]/.test(found) ? found : JSON.stringify({ [DIGITS]: found });
+      });
+  try {
+    return JSON.parse(exact);
+  } catch {
+    throw notJson();
+  }
+}
+
+/** Converts JSON to a message as gRPC clients send it: fields that are missing have the value 0. @throws EtcdError */
+export function messageOf(type: Type, json: object): never {
+  try {
+    return type.decode(type.encode(fromJson(type, known(type, json) as object)).finish()) as never;
+  } catch (error) {
+    throw new EtcdError(status.INVALID_ARGUMENT, (error as Error).message);
+  }
+}
+
+/** Leaves out unknown fields, as etcd does. The option of `fromJson` for this would also read a misspelt name of an enum as 0. */
+function known(type: Type, json: unknown): unknown {
+  if (typeof json !== "object" || json === null || Array.isArray(json)) return json;
+  const fields = Object.entries(json).flatMap(([name, value]) => {
+    const snake = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    const field = type.fieldsArray.find((each) => each.name === name || each.name === snake);
+    if (!field) return [];
+    return [[name, Array.isArray(value) ? value.map((each) => fieldOf(field, each)) : fieldOf(field, value)]];
+  });
+  return Object.fromEntries(fields);
+}
+
+function fieldOf({ name, type, resolvedType: inner }: Field, value: unknown): unknown {
+  if (inner && "fields" in inner) return known(inner, value);
+  if (!type.endsWith("int64") || value === null) return value;
+  if (typeof value === "object") return (value as Record<string, unknown>)[DIGITS] ?? value;
+  const isDigits = typeof value === "string" && /^[+-]?\d+$/.test(value);
+  if (isDigits || !(Math.abs(Number(value)) > Number.MAX_SAFE_INTEGER)) return value;
+  throw new Error(`${name}: write a number of this size with all its digits, and without a point or an exponent`);
+}
+
+/** Converts an answer to JSON in etcd's form: 64-bit numbers are strings, bytes are base64, and fields with the value 0 are left out. */
+export function jsonOf(type: Type, message: object): object {
+  const decoded = type.decode(type.encode(message).finish());
+  return withoutZeros(type.toObject(decoded, { longs: String, enums: String, bytes: String }), type);
+}
+
+function withoutZeros(value: Record<string, unknown>, type: Type): Record<string, unknown> {
+  const kept: Record<string, unknown> = {};
+  for (const [name, field] of Object.entries(value)) {
+    const definition = type.fields[name];
+    const inner = definition?.resolvedType;
+    const below = inner && "fields" in inner ? inner : null;
+    if (below && Array.isArray(field)) kept[name] = field.map((each) => withoutZeros(each, below));
+    else if (below) kept[name] = withoutZeros(field as Record<string, unknown>, below);
+    else if (inner && "values" in inner && inner.values[field as string] === 0) continue;
+    else if (field !== "0" && field !== 0 && field !== "" && field !== false) kept[name] = field;
+  }
+  return kept;
+}

@@ -1,0 +1,63 @@
+/**
+ * What etcd calls "having a leader": a quorum of replicas answers this API server. Programs that ask for it (`hasleader`) get the error "no
+ * leader" otherwise, and try another endpoint.
+ */
+import type { Clock } from "../../client/ports.ts";
+import { codeOf, noLeader } from "./errors.ts";
+import type { Store } from "./store.ts";
+
+/** Longer than a change of the leader. Ending all watches costs their programs much, so a short outage must not do it. */
+export const ANSWER_MS = 5_000;
+const ASK_EVERY_MS = 1_000;
+
+export class Leader {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  /** One function for each open stream that requires a leader. */
+  readonly #ends = new Set<() => void>();
+  #isAsking = false;
+
+  constructor(store: Store, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  /** @throws EtcdError if too few replicas are connected */
+  require(): void {
+    if (!this.#store.isConnected) throw noLeader();
+  }
+
+  /** Runs a stream, and ends it when the cluster does not answer any more. @throws EtcdError */
+  during(signal: AbortSignal, serve: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    const over = new AbortController();
+    const forward = (): void => over.abort(signal.reason);
+    if (signal.aborted) forward();
+    signal.addEventListener("abort", forward, { once: true });
+    return new Promise((resolve, reject) => {
+      const end = (): void => {
+        this.#ends.delete(end);
+        reject(noLeader());
+        over.abort(noLeader());
+      };
+      this.#ends.add(end);
+      if (!this.#isAsking) this.#askSoon();
+      serve(over.signal)
+        .then(resolve, reject)
+        .finally(() => this.#ends.delete(end));
+    });
+  }
+
+  #askSoon(): void {
+    this.#isAsking = this.#ends.size > 0;
+    if (!this.#isAsking) return;
+    this.#clock.after(ASK_EVERY_MS, async () => {
+      try {
+        if (this.#ends.size > 0) await this.#store.history({ timeoutMs: ANSWER_MS });
+      } catch (error) {
+        // A cluster that is only busy has answered.
+        if (codeOf(error) !== "BUSY") for (const end of this.#ends) end();
+      }
+      this.#askSoon();
+    });
+  }
+}

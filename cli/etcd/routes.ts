@@ -1,0 +1,83 @@
+/** Joins each call with the types of its messages, and does what all calls have in common: `hasleader`, and counting. */
+import type { Method, Type } from "protobufjs";
+import { loadDefinitions, typesOf } from "./definitions/load.ts";
+import { EtcdError, etcdErrorOf, status } from "./errors.ts";
+import type { Leader } from "./leader.ts";
+import type { Handler, Services } from "./services.ts";
+import { UNSERVED } from "./unserved.ts";
+
+export interface Route {
+  readonly handler: Handler;
+  readonly request: Type;
+  readonly response: Type;
+  readonly method: Method;
+  readonly counts: Counts;
+}
+
+interface Counts {
+  started: number;
+  /** How many calls have ended with each status. */
+  readonly ended: Map<number, number>;
+}
+
+/** The key is the path of a call in gRPC, such as `/etcdserverpb.KV/Range`. */
+export type Routes = ReadonlyMap<string, Route>;
+
+export function routesOf(services: Services, leader: Leader): Routes {
+  const definitions = loadDefinitions();
+  const routes = new Map<string, Route>();
+  for (const [service, handlers] of Object.entries(services)) {
+    for (const [name, handler] of Object.entries(handlers)) {
+      const method = definitions.lookupService(service).methods[name] as Method;
+      const counts: Counts = { started: 0, ended: new Map() };
+      routes.set(`/${service}/${name}`, {
+        handler: guarded(handler, leader, counts),
+        method,
+        counts,
+        ...typesOf(method),
+      });
+    }
+  }
+  return routes;
+}
+
+/** @throws EtcdError with the reason if the API server does not serve this call */
+export function routeOf(routes: Routes, path: string): Route {
+  const route = routes.get(path);
+  if (route) return route;
+  throw new EtcdError(
+    status.UNIMPLEMENTED,
+    Object.hasOwn(UNSERVED, path) ? `${UNSERVED[path]}` : `unknown method ${path}`,
+  );
+}
+
+function guarded(handler: Handler, leader: Leader, counts: Counts): Handler {
+  const counted = async <T>(requiresLeader: boolean, answer: () => Promise<T>): Promise<T> => {
+    counts.started++;
+    let code: number = status.OK;
+    try {
+      if (requiresLeader) leader.require();
+      return await answer();
+    } catch (error) {
+      code = etcdErrorOf(error).code;
+      throw error;
+    } finally {
+      counts.ended.set(code, (counts.ended.get(code) ?? 0) + 1);
+    }
+  };
+  if (!handler.streams) {
+    return {
+      streams: false,
+      answer: (request, call) => counted(call.requiresLeader, () => handler.answer(request, call)),
+    };
+  }
+  return {
+    streams: true,
+    answer: (requests, call) =>
+      counted(call.requiresLeader, () =>
+        call.requiresLeader
+          ? leader.during(call.signal, (signal) => handler.answer(requests, { ...call, signal }))
+          : handler.answer(requests, call),
+      ),
+  };
+}

@@ -1,0 +1,63 @@
+/** Cuts objects out of JSON that arrives in pieces, so that a reader needs neither the end of the text nor memory for all of it. */
+
+const [QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_LIST, CLOSE_LIST] = Buffer.from('"\\{}[]');
+
+export class JsonObjects {
+  /**
+   * The text around the objects, in which a 0 stands for each of them. This class checks no syntax: parse the objects, and at the end this
+   * text.
+   */
+  around = "";
+  readonly #depth: number;
+  #open = 0;
+  #inText = false;
+  #escapes = false;
+  /** The pieces of the object that has begun, or null between objects. */
+  #pieces: Uint8Array[] | null = null;
+  #bytes = 0;
+
+  /** `depth` is the number of lists and objects around the wanted objects. */
+  constructor(depth: number) {
+    this.#depth = depth;
+  }
+
+  /** The size of the object that has begun but not ended. */
+  get pendingBytes(): number {
+    return this.#bytes;
+  }
+
+  /** Returns the objects that end in this piece. */
+  push(piece: Uint8Array): Buffer[] {
+    const objects: Buffer[] = [];
+    let from = 0;
+    for (let at = 0; at < piece.length; at++) {
+      const byte = piece[at];
+      if (this.#escapes) this.#escapes = false;
+      else if (byte === QUOTE) this.#inText = !this.#inText;
+      else if (this.#inText) this.#escapes = byte === BACKSLASH;
+      else if (byte === OPEN_OBJECT || byte === OPEN_LIST) {
+        if (this.#open++ !== this.#depth || byte === OPEN_LIST) continue;
+        this.#keep(piece.subarray(from, at));
+        this.#pieces = [];
+        from = at;
+      } else if ((byte === CLOSE_OBJECT || byte === CLOSE_LIST) && --this.#open === this.#depth && this.#pieces) {
+        objects.push(Buffer.concat([...this.#pieces, piece.subarray(from, at + 1)]));
+        this.around += "0";
+        this.#pieces = null;
+        this.#bytes = 0;
+        from = at + 1;
+      }
+    }
+    this.#keep(piece.subarray(from));
+    return objects;
+  }
+
+  #keep(part: Uint8Array): void {
+    if (!this.#pieces) {
+      this.around += Buffer.from(part).toString();
+      return;
+    }
+    this.#pieces.push(part);
+    this.#bytes += part.length;
+  }
+}

@@ -1,0 +1,129 @@
+/** Every revision that an answer names can be used as etcd's clients use it (docs/etcd-api.md, "Revisions"). */
+import { expect, test } from "vitest";
+import { ETCD_LEVEL, STORE_LEVEL } from "../../../../protocol/levels.ts";
+import { answerOf } from "../../client/fixture.ts";
+import { connectedToService } from "../../client/real-store.ts";
+import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";
+
+const ALL = { key: base64("\0"), range_end: base64("\0") };
+const KV = "etcdserverpb.KV";
+
+/** Two API servers of one cluster, and a client of the SDK. */
+async function started(level: number = ETCD_LEVEL) {
+  const service = await connectedToService(() => level);
+  const [one, other] = [await startApiServer([], service), await startApiServer([], service)];
+  const { clock, kv } = service;
+  const put = async (key: string, value = "") => Number((await answerOf(clock, kv.put(key, value))).revision);
+  /** The replicas remove changes when they are old enough, and only at the end of a batch. */
+  const age = async (): Promise<void> => {
+    for (let second = 0; second < 60; second += 10) {
+      await clock.advance(10_000);
+      await answerOf(clock, kv.delete("absent"));
+    }
+  };
+  return { one, other, clock, kv, put, age };
+}
+
+async function watched(apiServer: ApiServer, start_revision: number) {
+  const stream = apiServer.stream("etcdserverpb.Watch/Watch");
+  await stream.send({ create_request: { ...ALL, start_revision, prev_kv: true } });
+  await apiServer.clock.advance(500);
+  stream.cancel();
+  const events = stream.answers
+    .flatMap((answer) => answer.events)
+    .map(({ kv }: Answer) => `${kv.key}@${kv.mod_revision}`);
+  return { events, compacted: stream.answers.at(-1).compact_revision, created: stream.answers[0].header.revision };
+}
+
+test.for([
+  [ETCD_LEVEL, 1],
+  [STORE_LEVEL, 2],
+] as const)("an empty cluster at level %i has revision %i, and watches see no change in it", async ([level, first]) => {
+  const { one, other, clock, put } = await started(level);
+  for (const { store } of [one, other]) await answerOf(clock, store.compaction.firstRevision());
+  expect(await one.call(`${KV}/Range`, { ...ALL, revision: 1, count_only: true })).toMatchObject({
+    header: { revision: first },
+  });
+  expect(await put("a")).toBe(first + 1);
+  expect((await watched(one, 1)).events).toEqual([`a@${first + 1}`]);
+});
+
+test("after a compaction, its revision can be read and watched, through every API server", async () => {
+  const { one, other, put, age } = await started();
+  for (const key of ["a", "b", "c"]) await put(key);
+  await one.call(`${KV}/DeleteRange`, { key: base64("a") });
+  await expect(one.call(`${KV}/Compact`, { revision: 5 })).rejects.toThrow("future revision");
+  await one.call(`${KV}/Compact`, { revision: 4 });
+  await age();
+  for (const apiServer of [one, other]) {
+    expect(await watched(apiServer, 3)).toMatchObject({ events: [], compacted: 4 });
+    expect(await watched(apiServer, 4)).toMatchObject({ events: ["a@4"], compacted: 0 });
+    expect(await apiServer.call(`${KV}/Range`, { ...ALL, revision: 4 })).toMatchObject({ count: 2 });
+    expect(await apiServer.call("etcdserverpb.Maintenance/HashKV")).toMatchObject({ compact_revision: 4 });
+  }
+  await expect(other.call(`${KV}/Compact`, { revision: 3 })).rejects.toThrow("has been compacted");
+});
+
+test("a compaction at a large deletion frees its values, and a watch that ends names a revision that exists", async () => {
+  const { one, other, clock, kv, put, age } = await started();
+  await one.call(`${KV}/Txn`, {
+    success: Array.from({ length: 20 }, (_, at) => ({ request_put: { key: base64(`k${at}`) } })),
+  });
+  await one.call(`${KV}/DeleteRange`, ALL);
+  await one.call(`${KV}/Compact`, { revision: 2 });
+  await age();
+  expect(await answerOf(clock, kv.historyState())).toMatchObject({ oldest: 2n, revision: 2n });
+  const { compacted } = await watched(other, 1);
+  expect(await other.call(`${KV}/Range`, { ...ALL, revision: compacted })).toMatchObject({ count: 0 });
+  const revision = await put("a");
+  expect(await watched(other, compacted)).toMatchObject({ events: [`a@${revision}`], compacted: 0 });
+});
+
+test("headers name the newest revision, also if other clients have written it", async () => {
+  const { one, put } = await started();
+  await put("a");
+  for (const [path, request] of [
+    [`${KV}/Range`, { ...ALL, revision: 1 }],
+    [`${KV}/Range`, { ...ALL, revision: 1, limit: 1, serializable: true }],
+    ["etcdserverpb.Lease/LeaseGrant", { ID: 7, TTL: 600 }],
+    ["etcdserverpb.Lease/LeaseTimeToLive", { ID: 7 }],
+    ["etcdserverpb.Lease/LeaseTimeToLive", { ID: 8 }],
+    ["etcdserverpb.Lease/LeaseLeases", {}],
+    ["etcdserverpb.Maintenance/Alarm", {}],
+    ["etcdserverpb.Auth/AuthStatus", {}],
+  ] as const) {
+    const revision = await put("a");
+    expect((await one.call(path, request)).header.revision, path).toBe(revision);
+  }
+  const beforeRenewal = await put("a");
+  const renewals = one.stream("etcdserverpb.Lease/LeaseKeepAlive");
+  await renewals.send({ ID: 7 });
+  expect(renewals.answers).toMatchObject([{ TTL: 600, header: { revision: beforeRenewal } }]);
+  const beforeWatch = await put("a");
+  expect((await watched(one, 2)).created).toBe(beforeWatch);
+});
+
+test("the parts of RangeStream are together the answer of Range", async () => {
+  const { one, put } = await started();
+  for (const key of "abcde") await put(key, key.repeat(100_000));
+  await put("a", "new");
+  for (const [request, parts] of [
+    [ALL, 2],
+    [{ ...ALL, revision: 5 }, 3],
+    [{ ...ALL, revision: 5, limit: 3 }, 2],
+    [{ ...ALL, limit: 5, keys_only: true }, 1],
+    [{ ...ALL, count_only: true }, 1],
+    [{ ...ALL, sort_order: "DESCEND", limit: 1 }, 1],
+    [{ key: base64("a") }, 1],
+    [{ key: base64("x"), range_end: base64("y") }, 1],
+  ] as const) {
+    const stream = one.stream(`${KV}/RangeStream`);
+    await stream.send(request);
+    await stream.ended;
+    const answers = stream.answers.map(({ range_response }) => range_response);
+    expect(answers.map(({ header }) => header !== null)).toEqual([...Array(parts - 1).fill(false), true]);
+    expect({ ...answers.at(-1), kvs: answers.flatMap(({ kvs }) => kvs) }).toEqual(
+      await one.call(`${KV}/Range`, request),
+    );
+  }
+});
