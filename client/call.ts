@@ -4,6 +4,7 @@
  */
 import type { Digest } from "../protocol/bytes.ts";
 import type { RequestKind } from "../protocol/request.ts";
+import { onAbort } from "./cancelling.ts";
 import type { RequestProof } from "./credentials.ts";
 import type { Clock } from "./ports.ts";
 import type { Votes } from "./quorum.ts";
@@ -73,8 +74,8 @@ export interface Call {
   /** The request that carries the command, and the command's position there. */
   entry: InFlight | null;
   index: number;
-  signal: AbortSignal | null;
-  onAbort: (() => void) | null;
+  /** Stops listening to the caller's signal. */
+  forget: (() => void) | null;
 }
 
 /**
@@ -177,13 +178,10 @@ export class Calls {
       done: false,
       entry: null,
       index: 0,
-      signal,
-      onAbort: null,
+      forget: null,
     };
-    if (signal) {
-      call.onAbort = () => this.#onAbort(call, signal);
-      signal.addEventListener("abort", call.onAbort, { once: true });
-    }
+    // The session refuses a call whose signal has aborted already.
+    if (signal && !signal.aborted) call.forget = onAbort(signal, () => this.#onAbort(call, signal));
     this.#pending++;
     return call;
   }
@@ -194,7 +192,7 @@ export class Calls {
     call.done = true;
     this.#pending--;
     if (call.entry) call.entry.open--;
-    if (call.onAbort) call.signal?.removeEventListener("abort", call.onAbort);
+    call.forget?.();
     return true;
   }
 

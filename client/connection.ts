@@ -5,7 +5,7 @@
  * immediately asks the replica for the view links (section 7). The replica need not prove its identity before that, because each view link
  * contains its own proof.
  *
- * Invariants: 1. At most one channel is open. 2. The connection calls `onReady` at most once per channel. 3. After `close()`, the
+ * Invariants: 1. At most one channel is in use. 2. The connection calls `onReady` at most once per channel. 3. After `close()`, the
  * connection reports nothing. 4. The connection asks for view links at most once per `LINKS_PAUSE_MS`, unless the last answer led to a
  * newer view.
  */
@@ -30,6 +30,7 @@ import { LARGE_VALUES_READ } from "../protocol/large-values.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../protocol/limits.ts";
 import type { Member } from "../protocol/view.ts";
 import type { Credentials } from "./credentials.ts";
+import { Heartbeat } from "./heartbeat.ts";
 import { newProbe, type Probe } from "./plain-gateway.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "./ports.ts";
 import type { LinksVerdict } from "./view-follower.ts";
@@ -42,11 +43,6 @@ const BACKOFF_MS_MIN = 100;
 const BACKOFF_MS_MAX = 1_000;
 /** The pause between two attempts to connect if the replica belongs to another cluster or refuses this client's identity. */
 const DEFINITE_BACKOFF_MS = 5_000;
-/**
- * If a replica got requests and sends nothing for this many milliseconds, the connection may be broken. Then the client opens a new
- * connection.
- */
-const SILENCE_MS_MAX = 15_000;
 const LINKS_PAUSE_MS = 500;
 const ADDRESSES_PAUSE_MS = 5_000;
 
@@ -55,6 +51,14 @@ export interface ConnectionFault {
   readonly code: ErrorCode;
   readonly message: string;
   readonly definite: boolean;
+}
+
+const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
+/** The fault of a replica whose address leads to a replica of another cluster. */
+export const FOREIGN: ConnectionFault = mismatch("it belongs to another cluster");
+
+function mismatch(what: string): ConnectionFault {
+  return { code: "CLUSTER_MISMATCH", message: `${what}; use this cluster's cluster.json`, definite: true };
 }
 
 export interface ConnectionEvents {
@@ -126,7 +130,7 @@ export class Connection {
   #fault: ConnectionFault | null = null;
   #faults = 0;
   #attempts = 0;
-  #unansweredSince = 0;
+  #heartbeat: Heartbeat | null = null;
   #timer: Scheduled | null = null;
   #whenDown: (() => void) | null = null;
 
@@ -140,6 +144,16 @@ export class Connection {
   /** True if the replica's gateway has accepted this client (WELCOME). Only then can `send` reach the replica. */
   get ready(): boolean {
     return this.#ready;
+  }
+
+  /** True if the connection is ready, and the replica has answered in the last seconds. */
+  get answers(): boolean {
+    return this.#ready && !this.#heartbeat?.absent;
+  }
+
+  /** True if the replica answers, and does not say that it cannot serve. */
+  get serves(): boolean {
+    return this.answers && this.#heartbeat?.serves !== false;
   }
 
   /** True if nobody on the way can read what this connection sends and gets. */
@@ -156,9 +170,10 @@ export class Connection {
     return this.#clusterTimeMs;
   }
 
-  /** The newest fault, or null while the connection is ready. */
+  /** The newest fault, or null while the replica answers. */
   get fault(): ConnectionFault | null {
-    return this.#ready ? null : this.#fault;
+    if (!this.#ready) return this.#fault;
+    return this.answers ? null : SILENT;
   }
 
   /** How often this replica broke the protocol: with a malformed frame, a wrong MAC, or another cluster's id. */
@@ -181,14 +196,16 @@ export class Connection {
   send(frame: Uint8Array): boolean {
     const channel = this.#channel;
     if (!this.#ready || channel === null || channel.queuedBytes > CONNECTION_QUEUE_BYTES_MAX) return false;
-    const now = this.#options.clock.monotonicMs();
-    if (this.#unansweredSince === 0) this.#unansweredSince = now;
-    else if (now - this.#unansweredSince > SILENCE_MS_MAX) {
-      this.#fail({ code: "TIMEOUT", message: `no answer for ${SILENCE_MS_MAX / 1000} s`, definite: false });
-      return false;
-    }
+    this.#heartbeat?.sent(frame.length);
     channel.send(frame);
     return true;
+  }
+
+  /** @see Heartbeat.look */
+  look(stepMs: number): void {
+    if (this.#heartbeat?.look(stepMs) !== false) return;
+    this.#attempts = 0;
+    this.#fail(SILENT);
   }
 
   /** Returns true if this connection's replica created the reply. Another replica may have forwarded the reply. */
@@ -253,9 +270,7 @@ export class Connection {
   close(): Promise<void> {
     this.#closed = true;
     const channel = this.#channel;
-    this.#ready = false;
-    this.#timer?.cancel();
-    this.#timer = null;
+    this.#rest();
     if (channel === null) return Promise.resolve();
     return new Promise((resolve) => {
       this.#whenDown = resolve;
@@ -275,7 +290,6 @@ export class Connection {
     this.#namedView = 0;
     this.#linksAwaited = false;
     this.#addressesAwaited = false;
-    this.#unansweredSince = 0;
     const channel: Channel = transport.open(this.dialled, {
       onFrame: (bytes) => {
         if (this.#channel === channel && !this.#closed) this.#onFrame(channel, bytes);
@@ -294,10 +308,16 @@ export class Connection {
   #drop(): void {
     const channel = this.#channel;
     this.#channel = null;
+    this.#rest();
+    channel?.close();
+  }
+
+  #rest(): void {
     this.#ready = false;
     this.#timer?.cancel();
     this.#timer = null;
-    channel?.close();
+    this.#heartbeat?.stop();
+    this.#heartbeat = null;
   }
 
   #fail(fault: ConnectionFault): void {
@@ -324,7 +344,8 @@ export class Connection {
       this.#punish(`it sent a malformed frame (${frame.code})`);
       return;
     }
-    this.#unansweredSince = 0;
+    if (frame.type === "LINKS" && this.#heartbeat?.take(frame)) return;
+    this.#heartbeat?.heard();
     switch (frame.type) {
       case "REPLY":
         if (this.#ready) this.#options.events.onReply(this.#place.position, frame);
@@ -364,6 +385,7 @@ export class Connection {
     channel.send(encodeFetchLinks(LARGE_ANSWERS_ACCEPTED));
     channel.send(encodeFetchLinks(LARGE_VALUES_READ));
     channel.send(encodeFetchLinks(COLLECTOR_ASKED));
+    this.#heartbeat = new Heartbeat(channel, (events) => this.#options.transport.open(this.dialled, events));
     this.#options.events.onReady(this.#place.position);
   }
 
@@ -374,13 +396,13 @@ export class Connection {
       return;
     }
     if (hello.cluster !== cluster) {
-      this.#mismatch("it belongs to another cluster");
+      this.#mismatch(FOREIGN);
       return;
     }
     this.#misplaced = hello.replica !== member.id;
     this.onNamedView(hello.view);
     if (this.#misplaced) {
-      if (!this.#linksAwaited) this.#mismatch(`it is replica ${hello.replica}`);
+      if (!this.#linksAwaited) this.#mismatch(mismatch(`it is replica ${hello.replica}`));
       return;
     }
     this.#greeted = true;
@@ -393,9 +415,9 @@ export class Connection {
     );
   }
 
-  #mismatch(what: string): void {
+  #mismatch(fault: ConnectionFault): void {
     this.#faults++;
-    this.#fail({ code: "CLUSTER_MISMATCH", message: `${what}; use this cluster's cluster.json`, definite: true });
+    this.#fail(fault);
   }
 
   #onLinks(links: Links): void {
@@ -424,7 +446,7 @@ export class Connection {
     }
     if (verdict === "advanced") this.#linksAgainAt = 0;
     this.#fetchLinks();
-    if (this.#misplaced && !this.#linksAwaited) this.#mismatch("another replica answers at its address");
+    if (this.#misplaced && !this.#linksAwaited) this.#mismatch(mismatch("another replica answers at its address"));
   }
 }
 

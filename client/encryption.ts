@@ -53,6 +53,10 @@ class EncryptedChannel implements Channel {
     return this.#channel.queuedBytes;
   }
 
+  get arrivingBytes(): number | undefined {
+    return this.#channel.arrivingBytes;
+  }
+
   get encrypted(): boolean {
     return this.#lock !== null;
   }

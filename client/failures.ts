@@ -54,6 +54,14 @@ export function interrupted(call: Call, code: "ABORTED" | "CLOSED", cause: unkno
   return new QuorateError(code, what, call.lane === "write" ? { outcome: "not-sent" } : {}, cause);
 }
 
+/** `ending` says why no replica will answer this client any more. */
+export function cutOff(call: Call, ending: QuorateError): QuorateError {
+  const requestId = sentWrite(call);
+  if (requestId === null) return ending;
+  const message = `${ending.message}; whether the write was executed before is unknown`;
+  return new UnknownOutcomeError(ending.code, message, { requestId, detail: ending.detail });
+}
+
 export function lostSession(call: Call, status: "SESSION_EXPIRED" | "WINDOW_FULL" | "ACKED"): QuorateError {
   const requestId = requestIdOf(call);
   const message = `the cluster answered ${status}: whether the write was executed is unknown; ${ASK_OUTCOME}`;

@@ -1,10 +1,11 @@
-/** Reads the history of a key, several keys at one revision, and how much history the store keeps. */
+/** Reads the history of a key, several keys at one revision, how much history the store keeps, and its level. */
+import { QuorateError } from "../protocol/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../protocol/limits.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../protocol/store-commands.ts";
 import { countOf, numberOf, readRevisionOf } from "./arguments.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
-import type { Entry, Key, PastOptions } from "./kv-types.ts";
+import type { Entry, Key, PastOptions, ReadOptions } from "./kv-types.ts";
 import { refusal, unexpected } from "./results.ts";
 import type { Scope } from "./scope.ts";
 import type { HistoryOptions, HistoryState } from "./store-types.ts";
@@ -71,6 +72,22 @@ export async function getMany<T>(
     read.map((each, index) => (each.revision === newest ? each : readAt(keys[index] as Key, newest))),
   );
   return same.map(({ entry }) => entry && scope.entry(entry));
+}
+
+export async function levelOf(commands: Commands, options: ReadOptions): Promise<number> {
+  try {
+    return await commands.read(
+      options,
+      () => ({ type: "level" }) as const,
+      (result) => {
+        if (result.type !== "level") throw refusal(result);
+        return result.level;
+      },
+    );
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return 0;
+    throw error;
+  }
 }
 
 export function oldestOf(result: StoreResult): bigint {

@@ -40,6 +40,7 @@ const WATCH: Known<WatchOptions> = {
   keysOnly: true,
   previous: true,
   progress: true,
+  onQuorum: true,
   signal: true,
 };
 

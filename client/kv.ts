@@ -4,20 +4,20 @@
  * with a code.
  */
 
-import { decoded, isRejection, QuorateError } from "../protocol/errors.ts";
+import { decoded, isRejection } from "../protocol/errors.ts";
 import { decodeStoreResult } from "../protocol/store-commands.ts";
 import type { View } from "../protocol/view.ts";
 import { conditionOf, numberOf, readRevisionOf } from "./arguments.ts";
+import { cancellable } from "./cancelling.ts";
 import { systemClock } from "./clock.ts";
 import type { Codec } from "./codecs.ts";
-import { Commands, type CommandsOptions } from "./commands.ts";
 import type { RequestId } from "./errors.ts";
-import { entryAtOf, getAtCommand, getMany, historyStateOf, oldestOf, versionsOf } from "./history.ts";
+import { entryAtOf, getAtCommand, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "./history.ts";
 import { checkCall } from "./kv-options.ts";
+import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
 import type {
   CallOptions,
   CasOptions,
-  Consistency,
   Deleted,
   DeleteOptions,
   Entry,
@@ -34,12 +34,12 @@ import type {
   WriteOptions,
   Written,
 } from "./kv-types.ts";
-import { type Lease, Leases } from "./leases.ts";
+import type { Lease } from "./leases.ts";
 import { elect, type Leadership, type Lock, type LockOptions, leaderOf, lock } from "./lock.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "./ranges.ts";
 import type { ReplicaState } from "./replicas.ts";
-import { deletedOf, refusal, swapOf, writtenOf } from "./results.ts";
-import { foundOf, Scope } from "./scope.ts";
+import { deletedOf, swapOf, writtenOf } from "./results.ts";
+import { foundOf } from "./scope.ts";
 import type { ServiceProxy } from "./service-proxy.ts";
 import type {
   CountOptions,
@@ -55,31 +55,7 @@ import { type Updated, update } from "./update.ts";
 import { watch } from "./watching/changes.ts";
 import type { Change, Deletion, KeyPut, Put, WatchOptions } from "./watching/types.ts";
 
-/** The parts of a `Kv`. All `Kv` objects of one connection share `commands` and `leases`, but each may have its own `scope`. */
-export interface KvParts<T> {
-  readonly commands: Commands;
-  readonly leases: Leases;
-  readonly scope: Scope<T>;
-}
-
-/** How a `Kv` reads, unless a call says otherwise. */
-export interface KvDefaults {
-  /** True if all reads are ordered requests, like writes. */
-  readonly orderedReads: boolean;
-  /** See the option `consistency` of `connect`. */
-  readonly consistency: Consistency;
-}
-
 const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new Uint8Array(lengthBytes));
-
-export function partsOf<T>(
-  service: ServiceProxy,
-  codec: Codec<T>,
-  options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
-): KvParts<T> {
-  const commands = new Commands(service, options);
-  return { commands, leases: new Leases(commands, options.random), scope: new Scope(codec) };
-}
 
 /**
  * A connection to a cluster, with a codec for its values. Calls may run concurrently. Calls that are issued in one turn of the event loop
@@ -313,7 +289,8 @@ export class Kv<T> implements AsyncDisposable {
   range(options?: ScanOptions): AsyncGenerator<KeyEntry | Entry<T>, void, undefined>;
   range(options: ScanOptions = {}): AsyncGenerator<KeyEntry | Entry<T>, void, undefined> {
     checkCall("range", options);
-    return readRange(this.#parts.commands, this.#parts.scope, options);
+    const { commands, scope } = this.#parts;
+    return cancellable(options.signal, (signal) => readRange(commands, scope, { ...options, signal }));
   }
 
   /**
@@ -347,7 +324,8 @@ export class Kv<T> implements AsyncDisposable {
   history(key: Key, options?: HistoryOptions): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined>;
   history(key: Key, options: HistoryOptions = {}): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined> {
     checkCall("history", options);
-    return versionsOf(this.#parts.commands, this.#parts.scope, key, options);
+    const { commands, scope } = this.#parts;
+    return cancellable(options.signal, (signal) => versionsOf(commands, scope, key, { ...options, signal }));
   }
 
   /**
@@ -393,7 +371,7 @@ export class Kv<T> implements AsyncDisposable {
    */
   leases(options: ReadOptions = {}): AsyncGenerator<LeaseState, void, undefined> {
     checkCall("leases", options);
-    return this.#parts.leases.list(options);
+    return cancellable(options.signal, (signal) => this.#parts.leases.list({ ...options, signal }));
   }
 
   /**
@@ -520,11 +498,12 @@ export class Kv<T> implements AsyncDisposable {
   /**
    * Returns every change of a key, a prefix or a range exactly once, in the order of the revisions. A quorum proves each change, and a read
    * that begins after you receive a change sees that change. The watch continues by itself after a lost connection, a change of the leader
-   * or a change of the members. It ends when your loop ends; `signal` also ends it while the loop waits. A slow loop needs little memory,
-   * because the client asks the cluster for the next changes when the loop needs them. This works as long as the cluster keeps these
-   * changes in its history. The cluster must be at level 2.
+   * or a change of the members. It ends when your loop ends. `signal`, `return()`, `throw()` and `await using` also end it while it waits.
+   * Without a quorum it waits, and tells `onQuorum`. A slow loop needs little memory, because the client asks for the next changes when the
+   * loop needs them. This works as long as the cluster keeps these changes in its history. The cluster must be at level 2.
    * @throws QuorateError during the iteration: COMPACTED (the cluster does not keep the next changes any more), NOT_PERMITTED, REFUSED,
-   *   LEVEL_TOO_LOW, BUSY (1,024 watches on one connection), ABORTED, CLOSED, and at the beginning the errors of `page`
+   *   CLUSTER_MISMATCH (the cluster was replaced), LEVEL_TOO_LOW, BUSY (1,024 watches on one connection), ABORTED, CLOSED, and at the
+   *   beginning the errors of `page`
    * @example
    * ```ts
    * const { entries, revision } = await kv.page({ prefix: "u/" });
@@ -539,7 +518,8 @@ export class Kv<T> implements AsyncDisposable {
     options?: O,
   ): AsyncGenerator<Change<T, O>, void, undefined> {
     checkCall("watch", options ?? {});
-    return watch(this.#parts.commands, this.#parts.scope, options ?? ({} as O));
+    const { commands, scope } = this.#parts;
+    return cancellable(options?.signal, (signal) => watch(commands, scope, { ...(options as O), signal }));
   }
 
   /**
@@ -571,20 +551,8 @@ export class Kv<T> implements AsyncDisposable {
    * with LEVEL_TOO_LOW.
    * @throws the errors of `page`
    */
-  async level(options: ReadOptions = {}): Promise<number> {
-    try {
-      return await this.#parts.commands.read(
-        options,
-        () => ({ type: "level" }) as const,
-        (result) => {
-          if (result.type !== "level") throw refusal(result);
-          return result.level;
-        },
-      );
-    } catch (error) {
-      if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return 0;
-      throw error;
-    }
+  level(options: ReadOptions = {}): Promise<number> {
+    return levelOf(this.#parts.commands, options);
   }
 
   /** Rejects all pending calls with CLOSED and closes every connection. Await your calls first. `await using` calls this, too. */

@@ -72,6 +72,7 @@ export class LeaseGroup {
   add(lease: KeptLease, sentAt: number): void {
     const part = this.#leases.size === 0 ? this.#firstPeriod : 1;
     this.#leases.set(lease.id, lease);
+    this.#commands.service.noticeWithin(safeMsOf(lease.seconds) - periodMsOf(lease));
     this.#renewBy(sentAt + part * periodMsOf(lease));
     this.#wakeBy(lease.safeUntil);
   }

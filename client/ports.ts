@@ -14,6 +14,8 @@ export interface Channel {
   send(frame: Uint8Array): void;
   /** The number of bytes that `send` accepted and that have not left this process yet. */
   readonly queuedBytes: number;
+  /** How many bytes of an incomplete frame have arrived. Missing if the channel cannot see this, as in browsers. */
+  readonly arrivingBytes?: number | undefined;
   /**
    * True if nobody on the way can read or change the frames. If this is false, an attacker may have turned off the encryption. Then the
    * client sends no requests until the replica has proved that it does not encrypt (plain-gateway.ts).

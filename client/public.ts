@@ -9,13 +9,15 @@ export { bytes, type Codec, json, type StandardSchema, utf8 } from "./codecs.ts"
 export type { ConnectionFault } from "./connection.ts";
 export { ConflictError, type ErrorCode, QuorateError, type RequestId, UnknownOutcomeError } from "./errors.ts";
 export { identityFromKeyFile } from "./key-text.ts";
-export { Kv, type KvDefaults } from "./kv.ts";
+export { Kv } from "./kv.ts";
+export type { KvDefaults } from "./kv-parts.ts";
 export type * from "./kv-types.ts";
 export { Lease } from "./leases.ts";
 export { Leadership, Lock, type LockOptions } from "./lock.ts";
 export type { ConnectionOptions, ServiceConnectionOptions } from "./open.ts";
 export { type Comparable, compare, type Operations, op } from "./operations.ts";
 export type { Channel, ChannelClosed, ChannelEvents, Clock, Scheduled, Transport } from "./ports.ts";
+export type { QuorumListener } from "./quorum-news.ts";
 export type { ReplicaReply } from "./replica-reply.ts";
 export type { ReplicaState } from "./replicas.ts";
 export {

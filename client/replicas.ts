@@ -6,17 +6,21 @@ import { sameBytes } from "../protocol/bytes.ts";
 import type { CollectedReply, Links, Reply } from "../protocol/client-frames.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import { type ErrorCode, QuorateError } from "../protocol/errors.ts";
+import { CLIENT_LOOK_MS } from "../protocol/limits.ts";
 import type { Member, ReplicaId, View } from "../protocol/view.ts";
 import { NOBODY } from "./call.ts";
 import { clockCorrectionMs } from "./cluster-time.ts";
-import { Connection, type ConnectionEvents, type ConnectionFault } from "./connection.ts";
+import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
 import type { Reach } from "./failures.ts";
-import type { Clock, Transport } from "./ports.ts";
+import type { Clock, Scheduled, Transport } from "./ports.ts";
 import type { Votes } from "./quorum.ts";
+import { QuorumNews } from "./quorum-news.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
 const SUSPECT_MS = 10_000;
+/** A dead connection is noticed within four looks (heartbeat.ts). The rest is for connecting again. */
+const LOOKS_TO_REPLACE = 6;
 
 /** The state of one replica, as `Kv.replicas()` returns it. */
 export interface ReplicaState {
@@ -44,6 +48,7 @@ export interface ReplicasEvents {
 }
 
 export class Replicas {
+  readonly news = new QuorumNews();
   readonly #clock: Clock;
   readonly #transport: Transport;
   readonly #crypto: Crypto;
@@ -59,6 +64,8 @@ export class Replicas {
   #suspectUntil: number[] = [];
   #next = 0;
   #session = 0;
+  #lookMs = CLIENT_LOOK_MS;
+  #nextLook: Scheduled | null = null;
   #closed: Promise<unknown> | null = null;
 
   constructor(options: {
@@ -109,6 +116,33 @@ export class Replicas {
   open(session: number): void {
     this.#session = session;
     for (const connection of this.#connections) connection.open(session);
+    if (this.#nextLook === null) this.#lookLater();
+  }
+
+  /** From now on, a dead connection is replaced well within this time. */
+  noticeWithin(ms: number): void {
+    const lookMs = Math.floor(ms / LOOKS_TO_REPLACE);
+    if (lookMs >= this.#lookMs || this.#closed) return;
+    this.#lookMs = lookMs;
+    this.#lookLater();
+  }
+
+  #lookLater(): void {
+    const stepMs = this.#lookMs;
+    this.#nextLook?.cancel();
+    this.#nextLook = this.#clock.after(stepMs, () => {
+      this.#lookLater();
+      for (const connection of this.#connections) connection.look(stepMs);
+      const serving = this.#connections.filter(({ serves }) => serves).length;
+      this.news.look(stepMs, serving >= this.#view.quorum ? null : this.#whyNoQuorum);
+    });
+  }
+
+  get #whyNoQuorum(): string {
+    const { have, need } = this.reach;
+    if (have < need) return this.#unavailable("QUORUM_UNAVAILABLE", need).message;
+    const ids = this.#connections.filter(({ answers, serves }) => answers && !serves).map(({ member }) => member.id);
+    return `too few replicas can serve: replica ${ids.join(", ")} cannot reach a quorum or must catch up; see kv status`;
   }
 
   /**
@@ -164,24 +198,24 @@ export class Replicas {
 
   get reach(): Reach {
     const missing = this.connections
-      .filter((connection) => !connection.ready)
+      .filter((connection) => !connection.answers)
       .map(
         ({ member: { id }, dialled: { host, clientPort }, fault }) =>
           `replica ${id} (${host}:${clientPort}) ${fault?.message ?? "is connecting"}`,
       );
     if (this.connections.some(refuses)) missing.push("ask an administrator for rights: kv client grant");
     return {
-      have: this.readyCount,
+      have: this.connections.filter(({ answers }) => answers).length,
       need: this.#view.quorum,
       missing: missing.length > 0 ? ` — ${missing.join("; ")}` : "",
     };
   }
 
   get states(): ReplicaState[] {
-    return this.connections.map(({ member, dialled: { host, clientPort }, ready, encrypted, faults, fault }) => ({
+    return this.connections.map(({ member, dialled: { host, clientPort }, answers, encrypted, faults, fault }) => ({
       replica: member.id,
       address: `${host}:${clientPort}`,
-      connected: ready,
+      connected: answers,
       encrypted,
       faults,
       fault,
@@ -267,6 +301,7 @@ export class Replicas {
   /** Closes all connections. Resolves when all channels are closed. */
   close(): Promise<unknown> {
     this.#closed ??= Promise.all([...this.#connections.map((connection) => connection.close()), ...this.#leaving]);
+    this.#nextLook?.cancel();
     this.#changed();
     return this.#closed;
   }
@@ -287,10 +322,26 @@ export class Replicas {
     return definite.some(({ code }) => code === "CLUSTER_MISMATCH") ? "CLUSTER_MISMATCH" : "REFUSED";
   }
 
-  /** Returns an error if so many replicas refuse this identity that `need` replicas can never be connected. Otherwise returns null. */
+  /** Returns an error if so many replicas refuse this identity, or belong to another cluster, that `need` can never be connected. */
   refusal(need: number = this.#view.quorum): QuorateError | null {
     const left = this.connections.filter((connection) => !refuses(connection)).length;
-    return left < need ? this.#unavailable("REFUSED", need) : null;
+    return left < need ? this.#unavailable("REFUSED", need) : this.#replaced(need);
+  }
+
+  /**
+   * Returns the error that ends everything that waits. This needs more than `refusal`: a correct replica that is late may refuse a client
+   * that has rights by now, and must not end a watch together with one liar.
+   */
+  get ending(): QuorateError | null {
+    const { quorum } = this.#view;
+    return this.connections.filter(refuses).length >= quorum ? this.refusal() : this.#replaced(quorum);
+  }
+
+  #replaced(need: number): QuorateError | null {
+    if (this.connections.filter(({ fault }) => fault !== FOREIGN).length >= need) return null;
+    const message =
+      "another cluster answers at the replicas' addresses, perhaps one restored from a snapshot; connect again with its cluster.json";
+    return new QuorateError("CLUSTER_MISMATCH", message, { have: this.readyCount, need });
   }
 
   #unavailable(code: ErrorCode, need: number): QuorateError {

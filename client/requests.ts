@@ -14,14 +14,14 @@
  */
 import type { Reply } from "../protocol/client-frames.ts";
 import { decodeResolution, encodeResolution, type Resolution } from "../protocol/commands.ts";
-import { decoded, isRejection } from "../protocol/errors.ts";
+import { decoded, isRejection, type QuorateError } from "../protocol/errors.ts";
 import { SESSION_WINDOW } from "../protocol/limits.ts";
 import { encodeResolve, type ResolveTarget } from "../protocol/request.ts";
 import type { ReplicaId } from "../protocol/view.ts";
 import { ByteWindow, IN_FLIGHT_BYTES_MAX } from "./byte-window.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
 import type { Collector } from "./collector.ts";
-import { interrupted, lostSession, timedOut } from "./failures.ts";
+import { cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
 import { LaneQueue } from "./lane-queue.ts";
 import { Outcomes } from "./outcomes.ts";
 import { Patience } from "./patience.ts";
@@ -191,9 +191,14 @@ export class Requests {
 
   /**
    * If so many replicas refuse this client that the others are no quorum, rejects the waiting commands immediately. The client has sent
-   * none of these commands.
+   * none of these commands. If no answer can ever come, also rejects those that were sent.
    */
   #turnedAway(): void {
+    const { ending } = this.#replicas;
+    for (const { calls, waiters } of ending ? [...this.#table.all()] : []) {
+      for (const call of [...calls, ...waiters])
+        if (!call.done) this.giveUp(call, cutOff(call, ending as QuorateError));
+    }
     for (const [lane, queue] of Object.entries(this.queues)) {
       const error = queue.empty ? null : this.#replicas.refusal(lane === "local" ? 1 : undefined);
       if (error) for (const call of queue.drain()) this.#calls.reject(call, error);

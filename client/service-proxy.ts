@@ -11,6 +11,7 @@ import type { View } from "../protocol/view.ts";
 import { deadlineOf, timeoutOf } from "./arguments.ts";
 import { type RequestId, UnknownOutcomeError } from "./errors.ts";
 import type { CallOptions, Consistency, WriteOptions } from "./kv-types.ts";
+import type { QuorumListener } from "./quorum-news.ts";
 import type { ReplicaReply } from "./replica-reply.ts";
 import type { ReplicaState } from "./replicas.ts";
 import { unexpected } from "./results.ts";
@@ -111,6 +112,14 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
+   * Tells `listener` when the quorum is lost and when it is back. If it is lost already, the listener is called at once. The listener must
+   * not throw. Returns the function that removes it.
+   */
+  onQuorum(listener: QuorumListener): () => void {
+    return this.#session.onQuorum(listener);
+  }
+
+  /**
    * Orders a command, which is then executed exactly once. Every replica sends the whole result.
    * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the command was sent and its result is not known:
    *   see `outcome()`.
@@ -187,6 +196,11 @@ export class ServiceProxy implements AsyncDisposable {
     const bytes = isRejection(results) ? undefined : results[index];
     if (status === undefined || bytes === undefined) throw unexpected("an unreadable resolution");
     return { type: "replied", status, bytes };
+  }
+
+  /** @internal A lease is lost if its renewal takes longer than `ms`. */
+  noticeWithin(ms: number): void {
+    this.#session.noticeWithin(ms);
   }
 
   /** @internal Use `Kv.watch()`. */

@@ -19,6 +19,7 @@ import { Credentials } from "./credentials.ts";
 import { interrupted } from "./failures.ts";
 import { COMMAND_BYTES_MAX } from "./lane-queue.ts";
 import type { Clock, Transport } from "./ports.ts";
+import type { QuorumListener } from "./quorum-news.ts";
 import { ReadQuorum } from "./read-quorum.ts";
 import type { ReplicaReply } from "./replica-reply.ts";
 import { type ReplicaState, Replicas } from "./replicas.ts";
@@ -175,6 +176,16 @@ export class Session {
 
   get replicas(): ReplicaState[] {
     return this.#replicas.states;
+  }
+
+  /** @see QuorumNews.listen */
+  onQuorum(listener: QuorumListener): () => void {
+    return this.#replicas.news.listen(listener);
+  }
+
+  /** @see Replicas.noticeWithin */
+  noticeWithin(ms: number): void {
+    this.#replicas.noticeWithin(ms);
   }
 
   /** @see Replicas.whenQuorumReady */

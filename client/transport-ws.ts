@@ -81,6 +81,10 @@ class WebSocketChannel implements Channel {
     return this.#socket.writableLength;
   }
 
+  get arrivingBytes(): number {
+    return this.#reader.arrivingBytes;
+  }
+
   send(frame: Uint8Array): void {
     if (this.#response !== null || this.#ending !== null) return;
     const socket = this.#socket;

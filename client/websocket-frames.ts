@@ -69,6 +69,11 @@ export class FrameReader {
     this.#onMessage = onMessage;
   }
 
+  /** How many bytes of an incomplete message were read. */
+  get arrivingBytes(): number {
+    return this.#joinedBytes + (this.#payload ? this.#payloadBytes : 0);
+  }
+
   /**
    * Reads the first `end` bytes of `bytes`, and does not keep them. Returns null, or a text that says how the server broke the protocol.
    * After such a text, do not call this method again.

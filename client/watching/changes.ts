@@ -8,9 +8,11 @@ import { QuorateError } from "../../protocol/errors.ts";
 import { rangeOfKey } from "../../protocol/key-ranges.ts";
 import type { WireChange } from "../../protocol/store-commands.ts";
 import { conditionOf } from "../arguments.ts";
+import { aborted, onAbort } from "../cancelling.ts";
 import { changeOf } from "../changes.ts";
 import type { Commands } from "../commands.ts";
 import { withJson } from "../entries.ts";
+import { guarded } from "../quorum-news.ts";
 import { refusal, unexpected } from "../results.ts";
 import type { Scope, WireEntry } from "../scope.ts";
 import { compacted } from "./ending.ts";
@@ -32,9 +34,13 @@ export async function* watch<T, O extends WatchOptions>(
   const range = rangeOf(scope, options);
   const after = fromRevision === undefined ? await newest(commands, range, signal) : before(fromRevision);
   const { feed, close } = commands.service.watch({ ranges: [range], puts, deletes, keysOnly }, after);
-  const abort = () => feed.fail(aborted(signal), { atOnce: true });
-  signal?.addEventListener("abort", abort, { once: true });
-  if (signal?.aborted) abort();
+  // The reader may never ask again, so the watch ends at the replicas at once.
+  const end = (error: unknown): void => {
+    feed.fail(error, { atOnce: true });
+    close();
+  };
+  const forget = onAbort(signal, () => end(aborted(signal)));
+  const deafen = commands.service.onQuorum(guarded(options.onQuorum, end));
   // The type of a change depends on the options of the watch, and the compiler cannot derive this type.
   const told = (change: object) => change as unknown as Change<T, O>;
   try {
@@ -66,7 +72,8 @@ export async function* watch<T, O extends WatchOptions>(
     });
     throw compacted(known);
   } finally {
-    signal?.removeEventListener("abort", abort);
+    forget();
+    deafen();
     close();
   }
 }
@@ -85,10 +92,6 @@ function before(fromRevision: bigint): number {
   const first = conditionOf({ ifRevision: fromRevision }) ?? 0;
   if (first === 0) throw new QuorateError("INVALID_ARGUMENT", "fromRevision is at least 1n");
   return first - 1;
-}
-
-function aborted(signal: AbortSignal | undefined): QuorateError {
-  return new QuorateError("ABORTED", "aborted by the caller's signal", {}, signal?.reason);
 }
 
 const LINEARIZABLE = { consistency: "linearizable" } as const;

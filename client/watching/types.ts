@@ -1,5 +1,6 @@
 /** The types of the public API for watches, and for the changes in the history of a key. Revisions are bigints. */
 import type { Bounds, Entry, Key, KeyEntry } from "../kv-types.ts";
+import type { QuorumListener } from "../quorum-news.ts";
 import type { LeaseId } from "../store-types.ts";
 
 /** Options of `Kv.watch`. Without `key`, `prefix`, `from` and `to` all keys are watched. */
@@ -28,6 +29,8 @@ export interface WatchOptions extends Bounds {
    * False by default.
    */
   readonly progress?: boolean | undefined;
+  /** Learns that the watch is blind because it has lost its quorum, and that it goes on. If this function throws, the loop throws the error. */
+  readonly onQuorum?: QuorumListener | undefined;
   /** Ends the watch. The loop then throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }

@@ -61,8 +61,10 @@ export class Watches implements Post {
     this.#options = options;
   }
 
-  /** @throws QuorateError BUSY */
+  /** @throws QuorateError BUSY, REFUSED, CLUSTER_MISMATCH */
   open(wanted: Wanted, after: number): Subscription {
+    const { ending } = this.#options.replicas;
+    if (ending) throw ending;
     if (this.#watches.size >= WATCH_RANGES_MAX) {
       const message = `this connection has ${WATCH_RANGES_MAX} watches already; end some, or watch a common prefix`;
       throw new QuorateError("BUSY", message);
@@ -210,9 +212,9 @@ export class Watches implements Post {
     for (const { stream } of this.#streams) stream.connected(position);
   }
 
-  /** Called when a replica cannot be used for a while. If too many replicas refuse this client, all watches end. */
+  /** Called when a replica cannot be used for a while. If the replicas refuse this client or were replaced, all watches end. */
   disconnected(position: number): void {
-    const error = this.#watches.size === 0 ? null : this.#options.replicas.refusal();
+    const error = this.#watches.size === 0 ? null : this.#options.replicas.ending;
     if (error) this.fail(error);
     else for (const { stream } of this.#streams) stream.disconnected(position);
   }

@@ -34,6 +34,7 @@ import {
   IDLE_CONNECTION_MS_MAX,
   STRANGERS_MAX,
 } from "../../protocol/limits.ts";
+import { BLIND_PING, encodeNotice, encodePong, PING, SLOW_BYTES } from "../../protocol/pings.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
 import type { ClientConnection, GatewayEvents } from "./contract.ts";
 import { FloodGuard } from "./flood-guard.ts";
@@ -132,6 +133,9 @@ export interface ClientSessionsOptions {
 }
 
 const WELCOME = encodeWelcome();
+const STILL_HERE = encodeNotice(0);
+/** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
+const QUIET_LOOKS_MAX = 3;
 /**
  * On average, each connection gets at most one answer with view links in this time. But the gateway may send up to `LINKS_AT_ONCE_MAX`
  * answers without a pause between them. Further requests for view links are dropped.
@@ -163,6 +167,9 @@ export class ClientSession implements ClientConnection, Receiver {
   followsLeader = false;
   acceptsLargeAnswers = false;
   readsLargeValues = false;
+  /** The kind of ping that this client sends, or null. */
+  ping: number | null = null;
+  quietLooks = 0;
   /** Null if the gateway cannot encrypt. */
   encryption: GatewayEncryption | null = null;
   /**
@@ -204,7 +211,9 @@ export class ClientSession implements ClientConnection, Receiver {
   }
 
   send(frame: Uint8Array): boolean {
+    if (this.ping === BLIND_PING && frame.length > SLOW_BYTES) this.send(encodeNotice(frame.length));
     if (this.closed) return false;
+    this.quietLooks = 0;
     if (this.#carrier.send(this.encryption?.sent(frame) ?? frame)) {
       if (this.#carrier.queuedBytes > 0) this.#owner.queued(this);
       return !this.closed;
@@ -398,7 +407,7 @@ export class ClientSessions implements Receivers<ClientSession> {
   }
 
   /**
-   * Answers a request for view links, or for information about the leader (`COLLECTOR_ASKED`). Every client may send such a request, even
+   * Answers a ping, or a request for view links or for information about the leader (`COLLECTOR_ASKED`). Every client may send such a request, even
    * before AUTH, because a client that knows only an old view perhaps does not know the keys of the current members.
    */
   answerLinks(session: ClientSession, fromView: number): void {
@@ -409,6 +418,11 @@ export class ClientSessions implements Receivers<ClientSession> {
       return;
     }
     session.linksPaidMs = paidMs;
+    if (fromView === PING || fromView === BLIND_PING) {
+      session.ping = fromView;
+      session.send(encodePong(fromView, this.events.serves?.() ?? true));
+      return;
+    }
     if (fromView === COLLECTOR_ASKED) {
       session.followsLeader = true;
       this.#tellLeader(session);
@@ -499,6 +513,9 @@ export class ClientSessions implements Receivers<ClientSession> {
 
   #expire(): void {
     for (const session of [...this.#slow.keys()]) this.#look(session);
+    for (const session of this.#open) {
+      if (session.ping !== null && ++session.quietLooks >= QUIET_LOOKS_MAX) session.send(STILL_HERE);
+    }
     const openedBefore = this.#time.nowMs() - this.limits.handshakeMs;
     for (const session of this.#strangers) {
       if (session.openedMs > openedBefore) return;

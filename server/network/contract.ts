@@ -120,6 +120,8 @@ export interface GatewayEvents {
   links?(fromView: number): readonly Uint8Array[];
   /** Returns what clients are told about the leader. Without this function they send every request to all replicas. */
   collector?(): CollectorHint;
+  /** What the answer to a ping says (protocol/pings.ts). True by default. */
+  serves?(): boolean;
   onClosed(connection: ClientConnection): void;
   onFault(fault: { code: string; remote: string }): void;
   /** Called when a connection was refused because the greatest number of connections is open. */

@@ -3,6 +3,7 @@
  * the port also accepts TLS. The rules for connections are in client-session.ts.
  */
 import { createServer, type IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
 import { type WebSocket, WebSocketServer } from "ws";
 import type { Carrier, GatewayServer, GatewayServerOptions } from "./carrier.ts";
 import type { Pem } from "./certificate.ts";
@@ -12,17 +13,22 @@ import { acceptTls } from "./tls-detection.ts";
 const SEND = { binary: true, compress: false, fin: true } as const;
 /** How long clients have to read the close frame before their connections are cut. */
 const GOODBYE_MS = 100;
+const IDLE_LOOKS = 6;
 
 class WsCarrier implements Carrier {
   readonly remote: string;
   readonly together = null;
-  heard = true;
+  /** The bytes that the socket had read at the last look, and how many looks have found no more. */
+  readBytes = 0;
+  silentLooks = 0;
+  readonly stream: Socket;
   readonly socket: WebSocket;
   readonly #queueBytesMax: number;
 
-  constructor(socket: WebSocket, options: { remote: string; queueBytesMax: number }) {
+  constructor(socket: WebSocket, options: { stream: Socket; queueBytesMax: number }) {
     this.socket = socket;
-    this.remote = options.remote;
+    this.stream = options.stream;
+    this.remote = options.stream.remoteAddress ?? "unknown";
     this.#queueBytesMax = options.queueBytesMax;
   }
 
@@ -66,17 +72,10 @@ export async function openWsGateway(
     skipUTF8Validation: true,
   });
   const accept = (socket: WebSocket, request: IncomingMessage): void => {
-    const remote = request.socket.remoteAddress ?? "unknown";
-    const carrier = new WsCarrier(socket, { remote, queueBytesMax: limits.queueBytesMax });
+    const carrier = new WsCarrier(socket, { stream: request.socket, queueBytesMax: limits.queueBytesMax });
     carriers.add(carrier);
     const session = sessions.open(carrier);
-    socket.on("message", (data: Buffer, isBinary: boolean) => {
-      carrier.heard = true;
-      session.received(data, isBinary);
-    });
-    socket.on("pong", () => {
-      carrier.heard = true;
-    });
+    socket.on("message", (data: Buffer, isBinary: boolean) => session.received(data, isBinary));
     socket.on("error", (error: Error & { code?: string }) => session.gone(faultOf(error.code)));
     socket.on("close", () => {
       carriers.delete(carrier);
@@ -89,7 +88,7 @@ export async function openWsGateway(
   const port = await listening(server, options);
   // If a connection cannot be accepted (too many open files), the server continues.
   server.on("error", () => sessions.fault("ACCEPT_FAILED", "unknown"));
-  const watch = setInterval(() => dropIdle(carriers), limits.idleMs / 2);
+  const watch = setInterval(() => dropIdle(carriers), limits.idleMs / IDLE_LOOKS);
   return {
     port,
     async close() {
@@ -107,16 +106,14 @@ export async function openWsGateway(
   };
 }
 
-/**
- * Closes idle connections. Called twice in each period of `idleMs`. Each call sends a ping to every client that has sent something since
- * the previous call. If a client has sent nothing, not even the answer to the last ping, its connection is cut.
- */
+/** Pings a client that was silent for half of `idleMs`, and cuts it off after all of it. A part of a large frame counts as a sign of life. */
 function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
   for (const carrier of carriers) {
-    if (carrier.heard) {
-      carrier.heard = false;
-      carrier.socket.ping();
-    } else carrier.socket.terminate();
+    const { bytesRead } = carrier.stream;
+    carrier.silentLooks = bytesRead === carrier.readBytes ? carrier.silentLooks + 1 : 0;
+    carrier.readBytes = bytesRead;
+    if (carrier.silentLooks === IDLE_LOOKS / 2) carrier.socket.ping();
+    else if (carrier.silentLooks >= IDLE_LOOKS) carrier.socket.terminate();
   }
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { ADDRESSES_ASKED, encodeAddressList } from "../../protocol/address-list.ts";
+import type { ReplicaId } from "../../protocol/view.ts";
 import type { ServerConfig } from "../config.ts";
 import type { ConnectionAlarm } from "../health/connection-alarm.ts";
 import type { PlainClients } from "../health/plain-clients.ts";
@@ -22,6 +23,8 @@ export function gatewayOptions(
     readonly connections: ConnectionAlarm;
     readonly plainClients: PlainClients;
     readonly certificate: Certificate | null;
+    /** The replicas to which a link is open. */
+    readonly peers: () => readonly ReplicaId[];
   },
 ): GatewayOptions {
   const { faults, view, views, listen, keys, connections, plainClients, certificate } = at;
@@ -51,6 +54,11 @@ export function gatewayOptions(
       },
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
       links: (fromView) => (fromView === ADDRESSES_ASKED ? addresses : views.encodedFrom(fromView)),
+      serves: () => {
+        const peers = at.peers();
+        const linked = view.members.filter(({ id }) => id === self || peers.includes(id));
+        return replica.answersReads && linked.length >= view.quorum;
+      },
       collector: () => replica.collector,
       onClosed: (connection) => {
         if (!connection.encrypted) plainClients.disconnected(connection.client);

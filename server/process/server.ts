@@ -157,7 +157,8 @@ export async function startServer(
     },
     openGateway: (replica, view) => {
       const reports = { faults, connections, plainClients };
-      const at = { ...reports, view, views: host.views, listen: listenIn(view), keys, certificate };
+      const peers = () => (host.stage.type === "replica" ? host.stage.links.connected() : []);
+      const at = { ...reports, view, views: host.views, listen: listenIn(view), keys, certificate, peers };
       return waiting.until(() => network.openGateway(gatewayOptions(config, replica, at)));
     },
     ...application,

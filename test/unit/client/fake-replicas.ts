@@ -34,6 +34,7 @@ import { Writer } from "../../../protocol/layout.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST } from "../../../protocol/levels.ts";
 import { LARGE_RESULT_BYTES } from "../../../protocol/limits.ts";
 import { type DecidedBatch, nextView, reconfigurationResult } from "../../../protocol/next-view.ts";
+import { BLIND_PING, encodePong, PING } from "../../../protocol/pings.ts";
 import type { Change } from "../../../protocol/reconfiguration.ts";
 import {
   COLLECTOR,
@@ -194,6 +195,8 @@ export class FakeReplica {
   /** How often it was asked for links. */
   fetches = 0;
   silentAboutLinks = false;
+  /** What it answers to a ping. */
+  serves = true;
   behaviour: Behaviour | null = null;
   /** Turns what an honest leader sends for a quorum into what this one sends. */
   collecting: ((honest: Collected) => Collected) | null = null;
@@ -511,6 +514,10 @@ export class FakeCluster implements Transport {
     if (frame.type === "FETCH_LINKS" && frame.fromView === COLLECTOR_ASKED) {
       connection.followsLeader = true;
       if (!replica.silentAboutLinks) this.#tellLeader(connection);
+      return;
+    }
+    if (frame.type === "FETCH_LINKS" && (frame.fromView === PING || frame.fromView === BLIND_PING)) {
+      connection.events.onFrame(encodePong(frame.fromView, replica.serves));
       return;
     }
     if (frame.type === "FETCH_LINKS") {

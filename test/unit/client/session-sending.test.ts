@@ -182,11 +182,11 @@ describe("closing", () => {
     expect(clock.timers).toBe(0);
   });
 
-  test("an idle client has no timer", async () => {
+  test("an idle client has only the timer for its pings", async () => {
     const { clock, kv } = await connected();
     await answerOf(clock, kv.put("a", "1"));
     await clock.advance(100);
-    expect(clock.timers).toBe(0);
+    expect(clock.timers).toBe(1);
     await answerOf(clock, kv[Symbol.asyncDispose]());
   });
 

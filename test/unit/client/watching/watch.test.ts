@@ -146,7 +146,8 @@ describe("how a watch ends", () => {
     await answerOf(clock, loop);
     await clock.advance(100);
     expect(store.cursors).toHaveLength(0);
-    expect(clock.timers).toBe(0);
+    // That of the pings.
+    expect(clock.timers).toBe(1);
   });
 
   test("with the signal, with the connection", async () => {

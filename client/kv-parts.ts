@@ -1,0 +1,31 @@
+/** What the methods of `Kv` work with. */
+import type { Codec } from "./codecs.ts";
+import { Commands, type CommandsOptions } from "./commands.ts";
+import type { Consistency } from "./kv-types.ts";
+import { Leases } from "./leases.ts";
+import { Scope } from "./scope.ts";
+import type { ServiceProxy } from "./service-proxy.ts";
+
+/** The parts of a `Kv`. All `Kv` objects of one connection share `commands` and `leases`, but each may have its own `scope`. */
+export interface KvParts<T> {
+  readonly commands: Commands;
+  readonly leases: Leases;
+  readonly scope: Scope<T>;
+}
+
+/** How a `Kv` reads, unless a call says otherwise. */
+export interface KvDefaults {
+  /** True if all reads are ordered requests, like writes. */
+  readonly orderedReads: boolean;
+  /** See the option `consistency` of `connect`. */
+  readonly consistency: Consistency;
+}
+
+export function partsOf<T>(
+  service: ServiceProxy,
+  codec: Codec<T>,
+  options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
+): KvParts<T> {
+  const commands = new Commands(service, options);
+  return { commands, leases: new Leases(commands, options.random), scope: new Scope(codec) };
+}
