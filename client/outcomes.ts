@@ -11,6 +11,10 @@ function nameOf(target: ResolveTarget): string {
 export class Outcomes {
   readonly #byName = new Map<string, Resolution>();
 
+  get empty(): boolean {
+    return this.#byName.size === 0;
+  }
+
   get(target: ResolveTarget): Resolution | undefined {
     return this.#byName.get(nameOf(target));
   }

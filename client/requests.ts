@@ -16,7 +16,7 @@ import type { Reply } from "../protocol/client-frames.ts";
 import { decodeResolution, encodeResolution, type Resolution } from "../protocol/commands.ts";
 import { decoded, isRejection, type QuorateError } from "../protocol/errors.ts";
 import { SESSION_WINDOW } from "../protocol/limits.ts";
-import { encodeResolve, type ResolveTarget } from "../protocol/request.ts";
+import { encodeResolve, type ResolveTarget, SESSION_END } from "../protocol/request.ts";
 import type { ReplicaId } from "../protocol/view.ts";
 import { ByteWindow, IN_FLIGHT_BYTES_MAX } from "./byte-window.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
@@ -433,6 +433,19 @@ export class Requests {
       else if (!entry.abandoned) this.#sender.resend(entry, now);
     }
     this.#scheduleFlush();
+  }
+
+  /**
+   * Tells the replicas that the session is over, so that it takes no place from a living one. Nobody waits for the answer. If a caller
+   * may not know the outcome of a write, the session stays, because another program may ask for it.
+   */
+  endSession(): void {
+    const isSettled = this.#table.ordered.size === 0 && this.#outcomes.empty;
+    if (this.#table.nextSequence === 1 || !isSettled || !this.#replicas.quorumReady) return;
+    const command = encodeResolve({ session: this.#opening.number, sequence: SESSION_END });
+    const ignore = (): void => undefined;
+    const call = this.#calls.create(command, { lane: "resolve", timeoutMs: 0 }, { settle: ignore, reject: ignore });
+    this.#dispatch("resolve", [call], this.#clock.monotonicMs());
   }
 
   /** Rejects all pending calls with CLOSED. Nothing is sent any more. */

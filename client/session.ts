@@ -260,6 +260,7 @@ export class Session {
   /** Rejects all pending calls with CLOSED and closes every connection. Resolves when all sockets are closed and no timer is left. */
   close(): Promise<unknown> {
     if (this.#closed === null) {
+      this.#requests.endSession();
       this.#closed = Promise.all([this.#replicas.close(), this.#views.saved]);
       this.#requests.close();
       this.#watches.fail(closed());

@@ -133,6 +133,12 @@ export function encodeResolve(target: ResolveTarget): Uint8Array {
   return new Writer(16).u53(target.session).u53(target.sequence).finish();
 }
 
+/**
+ * A RESOLVE of this sequence in its own session says that the client has finished the session. Below level 6, replicas refuse it and change
+ * nothing.
+ */
+export const SESSION_END = 0;
+
 /** Decodes the command of a `resolve` request. @throws Malformed */
 export function decodeResolve(bytes: Uint8Array): ResolveTarget {
   const reader = new Reader(bytes);

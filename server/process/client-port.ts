@@ -50,7 +50,7 @@ export function gatewayOptions(
       },
       onAuthenticated: (connection, keys) => {
         if (!connection.encrypted) plainClients.connected(connection.client);
-        replica.authenticity.learn(connection.client, keys);
+        replica.authenticity.keyring.connected(connection, keys);
       },
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
       links: (fromView) => (fromView === ADDRESSES_ASKED ? addresses : views.encodedFrom(fromView)),

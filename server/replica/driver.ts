@@ -269,6 +269,7 @@ export class Driver {
 
   /** Called when the connection of a client has ended. */
   onClosed(connection: ClientConnection): void {
+    this.authenticity.keyring.closed(connection);
     this.guard(() => this.intake.watches.closed(connection));
   }
 

@@ -37,18 +37,18 @@ export interface KnownClients {
 }
 
 export class Authenticity {
+  readonly keyring: ClientKeyring;
   readonly #crypto: Crypto;
   readonly #cluster: Cluster;
   readonly #known: KnownClients;
   readonly #position: number;
-  readonly #keyring: ClientKeyring;
   readonly #mustSign = new Set<Digest>();
 
   constructor(options: { crypto: Crypto; cluster: Cluster; self: ReplicaId; identity: Identity; known: KnownClients }) {
     this.#crypto = options.crypto;
     this.#cluster = options.cluster;
     this.#known = options.known;
-    this.#keyring = new ClientKeyring({ crypto: options.crypto, cluster: options.cluster.id, mine: options.identity });
+    this.keyring = new ClientKeyring({ crypto: options.crypto, cluster: options.cluster.id, mine: options.identity });
     this.#position = positionOf(options.cluster.view, options.self);
   }
 
@@ -57,17 +57,12 @@ export class Authenticity {
    * null.
    */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null {
-    return this.#keyring.keysOf(client, null) ?? this.#keyring.keysOf(client, this.#known.keysOf(client) ?? given);
+    return this.keyring.keysOf(client, null) ?? this.keyring.keysOf(client, this.#known.keysOf(client) ?? given);
   }
 
   /** A client sends one MAC for each replica. This is the position of this replica's MAC in that list. */
   get position(): number {
     return this.#position;
-  }
-
-  /** Stores the keys that a client sent in its AUTH message. The AUTH message has proved that the keys belong to this client. */
-  learn(client: Digest, keys: Uint8Array): void {
-    this.keysOf(client, keys);
   }
 
   /**

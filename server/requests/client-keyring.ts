@@ -7,6 +7,7 @@ import { copyOf, type Digest } from "../../protocol/bytes.ts";
 import type { Crypto, MacKey } from "../../protocol/crypto/contract.ts";
 import { QuorateError } from "../../protocol/errors.ts";
 import { clientIdOf, type Identity, type PublicKeys, publicKeysFrom, sharedMacKey } from "../../protocol/identity.ts";
+import type { ClientConnection } from "../network/contract.ts";
 
 const CLIENTS_KEPT_MAX = 20_000;
 
@@ -31,6 +32,8 @@ export class ClientKeyring {
    */
   #clients = new Map<Digest, ClientKeys>();
   #before = new Map<Digest, ClientKeys>();
+  /** The keys of connected clients stay, however many others come and go: a watch gets answers without sending anything. */
+  readonly #connected = new Map<Digest, { readonly keys: ClientKeys; readonly connections: Set<number> }>();
 
   constructor(options: { crypto: Crypto; cluster: Digest; mine: Pick<Identity, "boxSecret"> }) {
     this.#crypto = options.crypto;
@@ -43,7 +46,7 @@ export class ClientKeyring {
    * null.
    */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null {
-    const known = this.#clients.get(client) ?? this.#kept(client);
+    const known = this.#clients.get(client) ?? this.#kept(client) ?? this.#connected.get(client)?.keys;
     if (known) return known;
     if (!given) return null;
     const publicKeys = publicKeysFrom(given);
@@ -62,6 +65,18 @@ export class ClientKeyring {
       if (error instanceof QuorateError) return null;
       throw error;
     }
+  }
+
+  connected({ client, id }: Pick<ClientConnection, "client" | "id">, given: Uint8Array): void {
+    const keys = this.keysOf(client, given);
+    if (!keys) return;
+    const connections = this.#connected.get(client)?.connections ?? new Set();
+    this.#connected.set(client, { keys, connections: connections.add(id) });
+  }
+
+  closed({ client, id }: Pick<ClientConnection, "client" | "id">): void {
+    const connections = this.#connected.get(client)?.connections;
+    if (connections?.delete(id) && connections.size === 0) this.#connected.delete(client);
   }
 
   /** Returns the client's keys if they are in `#before`. It also stores them in `#clients`, because they are used again. */

@@ -64,6 +64,9 @@ export interface Executed extends Tracked, Answer {
   newer: Executed | null;
 }
 
+/** The `lastInstance` of a session that its client has finished. No instance is lower, so such a session is evicted first. */
+export const ENDED = 0;
+
 export interface Session extends Tracked {
   readonly client: Client;
   readonly number: number;
@@ -74,7 +77,7 @@ export interface Session extends Tracked {
    * any more.
    */
   base: number;
-  /** The last instance in which the session was opened, or in which one of its sequences was executed or cancelled. */
+  /** The last instance in which the session was opened, or in which one of its sequences was executed or cancelled. Or `ENDED`. */
   lastInstance: number;
   readonly executed: Map<number, Executed>;
 }
@@ -93,6 +96,8 @@ export interface Client extends Tracked {
    */
   regular: boolean;
   readonly sessions: Map<number, Session>;
+  /** How many of these sessions have ended. If all have, the client is *finished*. */
+  ended: number;
   /** The number of executed and cancelled sequences in all sessions of the client. */
   sequences: number;
   /** The total size of the client's cached replies. These replies form a linked list from `oldest` to `newest`. */
@@ -107,7 +112,14 @@ const NUMBER_CHARACTERS = 8;
 const CLIENT_CHARACTERS = 32;
 
 export function newClient(id: Digest, life: Tracked = FRESH): Client {
-  const records = { sessions: new Map<number, Session>(), sequences: 0, cachedBytes: 0, oldest: null, newest: null };
+  const records = {
+    sessions: new Map<number, Session>(),
+    ended: 0,
+    sequences: 0,
+    cachedBytes: 0,
+    oldest: null,
+    newest: null,
+  };
   const { dirty, stored, live } = life;
   return { id, watermark: 0, lastMs: 0, sinceMs: 0, regular: false, ...records, dirty, stored, live };
 }

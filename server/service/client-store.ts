@@ -12,11 +12,13 @@ import {
   type Client,
   clientBytes,
   clientKey,
+  ENDED,
   type Executed,
   executedBytes,
   executedKey,
   newClient,
   newSession,
+  numberKey,
   parseClientKey,
   parseSequenceKey,
   readClient,
@@ -29,6 +31,7 @@ import {
 } from "./client-records.ts";
 import { FORMER_BYTES, type Former, type FormerClientLimits, FormerClients } from "./former-clients.ts";
 import { Ranking } from "./ranking.ts";
+import { newTree } from "./sorted-tree.ts";
 import { CLIENT_SPACE, META_SPACE, type ReplicatedState, SEQUENCE_SPACE } from "./state.ts";
 
 const FLOOR_KEY = `${META_SPACE}floor`;
@@ -69,6 +72,9 @@ export class ClientStore {
    * many records or bytes. Some clients in the list have perhaps become light in the meantime.
    */
   #heavyByUse: Ranking<Client> | null = null;
+  /** The clients whose sessions have all ended, sorted by last use, and the sessions that have ended, sorted by number. */
+  readonly #finished = new Ranking<Client>();
+  readonly #ended = newTree<Session>();
   readonly #former: FormerClients;
   /** How many sessions and executed sequences all clients have together, and how many bytes their cached replies have. */
   #records = 0;
@@ -117,6 +123,7 @@ export class ClientStore {
       this.#clients.set(client.id, client);
       this.#byUse?.add(client.lastMs, client);
     }
+    if (isFinished(client)) this.#finished.delete(client.lastMs, client);
     client.sessions.set(session.number, session);
     this.#records++;
     session.lastInstance = place.instance;
@@ -129,6 +136,10 @@ export class ClientStore {
     if (client.lastMs === timestampMs) return;
     this.#byUse?.delete(client.lastMs, client);
     this.#heavyByUse?.delete(client.lastMs, client);
+    if (isFinished(client)) {
+      this.#finished.delete(client.lastMs, client);
+      this.#finished.add(timestampMs, client);
+    }
     client.lastMs = timestampMs;
     this.#byUse?.add(timestampMs, client);
     this.#grown(client);
@@ -144,13 +155,28 @@ export class ClientStore {
     this.#clientChanged(client);
   }
 
+  end(session: Session): void {
+    if (session.lastInstance === ENDED) return;
+    session.lastInstance = ENDED;
+    this.#countEnded(session);
+    this.#sessionChanged(session);
+  }
+
+  /** Evicts the ended session with the lowest number. Returns false if there is none. */
+  evictEnded(): boolean {
+    const key = this.#ended.minKey();
+    const session = key === undefined ? undefined : this.#ended.get(key);
+    if (session) this.evict(session);
+    return session !== undefined;
+  }
+
   /**
-   * Moves the client that was unused for the longest time from the table to the former clients. If several clients were last used at the
-   * same time, moves the one with the lowest id.
+   * Moves a client from the table to the former clients: a finished one if there is any, and of these the one that was unused for the
+   * longest time. If several clients were last used at the same time, moves the one with the lowest id.
    */
   giveWay(nowMs: number): void {
     this.#byUse ??= rankedByUse(this.#clients.values());
-    const { first } = this.#byUse;
+    const first = this.#finished.first ?? this.#byUse.first;
     if (first) this.retire(first, nowMs, true);
   }
 
@@ -225,6 +251,10 @@ export class ClientStore {
     session.client.sequences++;
     this.#records++;
     if (session.lastInstance !== executed.instance) {
+      if (session.lastInstance === ENDED) {
+        this.#finished.delete(session.client.lastMs, session.client);
+        this.#uncountEnded(session);
+      }
       session.lastInstance = executed.instance;
       this.#sessionChanged(session);
     }
@@ -346,7 +376,11 @@ export class ClientStore {
     this.#clients = new Map(clients.map((client) => [client.id, client]));
     for (const client of clients) {
       const replies: Executed[] = [];
-      for (const session of client.sessions.values()) replies.push(...session.executed.values());
+      if (isFinished(client)) this.#finished.add(client.lastMs, client);
+      for (const session of client.sessions.values()) {
+        replies.push(...session.executed.values());
+        if (session.lastInstance === ENDED) this.#countEnded(session);
+      }
       client.sequences = replies.length;
       this.#records += client.sessions.size + replies.length;
       replies.sort((a, b) => a.instance - b.instance || a.index - b.index);
@@ -385,8 +419,21 @@ export class ClientStore {
     if (this.#heavyByUse && this.#isHeavy(client)) this.#heavyByUse.add(client.lastMs, client);
   }
 
+  #countEnded(session: Session): void {
+    const { client } = session;
+    client.ended++;
+    this.#ended.set(endedKey(session), session);
+    if (isFinished(client)) this.#finished.add(client.lastMs, client);
+  }
+
+  #uncountEnded(session: Session): void {
+    session.client.ended--;
+    this.#ended.delete(endedKey(session));
+  }
+
   #remove(client: Client): void {
     client.live = false;
+    this.#finished.delete(client.lastMs, client);
     this.#clients.delete(client.id);
     this.#byUse?.delete(client.lastMs, client);
     this.#heavyByUse?.delete(client.lastMs, client);
@@ -395,6 +442,7 @@ export class ClientStore {
   #removeSession(session: Session): void {
     for (const executed of session.executed.values()) this.#removeExecuted(executed);
     session.live = false;
+    if (session.lastInstance === ENDED) this.#uncountEnded(session);
     if (session.stored) this.#deletedKeys.push(sessionKey(session));
     session.client.sessions.delete(session.number);
     this.#records--;
@@ -456,6 +504,14 @@ export class ClientStore {
     executed.dirty = true;
     this.#changedExecuted.push(executed);
   }
+}
+
+function isFinished({ ended, sessions }: Client): boolean {
+  return ended === sessions.size;
+}
+
+function endedKey({ number, client }: Session): string {
+  return numberKey(number) + client.id;
 }
 
 function rankedByUse(clients: Iterable<Client>): Ranking<Client> {

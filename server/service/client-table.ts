@@ -13,6 +13,8 @@
  * 3. `ClientTableLimits` limits how many records and how many bytes are kept for each client.
  * 4. From level 1 on, no client is refused because the table is full. Instead, the client that was unused for the longest time *gives way*:
  *    it loses its place in the table (former-clients.ts).
+ * 5. From level 6 on, a client can *end* a session. Wherever the table needs room, what has ended goes before anything else. The end itself
+ *    removes no session: that would raise the watermark above living sessions that have not written yet.
  *
  * Details that the protocol's text leaves open:
  * - **In a session that is in the table, the `ackedBelow` of a request raises the base before the request is judged**, even if the request
@@ -31,7 +33,7 @@ import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/client-frames.t
 import { encodeResolution, type Resolution } from "../../protocol/commands.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { assert, Malformed } from "../../protocol/errors.ts";
-import { REPAIRS_LEVEL } from "../../protocol/levels.ts";
+import { HARDENING_LEVEL, REPAIRS_LEVEL } from "../../protocol/levels.ts";
 import {
   CACHED_REPLIES_BYTES_MAX,
   CACHED_REPLY_BYTES_MAX,
@@ -51,7 +53,7 @@ import {
   SESSION_WINDOW,
   SESSIONS_MAX,
 } from "../../protocol/limits.ts";
-import { decodeResolve, type Request, type ResolveTarget } from "../../protocol/request.ts";
+import { decodeResolve, type Request, type ResolveTarget, SESSION_END } from "../../protocol/request.ts";
 import {
   type Answer,
   type BatchPlace,
@@ -204,6 +206,7 @@ export class ClientTable {
     if (!this.#givesWay) return;
     this.#store.dropIdleFormer(timestampMs);
     const most = this.#maxClients();
+    while (this.#hasTooManyRecords(most) && this.#store.evictEnded());
     for (let count = 0; count < GIVING_WAY_MAX; count++) {
       if (this.size > most) this.#store.giveWay(timestampMs);
       else if (this.#hasTooMuch(most)) this.#store.heavyGivesWay(timestampMs);
@@ -216,9 +219,12 @@ export class ClientTable {
    * limits leave enough room for so many light clients (`ClientStoreLimits`), so a light client never loses its place for this reason.
    */
   #hasTooMuch(most: number): boolean {
-    const { records, cachedBytes } = this.#store;
-    const { recordsMax, repliesBytesMax, lightRecordsMax, lightRepliesBytesMax } = this.#limits;
-    return records > recordsMax + lightRecordsMax * most || cachedBytes > repliesBytesMax + lightRepliesBytesMax * most;
+    const { repliesBytesMax, lightRepliesBytesMax } = this.#limits;
+    return this.#hasTooManyRecords(most) || this.#store.cachedBytes > repliesBytesMax + lightRepliesBytesMax * most;
+  }
+
+  #hasTooManyRecords(most: number): boolean {
+    return this.#store.records > this.#limits.recordsMax + this.#limits.lightRecordsMax * most;
   }
 
   /** True from level 1 on: if the table is full, a new client gets the place of another client. At level 0, the new client is refused. */
@@ -290,16 +296,22 @@ export class ClientTable {
    * - If the target's session was never seen, the session is opened to record the cancellation. So the target stays cancelled, even if it
    *   arrives later. The session must fulfil the same rules as any new session. If the session was removed or has expired, the answer is
    *   `unknown`.
+   * - The target `SESSION_END` ends the session of the RESOLVE, if it is in the table. The answer is `unknown`.
    */
   resolve(request: Request, place: BatchPlace): Answer {
     const target = readTarget(request);
-    if (target === null) return this.refusal("INVALID_ARGUMENT", place.instance);
+    const ends = target?.sequence === SESSION_END;
+    if (target === null || (ends && (target.session !== request.session || this.#level() < HARDENING_LEVEL))) {
+      return this.refusal("INVALID_ARGUMENT", place.instance);
+    }
     if (pastDeadline(request, place)) return this.#answer("DEADLINE", place.instance, EMPTY);
     const own = this.#store.session(request.client, request.session);
     if (own) {
       this.#used(own.client, place);
       this.#store.raiseBase(own, request.ackedBelow);
+      if (ends) this.#store.end(own);
     }
+    if (ends) return this.#resolution({ type: "unknown" }, place);
     const live = this.#store.session(request.client, target.session);
     const base = live?.base ?? this.#nextOfFormer(request.client, target.session) ?? 1;
     if (target.sequence >= base + 2 * this.#limits.sessionWindow) return this.#resolution({ type: "unknown" }, place);
@@ -474,7 +486,7 @@ function readTarget(request: Request): ResolveTarget | null {
   if (command === undefined) return null;
   try {
     const target = decodeResolve(command);
-    return target.session === 0 || target.sequence === 0 ? null : target;
+    return target.session === 0 ? null : target;
   } catch (error) {
     if (error instanceof Malformed) return null;
     throw error;

@@ -148,7 +148,7 @@ class Feed {
     const identity = replicas[SELF] as Identity;
     const grants = { keysOf: () => null, knows: () => true };
     const authenticity = new Authenticity({ crypto: nodeCrypto, cluster, self: SELF, identity, known: grants });
-    for (const { credentials } of setting.clients) authenticity.learn(credentials.client, credentials.publicKeys);
+    for (const { credentials } of setting.clients) authenticity.keysOf(credentials.client, credentials.publicKeys);
     const refuse = (what: string): never => {
       throw new Error(`a recorded request was not admitted: ${what}`);
     };

@@ -291,7 +291,7 @@ export class Machine {
       timeMs: () => this.attacker?.toldTimeMs?.(replica.core.time.nowMs) ?? replica.core.time.nowMs,
       lying: this.attacker?.answer ? (client, frame, send) => this.#answer(replica, { client, frame }, send) : null,
       collector: () => replica.collector,
-      onAuthenticated: (connection, keys) => replica.authenticity.learn(connection.client, keys),
+      onAuthenticated: (connection, keys) => replica.authenticity.keyring.connected(connection, keys),
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
       onClosed: (connection) => replica.onClosed(connection),
     });

@@ -300,4 +300,44 @@ export const SERVICE_BUGS: readonly Mutation[] = [
     suite: "unit",
     tests: ["test/unit/requests/turns.test.ts"],
   },
+  {
+    name: "ended-sessions-push-out-living-ones",
+    rule: "3, the end of a session: ended sessions go first",
+    changes: [{ file: "server/service/client-table.ts", find: "if (ends) this.#store.end(own);", replace: "" }],
+    suite: "unit",
+    tests: ["test/unit/service/giving-way.test.ts"],
+  },
+  {
+    name: "finished-clients-push-out-living-ones",
+    rule: "3, the end of a session: finished clients give way first",
+    changes: [
+      {
+        file: "server/service/client-store.ts",
+        find: "this.#finished.first ?? this.#byUse.first",
+        replace: "this.#byUse.first",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/service/giving-way.test.ts"],
+  },
+  {
+    name: "ends-forgotten-at-a-restart",
+    rule: "3, the end of a session: a restart changes nothing",
+    changes: [
+      {
+        file: "server/service/client-store.ts",
+        find: "if (session.lastInstance === ENDED) this.#countEnded(session);",
+        replace: "",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/service/giving-way.test.ts", "test/unit/service/exactly-once.property.test.ts"],
+  },
+  {
+    name: "sessions-end-below-level-6",
+    rule: "3, the end of a session: from level 6 on",
+    changes: [{ file: "server/service/client-table.ts", find: "this.#level() < HARDENING_LEVEL", replace: "false" }],
+    suite: "unit",
+    tests: ["test/unit/service/giving-way.test.ts"],
+  },
 ];

@@ -32,7 +32,7 @@ class Replying {
     this.connection = new TestConnection(client.id);
     const identity = identityOf(id);
     this.authenticity = new Authenticity({ crypto: nodeCrypto, cluster, self: id, identity, known: EVERYBODY_KNOWN });
-    this.authenticity.learn(client.id, client.keys);
+    this.authenticity.keysOf(client.id, client.keys);
     const applied = { instance: 0, digest: cluster.genesis, timestampMs: 0 };
     const hooks = { leaves: (reply: OrderedReply) => !this.withholds(reply) };
     this.replies = new Replies(

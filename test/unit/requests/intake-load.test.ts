@@ -181,7 +181,7 @@ class Bench {
 
   receive(client: Client, request: Request, signed = false): void {
     // As its AUTH has taught this replica.
-    this.authenticity.learn(client.client, client.credentials.publicKeys);
+    this.authenticity.keysOf(client.client, client.credentials.publicKeys);
     this.intake.receive(client, client.envelope(request, signed), request.bytes);
     expect(client.closed).toBeNull();
   }

@@ -65,7 +65,7 @@ class Harness {
 
   /** A client whose AUTH was seen, as of every connection. */
   connect(client: TestClient): TestConnection {
-    this.authenticity.learn(client.id, client.keys);
+    this.authenticity.keysOf(client.id, client.keys);
     return new TestConnection(client.id);
   }
 

@@ -124,7 +124,7 @@ describe("the intake", () => {
 
   test("hands over what is authentic, and ends the connection of whatever is not", () => {
     const { authenticity } = intakeOf();
-    authenticity.learn(client.id, client.keys);
+    authenticity.keysOf(client.id, client.keys);
     expect(judge(connection, client.send(), "authentic")).toBe(true);
     expect(submitted).toEqual(["1.1"]);
     for (const [proof, code] of [
@@ -145,7 +145,7 @@ describe("the intake", () => {
 
   test("advice comes before blame: an old view, MACs where a signature is due, a replica that stops", () => {
     const { authenticity } = intakeOf();
-    authenticity.learn(client.id, client.keys);
+    authenticity.keysOf(client.id, client.keys);
     expect(judge(connection, client.send({ view: 7 }), "unproven")).toBe(true);
     authenticity.demandSignatures(client.id);
     expect(judge(connection, client.send(), "unproven")).toBe(true);
@@ -175,7 +175,7 @@ describe("the intake", () => {
 
   test("who lost his rights hears so, or what was executed before, if the application lets that go", () => {
     const { authenticity } = intakeOf();
-    authenticity.learn(client.id, client.keys);
+    authenticity.keysOf(client.id, client.keys);
     permitted = false;
     judge(connection, client.send(), "authentic");
     executed = true;
@@ -188,7 +188,7 @@ describe("the intake", () => {
 
   test("reads that were in the stage while others were taken wait within the bound of their client (section 8)", () => {
     const { intake, authenticity } = intakeOf();
-    authenticity.learn(client.id, client.keys);
+    authenticity.keysOf(client.id, client.keys);
     for (let count = 0; count < 5_000 && intake.counts.busy < 3; count++) {
       judge(connection, client.send({ fields: { kind: "unordered" } }), "authentic");
     }
@@ -197,7 +197,7 @@ describe("the intake", () => {
 
   test("MACs never stand in for a signature that the cluster demands", () => {
     const { authenticity } = intakeOf({ ...cluster, signedRequests: true });
-    authenticity.learn(client.id, client.keys);
+    authenticity.keysOf(client.id, client.keys);
     judge(connection, client.send(), "authentic");
     expect(answers(client, connection)).toEqual(["1 MUST_SIGN"]);
     expect(submitted).toEqual([]);
@@ -205,7 +205,7 @@ describe("the intake", () => {
 
   test("without room in its stage it says BUSY, to the client's own requests only (section 8)", () => {
     const { intake, authenticity } = intakeOf();
-    authenticity.learn(client.id, client.keys);
+    authenticity.keysOf(client.id, client.keys);
     roomInStage = false;
     const { envelope, request } = client.send();
     intake.receive(connection, envelope, request);
@@ -225,7 +225,7 @@ describe("the intake", () => {
   test("replies of a batch: those of one connection in one go and in their order, the rest at once", () => {
     const { intake, authenticity } = intakeOf();
     const other = new TestClient("another client");
-    for (const each of [client, other]) authenticity.learn(each.id, each.keys);
+    for (const each of [client, other]) authenticity.keysOf(each.id, each.keys);
     const apart = new TestConnection(other.id);
     const groups: string[][] = [];
     const corked: ClientConnection = {

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
 import { type Command, encodeCommand } from "../../../protocol/commands.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { Request } from "../../../protocol/request.ts";
+import { type Request, SESSION_END } from "../../../protocol/request.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { searched } from "../../long.ts";
 import { ALICE, Bench, BOB, CAROL, dump, request, resolutionOf, resolve } from "./fixtures.ts";
@@ -33,7 +33,7 @@ const limits = {
   regularIdleMsMax: 8,
 };
 /** By level. */
-const MAX_CLIENTS = [2, 4] as const;
+const MAX_CLIENTS = { 0: 2, 1: 4, 6: 4 } as const;
 const LEVELS = [0, 1] as const;
 const DAVE = nodeCrypto.sha256(utf8("dave"));
 const ERIN = nodeCrypto.sha256(utf8("erin"));
@@ -73,6 +73,7 @@ const specOf = fc.record({
   ackedBelow: fc.constantFrom(0, 0, 0, 0, 1, 2, 3, 4),
   deadlineInMs: fc.constantFrom(null, null, null, null, null, null, null, null, null, -1, 0, 1),
   commands: fc.array(commandOf.map(encodeCommand), { minLength: 1, maxLength: 3 }),
+  ends: fc.constantFrom(false, false, true),
   resolves: fc.oneof(
     { weight: 5, arbitrary: fc.constant(null) },
     {
@@ -105,6 +106,7 @@ function built(spec: Spec, now: number, level: number): Request {
     ackedBelow: Math.min(spec.ackedBelow, spec.sequence),
     deadlineMs: spec.deadlineInMs === null ? 0 : now + spec.deadlineInMs,
   };
+  if (spec.ends && level >= 6) return resolve({ session: fields.session, sequence: SESSION_END }, fields);
   if (spec.resolves === null) return request({ ...fields, commands: spec.commands });
   return resolve({ session: numberOf(spec.resolves.slot), sequence: spec.resolves.sequence }, fields);
 }
@@ -134,7 +136,7 @@ function shape(reply: OrderedReply | ModelAnswer | null): unknown {
   return { status: reply.status, instance: reply.instance, result };
 }
 
-function newBench(level: 0 | 1): Bench {
+function newBench(level: 0 | 1 | 6): Bench {
   const store = new Map(level === 0 ? [] : [["mlevel", Uint8Array.of(0, 0, 0, level)]]);
   return new Bench({ maxClients: MAX_CLIENTS[level], limits, store });
 }
@@ -181,23 +183,33 @@ test.each(LEVELS)("every answer, lookup and restart as the model has it, at leve
   for (const rule of rules.split(" ")) expect([rule, (seen.get(rule) ?? 0) > 3]).toEqual([rule, true]);
 });
 
-test.each(LEVELS)("the stored state is a function of the history, wherever groups were cut, at level %i", (level) => {
-  fc.assert(
-    fc.property(scripts, (script) => {
-      const steady = newBench(level);
-      const cut = newBench(level);
-      for (const { now, requests, afterwards } of batchesOf(script, level)) {
-        expect(cut.batch(requests, now).map(shape)).toEqual(steady.batch(requests, now).map(shape));
-        if (afterwards === "write" || afterwards === "take") cut.write();
-        if (afterwards === "restart") cut.restart();
-      }
-      steady.write();
-      cut.write();
-      expect(dump(cut.store)).toEqual(dump(steady.store));
-    }),
-    { numRuns: searched(300) },
-  );
-});
+test.each([...LEVELS, 6] as const)(
+  "the stored state is a function of the history, wherever groups were cut, at level %i",
+  (level) => {
+    fc.assert(
+      fc.property(scripts, (script) => {
+        const steady = newBench(level);
+        const cut = newBench(level);
+        const executedIn = new Map<string, number>();
+        for (const { now, requests, afterwards } of batchesOf(script, level)) {
+          const replies = steady.batch(requests, now);
+          expect(cut.batch(requests, now).map(shape)).toEqual(replies.map(shape));
+          for (const { request: one, status, instance } of replies) {
+            if (one.kind !== "ordered" || status !== "OK") continue;
+            expect(instance).toBe(executedIn.get(one.key) ?? instance);
+            executedIn.set(one.key, instance);
+          }
+          if (afterwards === "write" || afterwards === "take") cut.write();
+          if (afterwards === "restart") cut.restart();
+        }
+        steady.write();
+        cut.write();
+        expect(dump(cut.store)).toEqual(dump(steady.store));
+      }),
+      { numRuns: searched(300) },
+    );
+  },
+);
 
 test("level 1: nothing is executed twice, and a new client whose clock is right is always served", () => {
   fc.assert(

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { type Digest, latin1, utf8 } from "../../../protocol/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { SESSION_END } from "../../../protocol/request.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { ALICE, Bench, type BenchOptions, BOB, dump, request, resolutionOf, resolve } from "./fixtures.ts";
 
@@ -198,5 +199,51 @@ describe("3: clients that give way", () => {
     bench.write();
     const clients = dump(bench.store).filter((line) => line.startsWith("63") && line.indexOf("=") === 66);
     expect(clients).toHaveLength(3 + 5);
+  });
+});
+
+describe("3: sessions that have ended", () => {
+  const living = START_MS * 1000;
+  const end = (client: Digest, session: number) =>
+    resolve({ session, sequence: SESSION_END }, { client, session, sequence: 2, ackedBelow: 2 });
+
+  /** Programs that write once and close, with a restart of the replica now and then. */
+  function visit(bench: Bench, count: number, clientOf: (at: number) => Digest): void {
+    for (let at = 1; at <= count; at++) {
+      const [client, session] = [clientOf(at), (START_MS + at) * 1000];
+      expect(bench.one(request({ client, session }), START_MS + at).status).toBe("OK");
+      bench.one(end(client, session));
+      if (at % 7 === 0) bench.restart();
+    }
+  }
+
+  const others = [stranger(), stranger()];
+  test.each([
+    ["sessions of its client", { sessionsMax: 4 }, () => ALICE],
+    ["records of its client", { clientRecordsMax: 6 }, () => ALICE],
+    ["clients", {}, stranger],
+    ["records of all clients", { recordsMax: 6, lightRecordsMax: 1 }, (at: number) => others[at % 2] as Digest],
+  ])("leave a living session its reply when there are too many %s", (_, limits, clientOf) => {
+    for (const level of [5, 6]) {
+      const bench = benchAt(level, { limits });
+      const first = bench.one(request({ session: living }), START_MS);
+      visit(bench, 30, clientOf);
+      const again = bench.one(request({ session: living }));
+      expect([level, again.status === "OK" && again.instance === first.instance]).toEqual([level, level === 6]);
+    }
+  });
+
+  test("execute nothing again, and do not expire a session that has not written yet", () => {
+    const bench = benchAt(6);
+    visit(bench, 3, () => ALICE);
+    expect(bench.one(request({ session: living + 1000 })).status).toBe("ACKED");
+    expect(bench.one(request({ session: living })).status).toBe("OK");
+  });
+
+  test("only a session can end itself, and below level 6 none can", () => {
+    const bench = benchAt(6);
+    const foreign = resolve({ session: living, sequence: SESSION_END }, { session: living + 1 });
+    expect(reasonOf(bench.one(foreign, START_MS))).toBe("REFUSED INVALID_ARGUMENT");
+    expect(reasonOf(benchAt(5).one(end(ALICE, living), START_MS))).toBe("REFUSED INVALID_ARGUMENT");
   });
 });

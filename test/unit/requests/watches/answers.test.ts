@@ -34,7 +34,7 @@ class Replica {
       identity: identityOf(SELF),
       known: EVERYBODY_KNOWN,
     });
-    authenticity.learn(this.client.id, this.client.keys);
+    authenticity.keysOf(this.client.id, this.client.keys);
     const executor = new Executor({
       ...foundingOf(cluster),
       crypto: nodeCrypto,

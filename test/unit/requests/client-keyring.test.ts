@@ -1,0 +1,28 @@
+import { expect, test } from "vitest";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { clientIdOf, publicKeysFrom } from "../../../protocol/identity.ts";
+import { ClientKeyring } from "../../../server/requests/client-keyring.ts";
+
+test("the keys of a client stay while it is connected, however many others come", () => {
+  const crypto: Crypto = { ...nodeCrypto, agree: () => new Uint8Array(32).fill(1) };
+  const keyring = new ClientKeyring({
+    crypto,
+    cluster: crypto.sha256(Uint8Array.of(1)),
+    mine: { boxSecret: new Uint8Array(32) },
+  });
+  let count = 0;
+  const connect = (id: number) => {
+    const keys = new Uint8Array(64);
+    new DataView(keys.buffer).setUint32(0, ++count);
+    const connection = { id, client: clientIdOf(crypto, publicKeysFrom(keys)) };
+    keyring.connected(connection, keys);
+    return { connection, keys };
+  };
+  const [living, gone] = [connect(1), connect(2)];
+  keyring.connected({ ...living.connection, id: 3 }, living.keys);
+  for (const { connection } of [living, gone]) keyring.closed(connection);
+  for (let id = 10; id < 20_020; id++) keyring.closed(connect(id).connection);
+  expect(keyring.keysOf(living.connection.client, null)).not.toBeNull();
+  expect(keyring.keysOf(gone.connection.client, null)).toBeNull();
+});
