@@ -112,6 +112,7 @@ const statusSchema = z.object({
       low: z.boolean().optional(),
       stagingBytes: count.optional(),
       asideBytes: count.optional(),
+      freeableBytes: count.optional(),
     })
     .optional(),
 });

@@ -79,6 +79,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   const below = [
     ...turnLines(cluster),
     ...historyLines(cluster),
+    ...diskLines(cluster),
     ...recoveryLines(cluster),
     ...alarmLines(cluster, nowMs),
   ].map((line) => `${line}\n`);
@@ -134,6 +135,24 @@ function historyLines({ replicas }: ClusterStatus): string[] {
   const { oldest, changes, bytes, most } = newest.history;
   const limits = `${most.seconds} seconds, ${most.changes} changes, ${formatBytes(most.bytes)}`;
   return [`history from revision ${oldest} on: ${changes} changes, ${formatBytes(bytes)} (limits: ${limits})`];
+}
+
+/** A line about the replica that uses the most disk space. */
+function diskLines({ replicas }: ClusterStatus): string[] {
+  const measured = replicas.flatMap(({ replica, status }) =>
+    status?.disk ? [{ replica, status, disk: status.disk }] : [],
+  );
+  const [largest] = measured.sort((a, b) => bytesOnDisk(b.disk) - bytesOnDisk(a.disk));
+  if (!largest) return [];
+  const { replica, status, disk } = largest;
+  const { freeableBytes, asideBytes = 0 } = disk;
+  const parts = [`disk: up to ${formatBytes(bytesOnDisk(disk))} (replica ${replica})`];
+  if (freeableBytes !== undefined) {
+    const how = status.history && freeableBytes > 0 ? " with kv compact" : "";
+    parts.push(`about ${formatBytes(freeableBytes)} can be freed${how}`);
+  }
+  if (asideBytes > 0) parts.push(`${formatBytes(asideBytes)} are old stores in aside/, which you may delete`);
+  return [parts.join("; ")];
 }
 
 /**

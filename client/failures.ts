@@ -91,7 +91,7 @@ export function endedWith(status: EndStatus): QuorateError {
 /** Advice for the user, by the reason of the refusal. Other reasons have no advice. */
 const ADVICE: Readonly<Record<string, string>> = {
   STORAGE_FULL:
-    "the replicas' disks are nearly full; make room on them, or delete keys and then the history (kv compact)",
+    'the replicas\' disks are nearly full; make room on them or, unless kv status says "disk full", delete keys and then the history (kv compact)',
   MEMORY_FULL:
     "the replicas' memory is nearly full and takes no new keys; delete keys and then the history (kv compact), or give the replicas more memory",
 };

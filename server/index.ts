@@ -46,6 +46,7 @@ export type {
   Resource,
   Service,
   ServiceFactory,
+  ServiceSpaceUse,
   ServiceState,
 } from "./service/contract.ts";
 export { KvService, kvService } from "./service/kv-service.ts";

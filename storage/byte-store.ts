@@ -68,6 +68,8 @@ export interface ByteStore {
    * cannot destroy the data. Also frees the disk space of deleted entries in the range. Reads and writes can continue at the same time.
    */
   compact(range: KeyRange): Promise<void>;
+  /** Frees the disk space of everything that was deleted or replaced, except what a snapshot holds. It ends early if the store is closed. */
+  shrink(): Promise<void>;
   /** Returns the size of the store on disk. */
   sizeBytes(): Promise<number>;
   /**
@@ -89,7 +91,9 @@ export interface ReadLimits {
  * during a write, LevelDB keeps older versions of keys for this iterator. A later read may then find such an older version before the
  * newest one (docs/decisions/050).
  */
-export interface BareStore extends Omit<ByteStore, "chunks"> {
+export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
+  /** Rewrites one value file with much unused space. Returns false if there is none, or no room. It counts as a write. */
+  rewriteSparse(): Promise<boolean>;
   /** Returns the first entries of a range. The result is empty only if the range has no entries. @throws QuorateError */
   read(range: KeyRange, limits: ReadLimits): Promise<readonly Entry[]>;
 }

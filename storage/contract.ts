@@ -122,6 +122,8 @@ export interface Journal {
   readonly last: number;
   /** The approximate size of all instance records. */
   readonly logBytes: number;
+  /** Returns the lowest instance from which on the records have at most this size, but no instance above `last`. */
+  tailFrom(bytesMax: number): number;
   /**
    * Writes records. The promise resolves when they are on disk. Records are written in the order of the calls, and several waiting calls
    * share one synced write. After one failure, every later call is refused with STORAGE_FAILED, because an fsync must not be tried again.
@@ -286,6 +288,8 @@ export interface Storage {
   /** Reads the note of `setHistoryAside` from disk. Returns null if there is none. */
   keptHistory(): Promise<KeptHistory | null>;
   diskUse(): Promise<DiskUse>;
+  /** Frees the disk space of deleted entries and records, except what an open snapshot holds. Reads and writes continue. */
+  shrink(): Promise<void>;
   /**
    * Checks whether the files of a store were deleted or moved: first those of the journal, then those of the state. Returns the name of the
    * first store without its files, or null if both stores are in place. The promise never rejects.

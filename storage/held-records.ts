@@ -56,6 +56,12 @@ export class HeldRecords {
     return at < 0 || below <= this.first ? 0 : this.#base + 1 + at;
   }
 
+  tailFrom(bytesMax: number): number {
+    let at = 0;
+    for (let bytes = this.#bytes; bytes > bytesMax; at++) bytes -= this.#sizes[at] as number;
+    return this.first + at;
+  }
+
   dropBelow(instance: number): void {
     const dropped = instance - this.first;
     assert(dropped >= 0 && dropped <= this.#count, "only held records are dropped");

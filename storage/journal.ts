@@ -248,6 +248,10 @@ export class StoredJournal implements Journal {
     return this.#held.bytes;
   }
 
+  tailFrom(bytesMax: number): number {
+    return Math.min(this.#held.tailFrom(bytesMax), this.#last);
+  }
+
   append(records: readonly JournalRecord[]): Promise<void> {
     for (const record of records) {
       if (record.type !== "instance") continue;

@@ -52,6 +52,16 @@ export function memtableBytes(replica: number): number {
 const SLICE_CHANGES = 256;
 const DELETION = 1 / 4;
 
+const SLICE_TABLES = 32;
+
+/** Returns the first key of each table in LevelDB's list of tables. A key with a quote or a backslash may be wrong, which does no harm. */
+function firstKeysIn(list: string): Buffer[] {
+  const byteOf = (_: string, digits: string): string => String.fromCharCode(Number.parseInt(digits, 16));
+  return [...list.matchAll(/^ \d+:\d+\['(.*?)' @/gm)].map(([, key = ""]) =>
+    Buffer.from(key.replace(/\\x([0-9a-f]{2})/g, byteOf), "latin1"),
+  );
+}
+
 /** With the encodings in the options, `level` does not make a copy of them for each write. */
 const SYNCED = { sync: true, keyEncoding: "buffer", valueEncoding: "buffer" } as const;
 
@@ -97,7 +107,7 @@ async function addTo(batch: WriteBatch, changes: Iterable<PlainChange>): Promise
   }
 }
 
-export class LevelStore implements Omit<BareStore, "write"> {
+export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   readonly #name: StoreName;
   readonly #path: string;
   readonly #level: ClassicLevel<Buffer, Buffer>;
@@ -196,9 +206,17 @@ export class LevelStore implements Omit<BareStore, "write"> {
     }
   }
 
+  /** LevelDB cannot be closed during a compaction, so a large range is compacted in slices. */
   async compact({ from, to }: KeyRange): Promise<void> {
     try {
-      await this.#level.compactRange(from as Buffer, to as Buffer);
+      const inside = (key: Buffer): boolean => key.compare(from) > 0 && key.compare(to) < 0;
+      const starts = firstKeysIn(this.#level.getProperty("leveldb.sstables")).filter(inside).sort(Buffer.compare);
+      let start = from;
+      for (const end of [...starts.filter((_, at) => at % SLICE_TABLES === SLICE_TABLES - 1), to]) {
+        await this.#level.compactRange(start as Buffer, end as Buffer);
+        if (this.#level.status !== "open") return;
+        start = end;
+      }
     } catch (cause) {
       throw this.#error("could not be written", cause);
     }

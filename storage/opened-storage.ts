@@ -119,6 +119,11 @@ export class OpenedStorage implements Storage {
     return { journalBytes, stateBytes, stagingBytes, asideBytes };
   }
 
+  async shrink(): Promise<void> {
+    await this.#stores.journal.shrink();
+    await this.#stores.state.shrink();
+  }
+
   async lost(): Promise<"journal" | "state" | null> {
     const { journal, state } = this.#stores;
     if (!(await journal.present())) return "journal";

@@ -10,11 +10,14 @@ import type { BareStore, ByteSnapshot, ByteStore, Change, Entry, KeyRange } from
 /** A long range is read in pieces, so that writes need not wait for the whole range. This is the size of one piece. */
 const PIECE = { entries: 4_096, bytes: 1024 * 1024 } as const;
 const ZERO = Buffer.from([0]);
+const EVERYTHING: KeyRange = { from: ZERO, to: Buffer.from([0xff, 0xff]) };
 
 export class QuietStore implements ByteStore {
   readonly #store: BareStore;
   /** Settles when the last requested read or write ends. Null if none is waiting or running. */
   #last: Promise<void> | null = null;
+  #rewriting: Promise<boolean> | null = null;
+  #closed = false;
 
   constructor(store: BareStore) {
     this.#store = store;
@@ -58,6 +61,14 @@ export class QuietStore implements ByteStore {
     return this.#store.compact(range);
   }
 
+  async shrink(): Promise<void> {
+    while (!this.#closed) {
+      this.#rewriting = this.#inTurn(() => this.#store.rewriteSparse());
+      if (!(await this.#rewriting)) break;
+    }
+    if (!this.#closed) await this.#store.compact(EVERYTHING);
+  }
+
   sizeBytes(): Promise<number> {
     return this.#store.sizeBytes();
   }
@@ -66,7 +77,9 @@ export class QuietStore implements ByteStore {
     return this.#store.present();
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
+    this.#closed = true;
+    if (this.#rewriting) await this.#rewriting.catch(() => undefined);
     return this.#store.close();
   }
 

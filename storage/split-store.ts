@@ -35,6 +35,8 @@ import { type Pointer, type ValueDirectory, ValueFiles, ValueReader, valueFileNa
 import { NODE_SYSTEM, type ValueSystem } from "./value-system.ts";
 
 const FILE_BYTES = 32 * 1024 * 1024;
+/** A file is *sparse* if less than this share of it is in use. */
+const SPARSE_SHARE = 7 / 8;
 
 /** The key of a pointer is this byte, followed by the key of its value. No other key begins with this byte. */
 const POINTER_KIND = 0xff;
@@ -48,7 +50,7 @@ const IN_A_FILE = Buffer.alloc(0);
 type LargeChanges = Map<string, LargeValue | null>;
 
 /** LevelDB, or what the simulator has in its place. */
-export type Tables = Pick<LevelStore, keyof BareStore>;
+export type Tables = Pick<LevelStore, Exclude<keyof BareStore, "rewriteSparse">>;
 
 export class SplitStore implements BareStore {
   readonly #name: StoreName;
@@ -164,6 +166,16 @@ export class SplitStore implements BareStore {
     for (let file = this.#wasteful(); file !== null && (await this.#files.hasRoom()); file = this.#wasteful()) {
       await this.#rewrite(file);
     }
+  }
+
+  async rewriteSparse(): Promise<boolean> {
+    const [file] =
+      [...this.#used].find(([number, { bytes }]) => bytes < SPARSE_SHARE * (this.#files.sizes.get(number) ?? 0)) ?? [];
+    if (file === undefined || !(await this.#files.hasRoom())) return false;
+    if (file === this.#files.growing) await this.#files.end();
+    await this.#rewrite(file);
+    await this.#files.removed();
+    return true;
   }
 
   compact(range: KeyRange): Promise<void> {

@@ -178,11 +178,11 @@ export class ValueFiles {
         this.#sizes.set(file, end);
         await writeAll(handle, parts, { begin, end });
         await handle.sync();
-        if (end >= this.#fileBytes) await this.#end();
+        if (end >= this.#fileBytes) await this.end();
       }
       return pointers;
     } catch (cause) {
-      await this.#end().catch(() => undefined);
+      await this.end().catch(() => undefined);
       throw this.#error("could not be written", cause);
     }
   }
@@ -195,7 +195,7 @@ export class ValueFiles {
 
   /** Deletes a file in the background, because this can take long. If it fails, the next open finds the file again. */
   remove(file: number): void {
-    const ended = file === this.growing ? this.#end().catch(() => undefined) : null;
+    const ended = file === this.growing ? this.end().catch(() => undefined) : null;
     this.#sizes.delete(file);
     this.#removed = Promise.all([this.#removed, ended])
       .then(() => this.#system.remove(join(this.#path, valueFileName(file))))
@@ -232,7 +232,7 @@ export class ValueFiles {
   }
 
   async close(): Promise<void> {
-    await this.#end();
+    await this.end();
     await this.#removed;
   }
 
@@ -245,7 +245,8 @@ export class ValueFiles {
     return handle;
   }
 
-  async #end(): Promise<void> {
+  /** Later values go into a new file. */
+  async end(): Promise<void> {
     const handle = this.#handle;
     this.#handle = null;
     await handle?.close();

@@ -120,27 +120,31 @@ export function countCommand(io: Io): Command {
 export function compactCommand(io: Io): Command {
   return new Command("compact")
     .description("forget the history before a revision (needs all rights)")
-    .addArgument(new Argument("<revision>", "the oldest revision that can be read afterwards").argParser(parseRevision))
+    .addArgument(
+      new Argument("[revision]", "the oldest revision that can be read afterwards (default: the newest)").argParser(
+        parseRevision,
+      ),
+    )
     .addHelpText(
       "after",
       helpTail({
         notes:
           "The cluster also forgets old history by itself: see kv retention. Nothing that is in the store at REVISION or later is lost.\n" +
-          "Changes stay readable until they are 30 seconds old, so that a running watch does not miss one.\n" +
+          "Changes stay readable until they are 30 seconds old, so that a running watch does not miss one. Then the disks shrink.\n" +
           "Exit code 4 if the history before a later revision is forgotten already.",
         json: '{"oldest":"12"}',
-        examples: ["kv compact 12"],
+        examples: ["kv compact 12", "kv compact"],
       }),
     )
-    .action(async (revision: bigint, _options: object, command: Command) => {
+    .action(async (revision: bigint | undefined, _options: object, command: Command) => {
       const globals = globalsOf(command);
-      const oldest = await withKv(globals, io, (kv) =>
-        settledWrite(kv, kv.compact(revision), (result) => {
+      const oldest = await withKv(globals, io, async (kv) =>
+        settledWrite(kv, kv.compact(revision ?? (await kv.historyState()).revision), (result) => {
           if (result.type !== "compacted") throw refusal(result);
           return BigInt(result.oldest);
         }),
       );
-      if (oldest > revision) {
+      if (revision !== undefined && oldest > revision) {
         const message = `the history before revision ${oldest} is forgotten already, so revision ${revision} has none left`;
         throw new QuorateError("COMPACTED", message, { oldest });
       }

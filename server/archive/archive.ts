@@ -19,6 +19,7 @@ import type { SnapshotSource } from "../snapshot/access.ts";
 import { type CheckpointStatus, Checkpoints } from "./checkpoints.ts";
 import { ImageServer } from "./image-server.ts";
 import { LogServer, type LogServerPort } from "./log-server.ts";
+import { Reclaim } from "./reclaim.ts";
 import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
 
@@ -38,7 +39,7 @@ export interface ArchiveParts {
   readonly self: ReplicaId;
   readonly signer: Signer;
   readonly storage: Storage;
-  readonly executor: Pick<Executor, "applied">;
+  readonly executor: Pick<Executor, "applied" | "space">;
   readonly checkpointPeriod: number;
   readonly settledFrom: number;
   readonly clock: Clock;
@@ -78,6 +79,7 @@ export interface ArchiveStatus {
 
 export class Archive {
   readonly log: LogServer;
+  readonly reclaim: Reclaim;
   readonly #parts: ArchiveParts;
   readonly #replica: ArchivingReplica;
   readonly #checkpoints: Checkpoints;
@@ -85,6 +87,7 @@ export class Archive {
   readonly #roots: Roots;
   readonly #scrub: Scrub;
   #busyUntilUs = 0;
+  #closed = false;
 
   constructor(parts: ArchiveParts, replica: ArchivingReplica) {
     this.#parts = parts;
@@ -137,6 +140,7 @@ export class Archive {
         failed,
       },
     });
+    this.reclaim = new Reclaim({ storage, checkpoints: this.#checkpoints, executor, clock });
     this.#images = new ImageServer({ images: this.#checkpoints.images, clock, port: serving });
     this.#scrub = new Scrub({
       crypto,
@@ -153,8 +157,17 @@ export class Archive {
     this.#scrub.start();
   }
 
+  /** Gives disk space back if that is due. Call it once a second. */
+  lookAtSpace(diskLow: boolean): void {
+    if (this.#closed) return;
+    this.reclaim.look(diskLow).catch((error: unknown) => {
+      if (!this.#closed) this.#replica.failed(error);
+    });
+  }
+
   /** Call this before the storage closes. */
   close(): void {
+    this.#closed = true;
     this.#scrub.stop();
     this.#images.close();
     this.#checkpoints.close();

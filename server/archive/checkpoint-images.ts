@@ -125,6 +125,11 @@ export class HeldImages {
     this.#dropUnpinned();
   }
 
+  /** Drops the newest checkpoint, unless another replica may be fetching it or an older one. */
+  release(): void {
+    if (this.#held.every((held) => held.pinnedUntilUs <= this.#clock.nowUs())) this.close();
+  }
+
   close(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = null;

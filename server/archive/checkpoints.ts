@@ -5,7 +5,7 @@
  * A checkpoint begins with a snapshot of the state after exactly one instance. For this, the group of changes that is written to disk ends
  * with that instance. The image of the snapshot is computed in the background, one image at a time. When the image is complete, the replica
  * signs, stores and announces its root, and deletes old parts of the log. The log always contains all instances after the second-newest
- * completed checkpoint, and after every checkpoint that another replica is still fetching.
+ * completed checkpoint, unless `renew` has shortened it, and after every checkpoint that this replica offers.
  */
 import { type Digest, hex } from "../../protocol/bytes.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
@@ -101,7 +101,9 @@ export class Checkpoints {
   #requestedUs = Number.NEGATIVE_INFINITY;
   #forLogUs = Number.NEGATIVE_INFINITY;
   #lastTookUs = 0;
-  #truncating = false;
+  #truncating: Promise<void> | null = null;
+  /** `renew` has given up the log below this instance. */
+  #unneededBelow = 0;
   #closed = false;
 
   /** Reads the stored roots, which this replica computed before it was started. @throws QuorateError STORAGE_DAMAGED */
@@ -151,6 +153,22 @@ export class Checkpoints {
     const spacingUs = Math.max(REQUEST_SPACING_US, REQUEST_SPACING_FACTOR * this.#lastTookUs);
     if (newest && clock.nowUs() < this.#requestedUs + spacingUs) return;
     if (this.#take("requested")) this.#requestedUs = clock.nowUs();
+  }
+
+  /**
+   * Gives up the log below `keptFrom` and the newest checkpoint, which holds on to the files of an old state. Then waits for `meanwhile`, and
+   * takes a new checkpoint. Returns false if none could begin. Call it only while no checkpoint is being computed.
+   */
+  async renew(keptFrom: number, meanwhile: () => Promise<void>): Promise<boolean> {
+    this.#unneededBelow = Math.min(keptFrom, this.#parts.state.applied.instance);
+    this.images.release();
+    this.#truncate();
+    while (this.#truncating) await this.#truncating;
+    if (this.#closed) return false;
+    await meanwhile();
+    this.images.release();
+    this.#startDue = !this.#take("requested");
+    return !this.#startDue;
   }
 
   /** Returns the checkpoints that other replicas can fetch, newest first. */
@@ -270,12 +288,17 @@ export class Checkpoints {
     const { journal } = this.#parts;
     if (this.#closed || this.#truncating) return;
     const to = this.#truncatableTo();
-    if (to === null || to <= journal.base.instance + 1) return;
-    this.#truncating = true;
-    journal.truncate(Math.min(to, journal.base.instance + 1 + TRUNCATED_AT_ONCE_MAX)).then(() => {
-      this.#truncating = false;
-      this.#truncate();
-    }, this.#failed);
+    if (to <= journal.base.instance + 1) return;
+    this.#truncating = journal.truncate(Math.min(to, journal.base.instance + 1 + TRUNCATED_AT_ONCE_MAX)).then(
+      () => {
+        this.#truncating = null;
+        this.#truncate();
+      },
+      (error: unknown) => {
+        this.#truncating = null;
+        this.#failed(error);
+      },
+    );
   }
 
   readonly #failed = (error: unknown): void => {
@@ -283,14 +306,15 @@ export class Checkpoints {
   };
 
   /**
-   * Returns the oldest instance that must stay in the log, or null if nothing may be removed. The result is never above the last instance
+   * Returns the oldest instance that must stay in the log. The result is never above the last instance
    * whose changes are in the state on disk, because a restart executes the later instances from the log.
    */
-  #truncatableTo(): number | null {
+  #truncatableTo(): number {
     const { journal, state } = this.#parts;
     const tooLong = journal.logBytes > LOG_BYTES_MAX;
-    const neededFrom = logNeededFrom(this.#roots, (kind) => kind === "checkpoint" || (tooLong && kind === "requested"));
-    if (neededFrom === null) return null;
+    const scheduled = logNeededFrom(this.#roots, (kind) => kind === "checkpoint" || (tooLong && kind === "requested"));
+    const offeredFrom = (this.images.newest?.instance ?? Number.POSITIVE_INFINITY) + 1;
+    const neededFrom = Math.max(scheduled ?? 0, Math.min(this.#unneededBelow, offeredFrom));
     const pinned = journal.logBytes > PINNED_LOG_BYTES_MAX ? null : this.images.oldestPinned;
     return Math.min(neededFrom, state.applied.instance, journal.last, pinned ? pinned.instance + 1 : neededFrom);
   }

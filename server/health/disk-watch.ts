@@ -9,7 +9,8 @@ import type { DriverLogger } from "../ports/logger.ts";
 /** How often a replica with a full disk checks whether there is free space again. */
 export const ROOM_INTERVAL_US = 1_000_000;
 
-const LOW = "less free disk than diskReserveBytes: commands that add to the state are refused with STORAGE_FULL";
+const LOW =
+  "less free disk than diskReserveBytes: commands that add to the state are refused with STORAGE_FULL; make room on the disk, or delete keys and then the history (kv compact)";
 
 export class DiskWatch {
   readonly #clock: Clock;
@@ -34,7 +35,12 @@ export class DiskWatch {
   }
 
   alarm(full: boolean): Alarm | null {
-    if (full) return { code: "DISK_FULL", detail: "nothing is acknowledged", sinceMs: this.#fullSinceMs };
+    if (full)
+      return {
+        code: "DISK_FULL",
+        detail: "nothing is acknowledged, not even a deletion; make 64 MiB of room on the disk",
+        sinceMs: this.#fullSinceMs,
+      };
     return this.#lowSinceMs === null ? null : { code: "DISK_LOW", detail: LOW, sinceMs: this.#lowSinceMs };
   }
 

@@ -75,6 +75,7 @@ export class Monitor {
     this.#voting.look({ state: stateOf(stage), nowMs: performance.now(), wallMs });
     this.#clocks.look(replica?.core.time ?? null, wallMs);
     this.#catchingUp.look(replica ? recovery : null);
+    replica?.archive.lookAtSpace(this.#host.diskLow);
     void this.#lookAtStores();
   }
 

@@ -6,6 +6,7 @@ import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
 import { readyText } from "../../protocol/member-file.ts";
 import { readyStatement } from "../../protocol/reconfiguration.ts";
 import { memberOf, type View } from "../../protocol/view.ts";
+import type { DiskUse } from "../../storage/contract.ts";
 import type { ServerConfig } from "../config.ts";
 import type {
   AdminRoutes,
@@ -260,6 +261,13 @@ export class Health implements AdminRoutes {
     return [...host.alarms, ...monitor.alarms, ...alarming.flatMap(({ alarm }) => alarm ?? [])];
   }
 
+  async #disk(): Promise<DiskUse & { readonly freeableBytes: number; readonly low: boolean }> {
+    const { host } = this.#parts;
+    const use = await host.diskUse();
+    const freeableBytes = this.#running?.replica.archive.reclaim.freeable(use.journalBytes + use.stateBytes) ?? 0;
+    return { ...use, freeableBytes, low: host.diskLow };
+  }
+
   async status(): Promise<ReplicaStatus> {
     const { config, host, version, heap } = this.#parts;
     const { n, f, quorum, mode, faultModel, rotation, id: view } = this.#view;
@@ -285,7 +293,7 @@ export class Health implements AdminRoutes {
       recovery: host.recovery,
       alarms: this.#alarms,
       memory: running ? heap.look(running.executor.heldBytes) : null,
-      disk: { ...(await host.diskUse()), low: host.diskLow },
+      disk: await this.#disk(),
     };
     return status;
   }

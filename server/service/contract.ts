@@ -64,6 +64,15 @@ export interface ExecutionContext {
   readonly replyBytesLeft?: number;
 }
 
+/** About how much disk space the state of a service needs. No result depends on it. */
+export interface ServiceSpaceUse {
+  readonly storedBytes: number;
+  /** The part that remains when all history is deleted. */
+  readonly currentBytes: number;
+  /** Rises whenever a client's request to delete the history has taken effect. */
+  readonly compactions: number;
+}
+
 /** All keys that a command could read or write. They depend only on the command, not on the current state. */
 export interface Access {
   readonly reads: readonly KeyRange[];
@@ -176,6 +185,8 @@ export interface Service {
    * the service has added or released since the last garbage collection.
    */
   readonly heldBytes?: number | undefined;
+  /** With this, the replica gives disk space back soon after the state has shrunk. Without it, only after the next checkpoint. */
+  readonly space?: ServiceSpaceUse | undefined;
   /** The rules for clients that have rights to some keys only. If a service has no such rules, only clients with all rights may use it. */
   readonly accessRules?: AccessRules | undefined;
   /**

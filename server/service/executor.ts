@@ -29,7 +29,7 @@ import { CLIENT_ENCRYPTION_KEY, ClientEncryption } from "./client-encryption.ts"
 import { CLIENT_LIMIT_KEY, ClientLimit } from "./client-limit.ts";
 import type { Answer, BatchPlace } from "./client-records.ts";
 import { CLIENT_TABLE_LIMITS, ClientTable, type ClientTableLimits } from "./client-table.ts";
-import type { Resource, Service, ServiceFactory, StoredState } from "./contract.ts";
+import type { Resource, Service, ServiceFactory, ServiceSpaceUse, StoredState } from "./contract.ts";
 import { Grants, mayDoAll, mayReadAll, permits } from "./grants.ts";
 import { Level } from "./level.ts";
 import { Membership, VIEW_KEY } from "./membership.ts";
@@ -417,6 +417,10 @@ export class Executor {
   /** About how many bytes the service keeps in the heap, or 0 if the service does not report this. */
   get heldBytes(): number {
     return this.#service.heldBytes ?? 0;
+  }
+
+  get space(): ServiceSpaceUse | null {
+    return this.#service.space ?? null;
   }
 
   /** Returns all changes since the previous call, as one group, or null if nothing was executed since then. `changes` may be empty. */

@@ -32,6 +32,7 @@ import type {
   Resource,
   Service,
   ServiceFactory,
+  ServiceSpaceUse,
   ServiceState,
 } from "./contract.ts";
 import { accessOf } from "./store/access.ts";
@@ -243,6 +244,10 @@ export class KvService implements Service {
 
   get executionCost(): number {
     return this.#cost;
+  }
+
+  get space(): ServiceSpaceUse {
+    return this.#store.space;
   }
 
   get heldBytes(): number {

@@ -92,6 +92,7 @@ export interface Status {
     readonly journalBytes: number;
     readonly stateBytes: number;
     readonly asideBytes: number;
+    readonly freeableBytes: number;
     readonly low: boolean;
   };
 }

@@ -103,6 +103,10 @@ export class ChangeLog {
     return this.#changes.get(at, SLOT);
   }
 
+  entryBytes(at: number): number {
+    return this.#changes.get(at, KIND) >>> BYTES_SHIFT;
+  }
+
   deletes(at: number): boolean {
     return (this.#changes.get(at, KIND) & DELETES) !== 0;
   }
@@ -139,7 +143,7 @@ export class ChangeLog {
 
   /** Removes the oldest change. */
   drop(): void {
-    this.#bytesSum -= this.#changes.get(this.#start, KIND) >>> BYTES_SHIFT;
+    this.#bytesSum -= this.entryBytes(this.#start);
     this.#start += 1;
     this.#changes.dropBelow(this.#start);
     this.#indexes.dropBelow(this.#start);

@@ -8,7 +8,7 @@
  */
 import { assert } from "../../../protocol/errors.ts";
 import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
-import { Column, Field, float64, uint16 } from "./column.ts";
+import { Column, Field, float64, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";
 
 /**
@@ -48,6 +48,8 @@ export class KeyTable {
    */
   readonly baseRevisions = new Field(this.#numbers, 2);
   readonly baseIndexes = new Column(uint16);
+  /** The size of the entry of that version. */
+  readonly baseBytes = new Column(uint32);
   /** The position of the key's newest change in the log, or 0 if the log has none. */
   readonly changes = new Field(this.#numbers, 3);
   /** The ids of leases by slot, for keys that have a lease. */
@@ -101,7 +103,14 @@ export class KeyTable {
     this.#keyBytes -= key.length;
     this.#names[slot] = "";
     this.#free.push(slot);
-    for (const column of [this.createRevisions, this.versions, this.baseRevisions, this.baseIndexes, this.changes]) {
+    for (const column of [
+      this.createRevisions,
+      this.versions,
+      this.baseRevisions,
+      this.baseIndexes,
+      this.baseBytes,
+      this.changes,
+    ]) {
       column.set(slot, 0);
     }
     this.leases.delete(slot);

@@ -19,7 +19,7 @@ import { assert, Malformed, QuorateError } from "../../../protocol/errors.ts";
 import { Reader, Writer } from "../../../protocol/layout.ts";
 import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/levels.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/retention.ts";
-import type { NamedEntries, ServiceState } from "../contract.ts";
+import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
 import { Ages } from "./ages.ts";
 import { ChangeLog } from "./change-log.ts";
 import type { KeptHistory, Scan, Store, StoredChange, StoreHistory, StoreWrite, Version } from "./contract.ts";
@@ -65,6 +65,9 @@ const YOUNG_CHANGES_MIN = 100_000;
 const CHANGE_HEADER_BYTES_MAX = 64;
 /** The number of bytes before the value in an entry that was written below level 2. */
 const BASE_HEADER_BYTES = 24;
+
+/** About how many bytes an entry needs on disk beside its content. */
+const ENTRY_DISK_BYTES = 32;
 
 export interface KvStoreOptions {
   readonly state: ServiceState;
@@ -115,6 +118,10 @@ export class KvStore implements Store, StoreHistory {
    */
   #lastRevision = 0;
   #lastEnd = 1;
+  /** The sizes of all versions that are not in the log, and of all newest versions. */
+  #baseBytes = 0;
+  #currentBytes = 0;
+  #compactions = 0;
 
   constructor({ state, level, written }: KvStoreOptions) {
     this.#state = state;
@@ -141,6 +148,15 @@ export class KvStore implements Store, StoreHistory {
   /** About how many bytes the store keeps in the heap. */
   get heldBytes(): number {
     return this.#keys.heldBytes;
+  }
+
+  get space(): ServiceSpaceUse {
+    const entries = Math.max(this.#entries.count, this.#size);
+    return {
+      storedBytes: this.#baseBytes + this.#log.bytes + entries * ENTRY_DISK_BYTES,
+      currentBytes: this.#currentBytes + this.#size * ENTRY_DISK_BYTES,
+      compactions: this.#compactions,
+    };
   }
 
   /**
@@ -215,6 +231,7 @@ export class KvStore implements Store, StoreHistory {
   compact(revision: number): number {
     assert(revision <= this.#revision, "only what has happened can be forgotten");
     const wanted = Math.max(this.#wanted, this.compacted);
+    if (revision <= this.compacted) this.#compactions++;
     if (revision <= wanted) return wanted;
     this.#wanted = revision;
     this.#dirty = true;
@@ -224,6 +241,7 @@ export class KvStore implements Store, StoreHistory {
   /** Raises the revision to at least `revision`, and ends the history before it at once. Returns the oldest revision that can be read. */
   raiseRevision(revision: number): number {
     this.#found();
+    this.#dirty = true;
     this.#revision = Math.max(this.#revision, revision);
     this.#raise(revision);
     return this.#compacted;
@@ -297,6 +315,7 @@ export class KvStore implements Store, StoreHistory {
     this.#keys.createRevisions.set(slot, reader.u53());
     this.#keys.baseRevisions.set(slot, reader.u53());
     this.#keys.versions.set(slot, reader.u53());
+    this.#currentBytes += this.#setBase(slot, key.length + value.length);
     this.#size += 1;
   }
 
@@ -375,6 +394,7 @@ export class KvStore implements Store, StoreHistory {
     this.#written(key);
     if (value === null) {
       assert(known !== undefined, "a deletion names a key that exists");
+      this.#currentBytes += this.#setBase(known, 0);
       keys.remove(known);
       this.#size -= 1;
       this.#state.delete(key);
@@ -389,6 +409,7 @@ export class KvStore implements Store, StoreHistory {
     }
     keys.versions.set(slot, version);
     keys.baseRevisions.set(slot, revision);
+    this.#currentBytes += this.#setBase(slot, key.length + BASE_HEADER_BYTES + value.length);
     const writer = this.#scratch.reset(BASE_HEADER_BYTES + value.length);
     this.#state.set(key, writer.u53(createRevision).u53(revision).u53(version).raw(value).view());
   }
@@ -440,6 +461,8 @@ export class KvStore implements Store, StoreHistory {
     const { slot, revision, index, bytes } = place;
     const previous = keys.changes.get(slot);
     const existed = keys.versions.get(slot) > 0;
+    if (existed) this.#currentBytes -= previous === 0 ? keys.baseBytes.get(slot) : this.#log.entryBytes(previous);
+    if (version > 0) this.#currentBytes += bytes;
     if (version === 0) keys.retire(slot);
     else if (!existed && previous !== 0) keys.revive(slot);
     this.#size += Number(version > 0) - Number(existed);
@@ -459,6 +482,7 @@ export class KvStore implements Store, StoreHistory {
     const youngChanges = this.#level() >= ETCD_LEVEL ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;
     const madeBefore = (ageMs: number): number => this.#ages.before(timestampMs - ageMs, this.#revision);
     const grown = madeBefore(REMOVED_AGE_MS_MIN);
+    if (this.#compacted < this.#wanted && this.#wanted <= grown) this.#compactions++;
     this.#raise(Math.min(this.#wanted, grown));
     const old = Math.max(this.#compacted, madeBefore(Math.max(REMOVED_AGE_MS_MIN, seconds * 1000)));
     const log = this.#log;
@@ -513,10 +537,19 @@ export class KvStore implements Store, StoreHistory {
     const deletes = log.deletes(at);
     keys.baseRevisions.set(slot, deletes ? 0 : log.revision(at));
     keys.baseIndexes.set(slot, deletes ? 0 : log.index(at));
+    this.#setBase(slot, deletes ? 0 : log.entryBytes(at));
     log.drop();
     if (keys.changes.get(slot) !== at) return;
     if (deletes) keys.remove(slot);
     else keys.changes.set(slot, 0);
+  }
+
+  /** Records the size of a key's version that is not in the log. Returns by how much it has grown. */
+  #setBase(slot: number, bytes: number): number {
+    const grown = bytes - this.#keys.baseBytes.get(slot);
+    this.#keys.baseBytes.set(slot, bytes);
+    this.#baseBytes += grown;
+    return grown;
   }
 
   #writeSummary(instance: number): void {

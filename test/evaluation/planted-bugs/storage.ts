@@ -164,4 +164,30 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     suite: "unit",
     tests: LARGE_TEST,
   },
+  {
+    name: "pass-cuts-the-log-of-an-offered-checkpoint",
+    rule: "6, reclaiming space 3: the log after an offered checkpoint stays",
+    changes: [
+      {
+        file: "server/archive/checkpoints.ts",
+        find: "Math.min(this.#unneededBelow, offeredFrom)",
+        replace: "this.#unneededBelow",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/archive/checkpoints.test.ts"],
+  },
+  {
+    name: "pass-cuts-the-newest-log",
+    rule: "6, reclaiming space 3: the log of the last 10 s stays",
+    changes: [
+      {
+        file: "server/archive/reclaim.ts",
+        find: "logKept(storedBytes)), this.#passedAt)",
+        replace: "logKept(storedBytes)), Infinity)",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/archive/reclaim.test.ts"],
+  },
 ];

@@ -412,3 +412,26 @@ describe("the roots of one's own", () => {
     expect(withRoot(roots, root(3, "common"))).toEqual(roots);
   });
 });
+
+describe("a renewed checkpoint", () => {
+  it("replaces the old one, which is closed first, and shortens the log", async () => {
+    const world = new World();
+    await world.to(30);
+    const meanwhile = async () => expect([world.open, world.journal.base.instance]).toEqual([[], 24]);
+    expect(await world.checkpoints.renew(25, meanwhile)).toBe(true);
+    await world.clock.run();
+    expect(world.open).toEqual([30]);
+  });
+
+  it("leaves a replica that fetches the old one its log", async () => {
+    const world = new World();
+    await world.to(30);
+    const { images } = world.checkpoints;
+    if (images.newest) images.used(images.newest, 2, null);
+    await world.checkpoints.renew(25, async () => expect(world.journal.base.instance).toBe(19));
+    await world.clock.run();
+    expect([world.open, world.journal.base.instance]).toEqual([[19, 30], 19]);
+    await world.clock.run(2 * MINUTE_US);
+    expect([world.open, world.journal.base.instance]).toEqual([[30], 24]);
+  });
+});

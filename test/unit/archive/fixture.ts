@@ -181,6 +181,10 @@ export class MemoryJournal implements Journal {
   logBytes = 0;
   readonly truncated: number[] = [];
 
+  tailFrom(): number {
+    return this.last;
+  }
+
   grow(count: number): void {
     for (let added = 0; added < count; added++) {
       const before = this.records.at(-1) ?? this.base;

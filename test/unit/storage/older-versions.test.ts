@@ -87,8 +87,12 @@ function withSnapshot(level: ClassicLevel<Buffer, Buffer>, stored = plain): Step
   };
 }
 
+function quiet(level: LevelStore): ByteStore {
+  return new QuietStore(Object.assign(level, { rewriteSparse: async () => false }));
+}
+
 async function openStore(): Promise<ByteStore> {
-  return new QuietStore(await LevelStore.open("state", path, 16 * MIB));
+  return quiet(await LevelStore.open("state", path, 16 * MIB));
 }
 
 describe("LevelDB itself, with a snapshot open", () => {
@@ -180,7 +184,7 @@ describe("a snapshot of our store (section 6)", () => {
 
   it("is none when LevelDB could not write its tables: the reason is what the next write says", async () => {
     const level = await LevelStore.open("state", path, MIB);
-    const state = await StoredState.open(new QuietStore(level), { crypto: nodeCrypto, genesis: FOUNDING.genesis });
+    const state = await StoredState.open(quiet(level), { crypto: nodeCrypto, genesis: FOUNDING.genesis });
     const full = new QuorateError("STORAGE_FULL", "no room", { store: "state" });
     vi.spyOn(level, "compact").mockResolvedValue();
     await state.write({ changes: new Map(), applied: appliedAt(1) });

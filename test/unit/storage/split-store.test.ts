@@ -347,3 +347,30 @@ describe("a value file", () => {
     expect(await valueFiles()).toEqual([]);
   });
 });
+
+describe("shrinking", () => {
+  it("frees the space between the values in use, while writes continue and a snapshot stays whole", async () => {
+    const written = keys(95).map((key) => large(key));
+    const removed = keys(95).flatMap((key) => (key % 3 === 0 ? [deleted(key)] : []));
+    await store.write(written);
+    await store.write(removed);
+    const before = applied(applied(new Map(), written), removed);
+    const snapshot = await store.snapshot();
+    const meanwhile = [large(1, "second"), small(200, "new")];
+    await Promise.all([store.shrink(), store.write(meanwhile)]);
+    expect(await listed(snapshot.chunks(ALL))).toEqual(sorted(before));
+    await snapshot.close();
+    expect(await filedBytes()).toBeLessThanOrEqual(64 * VALUE_BYTES);
+    expect(await listed(store.chunks(ALL))).toEqual(sorted(applied(before, meanwhile)));
+  });
+
+  it("ends when the store is closed, and loses nothing", async () => {
+    const changes = [...keys(95).map((key) => large(key)), ...keys(30).map((key) => deleted(3 * key))];
+    await store.write(changes.slice(0, 95));
+    await store.write(changes.slice(95));
+    const shrinking = store.shrink();
+    await reopen();
+    await shrinking;
+    expect(await listed(store.chunks(ALL))).toEqual(sorted(applied(new Map(), changes)));
+  });
+});

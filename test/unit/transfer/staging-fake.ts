@@ -116,6 +116,8 @@ export class FakeStorage implements Storage {
   condemn = unused;
   setHistoryAside = unused;
   keptHistory = unused;
+  async shrink(): Promise<void> {}
+
   diskUse = unused;
   lost = unused;
 

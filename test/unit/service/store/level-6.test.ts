@@ -133,6 +133,7 @@ describe("a raised revision", () => {
 
   test("never goes back, and leaves room for later changes", () => {
     const replica = new Raised(6);
+    expect(replica.run({ type: "raiseRevision", revision: 0 })).toEqual([{ type: "compacted", oldest: 0 }]);
     replica.run(put("a", ""), put("a", ""), put("a", ""));
     expect(replica.run({ type: "raiseRevision", revision: 2 }, { type: "history" })).toMatchObject([
       { oldest: 2 },

@@ -47,6 +47,7 @@ const command: fc.Arbitrary<StoreCommand> = fc.oneof(
     arbitrary: fc.record({ type: fc.constant("keepLeases" as const), ids: fc.array(id, { maxLength: 2 }) }),
   },
   { weight: 1, arbitrary: fc.record({ type: fc.constant("revokeLease" as const), id }) },
+  { weight: 1, arbitrary: fc.record({ type: fc.constant("raiseRevision" as const), revision }) },
   { weight: 1, arbitrary: fc.record({ type: fc.constant("compact" as const), revision }) },
   { weight: 1, arbitrary: fc.constant({ type: "history" as const }) },
 );
@@ -60,10 +61,10 @@ const batches = fc.array(
   { minLength: 1, maxLength: 25, size: "max" },
 );
 
-test("answers and state do not depend on restarts and groups", () => {
+test.each([2, 6])("answers and state do not depend on restarts and groups, at level %i", (level) => {
   fc.assert(
     fc.property(batches, (all) => {
-      const open = () => new Bench({ levelNewest: 2, store: new Map([["mlevel", Uint8Array.of(0, 0, 0, 2)]]) });
+      const open = () => new Bench({ levelNewest: level, store: new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]) });
       const [steady, other] = [open(), open()];
       let nowMs = 1_800_000_000_000;
       for (const [index, { commands, client, elapsedMs, afterwards }] of all.entries()) {
@@ -79,6 +80,8 @@ test("answers and state do not depend on restarts and groups", () => {
       steady.write();
       other.write();
       expect(dump(other.store)).toEqual(dump(steady.store));
+      other.restart();
+      expect({ ...other.executor.space, compactions: 0 }).toEqual({ ...steady.executor.space, compactions: 0 });
     }),
     { numRuns: searched(300) },
   );

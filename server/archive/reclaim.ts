@@ -1,0 +1,130 @@
+/**
+ * Decides when a replica gives disk space back (docs/protocol.md section 6, "Reclaiming space"). Deleted data stays in three places: in the
+ * log, in the files that the newest checkpoint holds on to, and in LevelDB's tables. A *pass* frees all three. It reads and rewrites the
+ * whole state, so it runs only for a reason, and only if it frees enough.
+ */
+import type { Storage } from "../../storage/contract.ts";
+import type { ServiceSpaceUse } from "../service/contract.ts";
+import type { Checkpoints } from "./checkpoints.ts";
+import type { PaceClock } from "./pause.ts";
+
+const MIB = 1024 * 1024;
+/** The state must have shrunk by this share, and a pass must free this share of the state. So passes cost a bounded amount for each freed byte. */
+const SHARE = 1 / 8;
+const FREED_BYTES_MIN = 4 * MIB;
+/** A pass keeps this much log, plus `SHARE` of the state, and all that was executed during the last looks. Replicas that lag need it. */
+const LOG_BYTES_KEPT = 2 * MIB;
+const LOOKS_KEPT = 10;
+/** At a start, the replica does not know whether the state has shrunk. It assumes so if the disk has this much waste, plus four times the state. */
+const START_WASTE_BYTES = 64 * MIB;
+const PAUSE_US_MIN = 5_000_000;
+const PAUSE_TIMES = 4;
+
+export interface ReclaimParts {
+  readonly storage: Pick<Storage, "journal" | "diskUse" | "shrink">;
+  readonly checkpoints: Pick<Checkpoints, "renew" | "status">;
+  readonly executor: { readonly space: ServiceSpaceUse | null; readonly applied: { readonly instance: number } };
+  readonly clock: Pick<PaceClock, "nowUs">;
+}
+
+export class Reclaim {
+  readonly #parts: ReclaimParts;
+  /** The last executed instance at each recent look, oldest first. */
+  readonly #executed: number[] = [];
+  #space: ServiceSpaceUse | null = null;
+  #peakBytes = 0;
+  #compactions = 0;
+  /** What the last pass left beyond the expected size. It cannot be freed. */
+  #leftBytes = 0;
+  #leftOf = 0;
+  #judgedStart = false;
+  /** True if the last pass could not replace the checkpoint. */
+  #unfinished = false;
+  /** The first instance of `#executed` at the last pass. */
+  #passedAt = -1;
+  /** It stays true after a failure. */
+  #active = false;
+  #notBeforeUs = 0;
+
+  constructor(parts: ReclaimParts) {
+    this.#parts = parts;
+  }
+
+  /** About how many of these bytes of the journal and the state are free after the history is deleted. */
+  freeable(diskBytes: number): number {
+    const space = this.#measured();
+    const waste = space ? this.#waste(diskBytes, space.currentBytes) : 0;
+    return waste >= Math.max(FREED_BYTES_MIN, (space?.currentBytes ?? 0) * SHARE) ? waste : 0;
+  }
+
+  /** Runs a pass if one is due. Call it once a second. `low`: the disk is nearly full. @throws QuorateError of the storage */
+  async look(low: boolean): Promise<void> {
+    const { executor, clock } = this.#parts;
+    if (this.#executed.push(executor.applied.instance) > LOOKS_KEPT) this.#executed.shift();
+    const before = this.#space;
+    const space = this.#measured();
+    this.#space = space;
+    if (!space) return;
+    const { storedBytes } = space;
+    this.#peakBytes = Math.max(this.#peakBytes, storedBytes);
+    const shrinks = before === null || storedBytes < before.storedBytes * (1 - SHARE / 16);
+    if (shrinks || this.#executed.length < LOOKS_KEPT || this.#active || clock.nowUs() < this.#notBeforeUs) return;
+    this.#active = true;
+    await this.#judge(space, low);
+    this.#active = false;
+  }
+
+  async #judge({ storedBytes, compactions }: ServiceSpaceUse, low: boolean): Promise<void> {
+    const isPressed = low && this.#executed[0] !== this.#passedAt;
+    const hasReason =
+      isPressed || this.#unfinished || compactions > this.#compactions || storedBytes < this.#peakBytes * (1 - SHARE);
+    if (!hasReason && this.#judgedStart) return;
+    const waste = this.#waste(await this.#diskBytes(), storedBytes);
+    if (this.#parts.checkpoints.status.computing) return;
+    this.#judgedStart = true;
+    this.#unfinished = false;
+    this.#compactions = compactions;
+    this.#peakBytes = storedBytes;
+    const worthwhile = hasReason
+      ? Math.max(FREED_BYTES_MIN, low ? 0 : storedBytes * SHARE)
+      : START_WASTE_BYTES + 4 * storedBytes;
+    if (waste >= worthwhile) await this.#pass(storedBytes);
+  }
+
+  async #pass(storedBytes: number): Promise<void> {
+    const { storage, checkpoints, clock } = this.#parts;
+    const sinceUs = clock.nowUs();
+    this.#passedAt = this.#executed[0] ?? 0;
+    const keptFrom = Math.min(storage.journal.tailFrom(logKept(storedBytes)), this.#passedAt);
+    this.#unfinished = !(await checkpoints.renew(keptFrom, () => storage.shrink()));
+    const leftBytes = (await this.#diskBytes()) - storage.journal.logBytes - storedBytes;
+    this.#leftBytes = this.#unfinished ? 0 : Math.min(Math.max(0, leftBytes), storedBytes);
+    this.#leftOf = storedBytes;
+    this.#notBeforeUs = clock.nowUs() + Math.max(PAUSE_US_MIN, PAUSE_TIMES * (clock.nowUs() - sinceUs));
+  }
+
+  /** For a service that does not report its size, the newest checkpoint tells it. */
+  #measured(): ServiceSpaceUse | null {
+    const { executor, checkpoints } = this.#parts;
+    const bytes = checkpoints.status.newest?.bytes;
+    return (
+      executor.space ??
+      (bytes === undefined ? this.#space : { storedBytes: bytes, currentBytes: bytes, compactions: 0 })
+    );
+  }
+
+  async #diskBytes(): Promise<number> {
+    const { journalBytes, stateBytes } = await this.#parts.storage.diskUse();
+    return journalBytes + stateBytes;
+  }
+
+  #waste(diskBytes: number, neededBytes: number): number {
+    const log = Math.min(this.#parts.storage.journal.logBytes, logKept(neededBytes));
+    const left = neededBytes >= this.#leftOf ? this.#leftBytes : (this.#leftBytes * neededBytes) / this.#leftOf;
+    return Math.max(0, Math.floor(diskBytes - neededBytes - log - left));
+  }
+}
+
+function logKept(stateBytes: number): number {
+  return LOG_BYTES_KEPT + stateBytes * SHARE;
+}

@@ -1,0 +1,125 @@
+/** When a replica gives disk space back (docs/protocol.md section 6, "Reclaiming space"). */
+import { expect, test } from "vitest";
+import { Reclaim, type ReclaimParts } from "../../../server/archive/reclaim.ts";
+
+const MIB = 1024 * 1024;
+
+/** A replica whose disk holds the state, the log, and garbage that a pass removes. */
+class World {
+  space = { storedBytes: 100 * MIB, currentBytes: 60 * MIB, compactions: 0 };
+  readonly applied = { instance: 1_000 };
+  readonly journal = { logBytes: 100 * MIB, tailFrom: () => this.applied.instance };
+  readonly status = { newest: null, computing: false, period: 1 };
+  garbageBytes = 0;
+  /** Space that no pass can free. */
+  overheadBytes = 0;
+  renews = true;
+  /** For each pass, the first instance that it kept. */
+  readonly passes: number[] = [];
+  #us = 0;
+  readonly reclaim = new Reclaim({
+    executor: this,
+    clock: { nowUs: () => this.#us },
+    checkpoints: {
+      status: this.status,
+      renew: async (keptFrom, meanwhile) => {
+        this.passes.push(keptFrom);
+        this.journal.logBytes = 0;
+        if (this.renews) await meanwhile();
+        return this.renews;
+      },
+    },
+    storage: {
+      journal: this.journal as unknown as ReclaimParts["storage"]["journal"],
+      diskUse: async () => ({
+        journalBytes: this.journal.logBytes,
+        stateBytes: this.stateBytes,
+        stagingBytes: 0,
+        asideBytes: 0,
+      }),
+      shrink: async () => {
+        this.garbageBytes = 0;
+      },
+    },
+  });
+
+  get stateBytes(): number {
+    return this.space.storedBytes + this.garbageBytes + this.overheadBytes;
+  }
+
+  remove(bytes: number): void {
+    this.space = { ...this.space, storedBytes: this.space.storedBytes - bytes };
+    this.garbageBytes += bytes;
+  }
+
+  async pass(seconds: number, { low = false, each = () => undefined as unknown } = {}): Promise<this> {
+    for (let second = 0; second < seconds; second++) {
+      this.#us += 1_000_000;
+      each();
+      await this.reclaim.look(low);
+    }
+    return this;
+  }
+}
+
+const started = () => new World().pass(20);
+
+test("a state that grows or loses little keeps its log", async () => {
+  const world = await started();
+  world.journal.logBytes = 1_000 * MIB;
+  world.remove(10 * MIB);
+  await world.pass(60);
+  expect(world.passes).toEqual([]);
+});
+
+test("one pass follows a deletion, when the state has stopped shrinking and no checkpoint is being computed", async () => {
+  const world = await started();
+  await world.pass(9, { each: () => world.remove(10 * MIB) });
+  world.status.computing = true;
+  await world.pass(5);
+  expect(world.passes).toEqual([]);
+  world.status.computing = false;
+  await world.pass(60);
+  expect([world.passes, world.garbageBytes]).toEqual([[1_000], 0]);
+});
+
+test("what was executed in the last seconds stays in the log", async () => {
+  const world = await started();
+  world.space.compactions++;
+  await world.pass(1, { each: () => (world.applied.instance += 500) });
+  expect(world.passes).toEqual([1_000]);
+});
+
+test("a compaction frees what the status has promised, and then it promises no more", async () => {
+  const world = await started();
+  world.overheadBytes = 30 * MIB;
+  const freeable = () => world.reclaim.freeable(world.stateBytes + world.journal.logBytes);
+  expect(freeable()).toBeGreaterThan(130 * MIB);
+  world.remove(40 * MIB);
+  await world.pass(5);
+  expect([world.passes.length, freeable()]).toEqual([1, 0]);
+});
+
+test("a nearly full disk is a reason, but not again and again", async () => {
+  const world = await started();
+  world.overheadBytes = 300 * MIB;
+  await world.pass(120, { low: true });
+  expect(world.passes).toHaveLength(1);
+});
+
+test("a pass that could not replace the checkpoint is repeated", async () => {
+  const world = await started();
+  world.renews = false;
+  world.remove(90 * MIB);
+  await world.pass(3);
+  world.renews = true;
+  await world.pass(60);
+  expect([world.passes.length, world.garbageBytes]).toEqual([2, 0]);
+});
+
+test("a start finds the garbage of deletions before it", async () => {
+  const world = new World();
+  world.remove(99 * MIB);
+  await world.pass(20);
+  expect(world.garbageBytes).toBe(0);
+});
