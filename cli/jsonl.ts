@@ -13,6 +13,8 @@ import { base64Bytes } from "./text.ts";
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
+  /** The id of the key's lease, if it has one. */
+  readonly lease?: string | undefined;
 }
 
 /** The maximum length of a line. It is enough for the largest key and the largest value with every byte escaped (`\u0000`). */
@@ -20,7 +22,7 @@ export const LINE_BYTES_MAX = 10 * 1024 * 1024;
 
 /** Fields that `kv range -o json` writes in addition to key and value. An import ignores them. */
 const PASSED_OVER = new Set(["createRevision", "modRevision", "version"]);
-const KNOWN = new Set(["key", "keyBase64", "value", "valueBase64", ...PASSED_OVER]);
+const KNOWN = new Set(["key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
 
 /**
  * Says why a line is not a record. `unread` is true if the error happened before the caller counted the line. The number of the line is
@@ -37,7 +39,11 @@ export class LineError extends Error {
 
 /** Returns one record as a line, without the newline. */
 export function recordLine(record: KeyValue): string {
-  return JSON.stringify({ ...bytesField("key", record.key), ...bytesField("value", record.value) });
+  return JSON.stringify({
+    ...bytesField("key", record.key),
+    ...bytesField("value", record.value),
+    lease: record.lease,
+  });
 }
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -66,7 +72,9 @@ export function parseRecordLine(line: Uint8Array): KeyValue {
   // If an object has the same name twice, JSON.parse would silently use the last value.
   const { repeated } = jsonFaults(text);
   if (repeated !== null) throw new LineError(`${JSON.stringify(repeated)} is given twice; write it once`);
-  return { key: limited(() => checkKey(part(fields, "key"))), value: limited(() => checkValue(part(fields, "value"))) };
+  const { lease = null } = fields;
+  if (lease !== null && typeof lease !== "string") throw new LineError("lease is not a string");
+  return checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
 }
 
 /**
@@ -78,9 +86,12 @@ function placeIn(text: string): string {
   return syntax === null ? "" : ` (${syntax.replace(/^line \d+: /, "")})`;
 }
 
-function limited(check: () => Uint8Array): Uint8Array {
+/** @throws LineError if the store would refuse the key or the value */
+export function checkedRecord(record: KeyValue): KeyValue {
   try {
-    return check();
+    checkKey(record.key);
+    checkValue(record.value);
+    return record;
   } catch (error) {
     if (error instanceof QuorateError) throw new LineError(error.message);
     throw error;
@@ -104,7 +115,7 @@ export function part(fields: Readonly<Record<string, unknown>>, name: string): U
   return utf8(text);
 }
 
-function fromBase64(value: unknown, name: string): Uint8Array {
+export function fromBase64(value: unknown, name: string): Uint8Array {
   if (typeof value !== "string") throw new LineError(`${name} is not a string`);
   const decoded = base64Bytes(value);
   if (!decoded) throw new LineError(`${name} is not base64 (RFC 4648, padded)`);
@@ -145,7 +156,7 @@ export async function* lineGroups(stream: AsyncIterable<Uint8Array | string>): A
   if (restBytes > 0) yield { lines: [joined(rest, new Uint8Array(0))], bytesRead };
 }
 
-async function* decodedPieces(
+export async function* decodedPieces(
   stream: AsyncIterable<Uint8Array | string>,
 ): AsyncGenerator<{ chunk: Uint8Array; read: number }> {
   const decoder = new FileDecoder();

@@ -2,13 +2,12 @@
  * `kv etcd`: serves etcd's v3 API on this machine (docs/etcd-api.md). Guarantee: other machines can use the API server only if the user
  * allows this with an option, because every program that uses the API server has all rights of the key of `kv etcd`.
  */
-import { createRequire } from "node:module";
-import { fileURLToPath } from "node:url";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { QuorateError } from "../../protocol/errors.ts";
 import { STORE_LEVEL } from "../../protocol/levels.ts";
 import { isLoopback } from "../../server/ports/this-machine.ts";
 import type { ApiServerOptions } from "../etcd/api-server.ts";
+import { loadEtcd } from "../etcd/load.ts";
 import type { ReplicaReport } from "../etcd/reports.ts";
 import { usageError } from "../exit.ts";
 import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
@@ -115,7 +114,7 @@ async function serve(kv: BytesKv, options: ApiServerOptions, io: Io): Promise<vo
     const message = `the cluster is below level ${STORE_LEVEL}, which etcd's API needs; raise it with kv view upgrade`;
     throw new QuorateError("LEVEL_TOO_LOW", message, { needed: STORE_LEVEL });
   }
-  const { serveEtcd } = await loadApiServer();
+  const { serveEtcd } = await loadEtcd();
   let stop = (): void => undefined;
   const asked = new Promise<void>((resolve) => {
     stop = resolve;
@@ -140,14 +139,4 @@ function listenError(error: unknown, { host, port }: Address): unknown {
   if (code !== "EADDRINUSE") return error;
   const todo = "does etcd run here? choose another address with --listen";
   return new QuorateError("PORT_IN_USE", `port ${port} of ${host} is in use; ${todo}`, { host, port });
-}
-
-/**
- * Loads the API server with its large packages. In the compiled package it is a script of its own. The program `kv` can load it only with
- * `require`, because the code of `kv` runs without a module loader (build/start-program.ts).
- */
-async function loadApiServer(): Promise<typeof import("../etcd/api-server.ts")> {
-  const isSource = import.meta.url.endsWith(".ts");
-  const path = new URL(isSource ? "../etcd/api-server.ts" : "../etcd/api-server.cjs", import.meta.url);
-  return isSource ? await import(path.href) : createRequire(import.meta.url)(fileURLToPath(path));
 }

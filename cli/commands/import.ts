@@ -1,57 +1,128 @@
-/** `kv import` and `kv export`: read and write all records as JSON lines. */
+/** `kv import` and `kv export`: copy all records into and out of the cluster. */
 import { createReadStream, statSync } from "node:fs";
-import { Command } from "commander";
+import { Command, Option } from "commander";
+import { EMPTY } from "../../protocol/bytes.ts";
+import { entriesWithLeases, type ShownEntry } from "../entries-with-leases.ts";
+import { below } from "../etcd/key-range.ts";
+import { loadEtcd } from "../etcd/load.ts";
+import { argumentBytes, bytesOption } from "../exact-arguments.ts";
 import { usageError } from "../exit.ts";
 import { type Format, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type ImportCount, type ImportSource, importRecords } from "../import-records.ts";
+import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
+import type { EtcdOptions } from "../import/etcd-options.ts";
+import { type ImportFile, readerOf } from "../import/files.ts";
+import type { EtcdCopy } from "../import/from-etcd.ts";
+import { type ImportCount, importRecords } from "../import/records.ts";
 import { type Io, writeOut } from "../io.ts";
 import { recordLine } from "../jsonl.ts";
 import { progressOn } from "../progress.ts";
-import { openKv, withKv } from "../session.ts";
+import { type BytesKv, withKv } from "../session.ts";
 import { writeLines } from "./range.ts";
 
 const IMPORT_TIMEOUT_MS = 15_000;
 
+interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions> {
+  readonly fromEtcd?: string;
+  readonly prefix?: string;
+}
+
+type Imported = ImportCount & Partial<EtcdCopy> & { readonly leftOut?: number };
+type Copy = (kv: BytesKv, arrival: Arrival) => Promise<Imported>;
+
 export function importCommand(io: Io): Command {
+  const leased =
+    "keys with a lease: copy their lease (default of --from-etcd), skip them (default for files), or make them permanent";
   return new Command("import")
-    .description("write every record of a file of JSON lines")
-    .argument("<file>", "file of JSON lines, or - for stdin")
+    .description("write every record of a file, or copy a running etcd")
+    .argument("[file]", "JSON lines, or the output of etcdctl get -w json or consul kv export; - for stdin")
+    .option("--from-etcd <endpoint>", "copy the keys of this etcd at one revision, and compare both sides")
+    .addOption(bytesOption("--prefix <prefix>", "copy only the keys of etcd that begin with this"))
+    .option("--etcd-cacert <file>", "the authority of etcd's certificate (PEM; default: ETCDCTL_CACERT)")
+    .option("--etcd-cert <file>", "the certificate to show to etcd (PEM; default: ETCDCTL_CERT)")
+    .option("--etcd-key <file>", "the private key of this certificate (PEM; default: ETCDCTL_KEY)")
+    .option("--etcd-user <name>", "etcd's user, whose password is in ETCDCTL_PASSWORD (default: ETCDCTL_USER)")
+    .addOption(new Option("--leased-keys <how>", leased).choices(LEASED_KEYS))
+    .option("--keep-revision", "do not raise the cluster's revision above that of etcd")
     .addHelpText(
       "after",
       helpTail({
         notes:
           'A line per record: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           "At the first wrong line the import stops with exit code 2 and prints the number of the line. Earlier records stay written. You\n" +
-          "can run an import again. --timeout limits each put (default: 15s).",
-        json: '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878}',
+          "can run an import again. --timeout limits each put (default: 15s).\n" +
+          "To move from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
+          "Before it writes data of etcd, the import raises the cluster's revision above etcd's and deletes the cluster's history. So a watch\n" +
+          "that continues from a revision of etcd ends with COMPACTED. This needs all rights and level 6.",
+        json:
+          '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; with --from-etcd also ' +
+          '"etcdRevision":"70211","leases":2,"equal":60000',
         examples: [
           "kv import users.jsonl",
           "kv export --cluster old/cluster.json | kv import - --cluster new/cluster.json",
         ],
       }),
     )
-    .action(async (file: string, _options: object, command: Command) => {
+    .action(async (file: string | undefined, options: ImportOptions, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
-      const source = openSource(file, io);
+      const { fromEtcd, keepRevision = false, leasedKeys = fromEtcd === undefined ? "skip" : "lease" } = options;
+      if (file !== undefined && fromEtcd !== undefined) throw usageError("name a file or --from-etcd, not both");
+      const copy =
+        fromEtcd === undefined ? await fileCopy(file, options, io) : await etcdCopy(fromEtcd, options, { globals, io });
       const started = performance.now();
-      const count = await runImport(globals, io, source);
-      await writeOut(io, importText(format, { ...count, elapsedMs: performance.now() - started }));
+      const run = async (kv: BytesKv): Promise<Imported> => {
+        const arrival = new Arrival(kv, io, { leasedKeys, keepRevision });
+        const imported = await copy(kv, arrival).finally(() => arrival.tellLeftOut());
+        return { ...imported, leftOut: arrival.leftOut.count };
+      };
+      const imported = await withKv(globals, io, run, { timeoutMs: IMPORT_TIMEOUT_MS });
+      await writeOut(io, importText(format, { ...imported, elapsedMs: performance.now() - started }));
     });
 }
 
-async function runImport(globals: Globals, io: Io, source: ImportSource): Promise<ImportCount> {
-  const kv = await openKv(globals, io, { timeoutMs: IMPORT_TIMEOUT_MS });
-  try {
-    return await importRecords(kv, source, progressOn(io, { label: "imported", unit: "records" }));
-  } finally {
-    await kv.close();
+/** @throws CommandExit (usage) */
+async function fileCopy(file: string | undefined, options: ImportOptions, io: Io): Promise<Copy> {
+  if (file === undefined) throw usageError("name a file, - for stdin, or --from-etcd ENDPOINT; see kv import --help");
+  const { prefix, etcdCacert, etcdCert, etcdKey, etcdUser, leasedKeys } = options;
+  if ((prefix ?? etcdCacert ?? etcdCert ?? etcdKey ?? etcdUser) !== undefined) {
+    throw usageError("--prefix and the options that begin with --etcd- need --from-etcd");
   }
+  if (leasedKeys === "lease")
+    throw usageError("a file does not say how long its leases last; use --leased-keys skip or permanent");
+  // The owner of a snapshot gets the advice even without a cluster. But a wrong cluster file is reported without waiting for stdin.
+  const opened = file === "-" ? null : await readerOf(openFile(file));
+  return async (kv, arrival) => {
+    const read = opened ?? (await readerOf({ stream: io.stdin, bytesTotal: null }));
+    const groups = arrival.withoutLeases(read({ onEtcdRevision: arrival.beginAbove, note: arrival.note }));
+    return await importRecords(kv, groups, progressOn(io, { label: "imported", unit: "records" }));
+  };
+}
+
+/** @throws CommandExit (usage) */
+async function etcdCopy(
+  endpoint: string,
+  options: ImportOptions,
+  { globals, io }: { globals: Globals; io: Io },
+): Promise<Copy> {
+  const { clientOptionsOf, explained } = await import("../import/etcd-options.ts");
+  const { copyEtcd } = await import("../import/from-etcd.ts");
+  const { EtcdClient } = await loadEtcd();
+  const reach = { ...clientOptionsOf(endpoint, options, io.env), timeoutMs: globals.timeout ?? IMPORT_TIMEOUT_MS };
+  const bounds = below(argumentBytes(options.prefix ?? ""));
+  return async (kv, arrival) => {
+    const etcd = new EtcdClient(reach);
+    try {
+      return await copyEtcd({ kv, etcd, bounds, arrival, io });
+    } catch (error) {
+      throw explained(error, reach.url);
+    } finally {
+      etcd.close();
+    }
+  };
 }
 
 /** @throws CommandExit (usage) when the file cannot be read. */
-function openSource(file: string, io: Io): ImportSource {
-  if (file === "-") return { stream: io.stdin, bytesTotal: null };
+function openFile(file: string): ImportFile {
   try {
     const stat = statSync(file);
     if (stat.isDirectory()) throw usageError(`file ${file} is a directory; name a file of JSON lines`);
@@ -64,16 +135,20 @@ function openSource(file: string, io: Io): ImportSource {
   }
 }
 
-export function importText(format: Format, result: ImportCount & { elapsedMs: number }): string {
-  const { imported, repeated, elapsedMs } = result;
+export function importText(format: Format, result: Imported & { elapsedMs: number }): string {
+  const { imported, repeated, elapsedMs, ...more } = result;
   const recordsPerSecond = elapsedMs > 0 ? Math.round((imported * 1_000) / elapsedMs) : 0;
   const seconds = Math.round(elapsedMs / 10) / 100;
-  if (format === "json") return `${JSON.stringify({ imported, repeated, seconds, recordsPerSecond })}\n`;
-  return `imported ${imported} records in ${seconds} s (${recordsPerSecond} records/s)\n`;
+  if (format === "json") return `${JSON.stringify({ imported, repeated, seconds, recordsPerSecond, ...more })}\n`;
+  const compared =
+    more.equal === undefined
+      ? ""
+      : `compared ${more.equal} keys with revision ${more.etcdRevision} of etcd: all are equal\n`;
+  return `imported ${imported} records in ${seconds} s (${recordsPerSecond} records/s)\n${compared}`;
 }
 
-function entryLine(entry: { keyBytes: Uint8Array; value: Uint8Array }): string {
-  return recordLine({ key: entry.keyBytes, value: entry.value });
+function entryLine({ key, value, lease }: ShownEntry): string {
+  return recordLine({ key, value: value ?? EMPTY, lease });
 }
 
 export function exportCommand(io: Io): Command {
@@ -85,13 +160,14 @@ export function exportCommand(io: Io): Command {
         notes:
           "All records belong to one revision, also while clients write. In a cluster below level 2 (kv status shows the level), the file\n" +
           "may contain only some of the writes that happen meanwhile; so stop the writers first.\n" +
-          'A line per record: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.',
+          'A line per record: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
+          'A key with a lease also has "lease"; kv import leaves it out unless it gets --leased-keys permanent.',
         examples: ["kv export > backup.jsonl", "kv export | wc -l"],
       }),
     )
     .action(async (_options: object, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
-      await withKv(globals, io, (kv) => writeLines(io, kv.range(), entryLine));
+      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, {}), entryLine));
     });
 }

@@ -2,7 +2,8 @@
  * A server for etcd's v3 API on the client's own machine (docs/etcd-api.md). Each call becomes calls of the SDK, and a quorum of replicas
  * gives each answer. So programs for etcd need to trust only their own machine. gRPC and JSON share one port.
  *
- * This module and the npm packages that it uses are large. So they are a bundle of their own, which only `kv etcd` loads (build/bundle.ts).
+ * This module and the npm packages that it uses are large. So they are a bundle of their own, which only `kv etcd` and `kv import
+ * --from-etcd` load (build/bundle.ts).
  */
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttp2Server, Http2ServerRequest, Http2ServerResponse } from "node:http2";
@@ -18,6 +19,8 @@ import { type AskReplicas, Reports } from "./reports.ts";
 import { routesOf } from "./routes.ts";
 import { servicesOf } from "./services.ts";
 import { Store } from "./store.ts";
+
+export { EtcdClient } from "./client.ts";
 
 export interface ApiServerOptions {
   readonly host: string;

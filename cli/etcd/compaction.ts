@@ -19,7 +19,7 @@ import { ALL_KEYS } from "./key-range.ts";
 /** The part of `Store` that this module uses. */
 interface Store {
   readonly revision: number;
-  history(): Promise<StoreResultOf<"history">>;
+  history(options?: { readonly timeoutMs: number }): Promise<StoreResultOf<"history">>;
   write(command: StoreCommand): Promise<StoreResult>;
   watch(wanted: Wanted, after: number): Subscription;
 }
@@ -29,6 +29,8 @@ const FILLER = utf8("quorate/etcd");
 /** A compaction keeps the changes of its revision only if they are so few, because that also keeps the values that they have replaced. */
 const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
+const LOOK_EVERY_MS = 5_000;
+const LOOK_MS = 1_000;
 
 export function isFiller(key: Uint8Array): boolean {
   return sameBytes(key, FILLER);
@@ -39,6 +41,7 @@ export class Compaction {
   readonly #clock: Clock;
   /** The revision of the last compaction through this API server. The replicas keep older ones for some more seconds. */
   #compacted = -1;
+  #lookedMs = Number.NEGATIVE_INFINITY;
   #filling: Promise<void> | null = null;
 
   constructor(store: Store, clock: Clock) {
@@ -79,6 +82,22 @@ export class Compaction {
       await this.#filling;
     }
     return Math.max(oldest + 1, this.#compacted);
+  }
+
+  /**
+   * Some clients watch from the revision of a read, not from the next one. In an idle cluster, the history shrinks to this revision and then
+   * lacks its changes. So reads first look for this case, now and then.
+   */
+  async beforeRead(): Promise<void> {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#lookedMs + LOOK_EVERY_MS) return;
+    this.#lookedMs = nowMs;
+    try {
+      const { oldest, revision } = await this.#store.history({ timeoutMs: LOOK_MS });
+      if (oldest > 0 && oldest === revision) await this.firstRevision();
+    } catch {
+      // The read itself reports what is wrong with the cluster.
+    }
   }
 
   /** The revision of the last compaction, or -1 as in etcd. It can be read. */

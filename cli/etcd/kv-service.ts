@@ -51,6 +51,7 @@ export class KvService {
     const asked = readRevisionOf(request.revision);
     this.#store.compaction.requireKept(asked);
     const { serializable } = request;
+    if (asked === 0 && !serializable) await this.#store.compaction.beforeRead();
     const [{ revision, fields }, newest] = await Promise.all([
       this.#execute(rangeOperation(request), { serializable }),
       asked > 0 ? this.#store.history({ serializable }) : null,
@@ -72,6 +73,7 @@ export class KvService {
       const { from, to } = boundsOf(request);
       const limit = limitOf(request);
       let revision = readRevisionOf(request.revision);
+      if (revision === 0 && !request.serializable) await store.compaction.beforeRead();
       let header = revision > 0 ? await store.newestHeader(options) : null;
       for (let next = from, count = 0; ; ) {
         store.compaction.requireKept(revision);

@@ -126,8 +126,10 @@ export class Watcher {
 
   /** Adds to each change the entry that the key had before. The SDK sends all the reads for this in one request. */
   #withPrevious(changes: readonly WireChange[]): Promise<Told[]> {
-    const { previous } = this.#store;
-    return Promise.all(changes.map(async (change) => ({ change, previous: await previous.before(change) })));
+    const { previous, compaction } = this.#store;
+    // As in etcd, the changes of the revision of a compaction have no previous entries.
+    const before = (change: WireChange) => (compaction.keeps(change.revision - 1) ? previous.before(change) : null);
+    return Promise.all(changes.map(async (change) => ({ change, previous: await before(change) })));
   }
 }
 

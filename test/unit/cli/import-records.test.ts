@@ -1,12 +1,13 @@
 /** The import: everything before a wrong line is in, nothing after it; unknown outcomes are asked about before a repeat. */
 import { describe, expect, test } from "vitest";
 import { CommandExit } from "../../../cli/exit.ts";
+import { readerOf } from "../../../cli/import/files.ts";
 import {
   BYTES_IN_FLIGHT_MAX,
   type ImportTarget,
   importRecords,
   RECORDS_IN_FLIGHT_MAX,
-} from "../../../cli/import-records.ts";
+} from "../../../cli/import/records.ts";
 import { recordLine } from "../../../cli/jsonl.ts";
 import { type RequestId, UnknownOutcomeError } from "../../../client/errors.ts";
 import { utf8 } from "../../../protocol/bytes.ts";
@@ -57,8 +58,9 @@ class Store {
     },
   } as unknown as ImportTarget;
 
-  import(text: string) {
-    return importRecords(this.target, { stream: stream(text), bytesTotal: text.length }, noProgress);
+  async import(text: string) {
+    const read = await readerOf({ stream: stream(text), bytesTotal: text.length });
+    return importRecords(this.target, read({ onEtcdRevision: async () => {}, note: () => {} }), noProgress);
   }
 }
 

@@ -61,6 +61,9 @@ test("after a compaction, its revision can be read and watched, through every AP
     expect(await apiServer.call(`${KV}/Range`, { ...ALL, revision: 4 })).toMatchObject({ count: 2 });
     expect(await apiServer.call("etcdserverpb.Maintenance/HashKV")).toMatchObject({ compact_revision: 4 });
   }
+  const stream = one.stream("etcdserverpb.Watch/Watch");
+  await stream.send({ create_request: { ...ALL, start_revision: 4, prev_kv: true } });
+  expect(stream.answers.at(-1).events).toMatchObject([{ kv: { key: "a" }, prev_kv: null }]);
   await expect(other.call(`${KV}/Compact`, { revision: 3 })).rejects.toThrow("has been compacted");
 });
 
@@ -77,6 +80,15 @@ test("a compaction at a large deletion frees its values, and a watch that ends n
   expect(await other.call(`${KV}/Range`, { ...ALL, revision: compacted })).toMatchObject({ count: 0 });
   const revision = await put("a");
   expect(await watched(other, compacted)).toMatchObject({ events: [`a@${revision}`], compacted: 0 });
+});
+
+test("a watch can begin at the revision of a read, also when the cluster has no history left", async () => {
+  const { one, clock, kv, put, age } = await started();
+  await answerOf(clock, kv.compact(BigInt(await put("a"))));
+  await age();
+  const { header } = await one.call(`${KV}/Range`, ALL);
+  const revision = await put("b");
+  expect(await watched(one, header.revision)).toMatchObject({ events: [`b@${revision}`], compacted: 0 });
 });
 
 test("headers name the newest revision, also if other clients have written it", async () => {

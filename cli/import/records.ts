@@ -1,18 +1,18 @@
 /**
  * Writes a stream of records to the cluster. Many puts are in flight at the same time: they were sent, but have no answer yet. Guarantees:
  * - A new put starts only while fewer than `RECORDS_IN_FLIGHT_MAX` records and `BYTES_IN_FLIGHT_MAX` bytes are in flight.
- * - If two lines have the same key, the later one wins.
+ * - If two records have the same key, the later one wins.
  * - If the outcome of a put is unknown, the import first asks for the outcome (docs/protocol.md section 3, RESOLVE), and repeats the put
  *   only if it was cancelled. If the cluster cannot tell, the import ends.
- * - If a line is wrong, all records before it are imported, and none after it.
+ * - If a record is wrong, all records before it are imported, and none after it.
  */
-import { UnknownOutcomeError } from "../client/errors.ts";
-import { latin1 } from "../protocol/bytes.ts";
-import { type ErrorCode, QuorateError } from "../protocol/errors.ts";
-import { CommandExit, EXIT } from "./exit.ts";
-import { isBlank, type KeyValue, LineError, lineGroups, parseRecordLine } from "./jsonl.ts";
-import type { Progress } from "./progress.ts";
-import type { BytesKv } from "./session.ts";
+import { UnknownOutcomeError } from "../../client/errors.ts";
+import { latin1 } from "../../protocol/bytes.ts";
+import { type ErrorCode, QuorateError } from "../../protocol/errors.ts";
+import { CommandExit, EXIT } from "../exit.ts";
+import { type KeyValue, LineError } from "../jsonl.ts";
+import type { Progress } from "../progress.ts";
+import type { BytesKv } from "../session.ts";
 
 export const RECORDS_IN_FLIGHT_MAX = 2_000;
 export const BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024;
@@ -21,10 +21,15 @@ const ATTEMPTS_MAX = 4;
 /** The part of the SDK that an import uses. */
 export type ImportTarget = Pick<BytesKv, "put" | "outcome">;
 
-export interface ImportSource {
-  readonly stream: AsyncIterable<Uint8Array | string>;
-  /** The size of the input in bytes, which is used to estimate the remaining time. Null if the size is not known. */
-  readonly bytesTotal: number | null;
+export interface ImportRecord extends KeyValue {
+  /** Records of the same queue are written one after the other. */
+  readonly queue?: string;
+}
+
+export interface RecordGroup {
+  readonly records: readonly ImportRecord[];
+  /** How much of the input has been read, from 0 to 1. Null if its size is not known. */
+  readonly share: number | null;
 }
 
 export interface ImportCount {
@@ -35,34 +40,28 @@ export interface ImportCount {
 }
 
 /**
- * @throws CommandExit with the number of the wrong line, or QuorateError for the first failure. Both tell how many records are imported.
+ * @throws CommandExit with the place of the wrong record, or QuorateError for the first failure. Both tell how many records are imported.
  */
 export async function importRecords(
   target: ImportTarget,
-  source: ImportSource,
+  groups: AsyncIterable<RecordGroup>,
   progress: Progress,
 ): Promise<ImportCount> {
   const window = new PutWindow(target);
-  let lineNumber = 0;
   try {
-    for await (const { lines, bytesRead } of lineGroups(source.stream)) {
-      for (const line of lines) {
-        lineNumber += 1;
-        if (isBlank(line)) continue;
-        const record = parseRecordLine(line);
-        const key = latin1(record.key);
+    for await (const { records, share } of groups) {
+      for (const record of records) {
+        const key = record.queue ?? latin1(record.key);
         while (!window.hasRoom(key)) await window.change();
         window.start(key, record);
       }
-      const share = source.bytesTotal === null ? null : Math.min(1, bytesRead / source.bytesTotal);
       progress.update(() => ({ count: window.imported, share }));
     }
   } catch (error) {
     progress.end();
     await window.settled();
     if (!(error instanceof LineError)) throw windowFailure(error, window.imported);
-    const number = error.unread ? lineNumber + 1 : lineNumber;
-    throw new CommandExit(EXIT.USAGE, `line ${number}: ${error.message} (${importedText(window.imported)} before it)`);
+    throw new CommandExit(EXIT.USAGE, `${error.message} (${importedText(window.imported)} before it)`);
   }
   await window.settled();
   progress.end();
@@ -144,7 +143,7 @@ class PutWindow {
           unknown = null;
           this.repeated += 1;
         }
-        await this.#target.put(record.key, record.value);
+        await this.#target.put(record.key, record.value, { lease: record.lease });
         return;
       } catch (error) {
         if (attempt >= ATTEMPTS_MAX || !mayRepeat(error)) throw error;

@@ -1,0 +1,80 @@
+/** What all kinds of import do alike: they begin above etcd's revision, and make no key with a lease permanent unless the user says so. */
+import { QuorateError } from "../../protocol/errors.ts";
+import type { Io } from "../io.ts";
+import type { BytesKv } from "../session.ts";
+import { NamedKeys } from "./named-keys.ts";
+import type { RecordGroup } from "./records.ts";
+
+export const LEASED_KEYS = ["lease", "skip", "permanent"] as const;
+
+export interface ArrivalOptions {
+  readonly leasedKeys: (typeof LEASED_KEYS)[number];
+  readonly keepRevision: boolean;
+}
+
+/**
+ * The cluster begins at a multiple of this, and at least half of it above etcd. So it is also above the revisions that etcd reaches after
+ * the copy, and a repeated import changes nothing.
+ */
+const REVISION_STEP = 1_000_000_000;
+
+export class Arrival {
+  readonly leasedKeys: ArrivalOptions["leasedKeys"];
+  readonly leftOut = new NamedKeys();
+  readonly #kv: BytesKv;
+  readonly #io: Io;
+  #begin: number;
+
+  constructor(kv: BytesKv, io: Io, { leasedKeys, keepRevision }: ArrivalOptions) {
+    this.leasedKeys = leasedKeys;
+    this.#kv = kv;
+    this.#io = io;
+    this.#begin = keepRevision ? Number.POSITIVE_INFINITY : 0;
+  }
+
+  readonly note = (text: string): void => {
+    this.#io.stderr.write(`${this.#io.stderr.isTTY ? "\r\x1b[K" : ""}kv: ${text}\n`);
+  };
+
+  /** @throws QuorateError */
+  readonly beginAbove = async (etcdRevision: number): Promise<void> => {
+    const begin = Math.ceil(etcdRevision / REVISION_STEP + 0.5) * REVISION_STEP;
+    if (!(etcdRevision > 0 && begin > this.#begin)) return;
+    try {
+      await this.#kv.raiseRevision(BigInt(begin));
+    } catch (error) {
+      if (!(error instanceof QuorateError) || !["NOT_PERMITTED", "LEVEL_TOO_LOW"].includes(error.code)) throw error;
+      const other = "or import with --keep-revision, and restart the programs that have watched etcd";
+      throw new QuorateError(
+        error.code,
+        `the cluster cannot begin above etcd's revision: ${error.message}; ${other}`,
+        error.detail,
+      );
+    }
+    this.#begin = begin;
+    this.note(
+      `the cluster has no history before revision ${begin} now, so watches from a revision of etcd end with COMPACTED`,
+    );
+  };
+
+  /** Leaves out the records of a file that have a lease, or takes it from them. */
+  async *withoutLeases(groups: AsyncIterable<RecordGroup>): AsyncGenerator<RecordGroup> {
+    for await (const { records, share } of groups) {
+      const kept = records.flatMap(({ key, value, lease }) => {
+        if (lease === undefined || this.leasedKeys === "permanent") return { key, value };
+        this.leftOut.add(key);
+        return [];
+      });
+      yield { records: kept, share };
+    }
+  }
+
+  tellLeftOut(): void {
+    if (this.leftOut.count === 0) return;
+    const why =
+      this.leasedKeys === "lease"
+        ? "whose lease has ended in etcd"
+        : "with a lease; --leased-keys permanent copies such keys without it";
+    this.note(`left out ${this.leftOut} ${why}`);
+  }
+}

@@ -1,0 +1,85 @@
+/** How `kv import --from-etcd` reaches etcd, and what it says when it cannot. The options and variables are those of etcdctl. */
+import { readFileSync } from "node:fs";
+import { createSecureContext } from "node:tls";
+import type { EtcdClientOptions } from "../etcd/client.ts";
+import { type EtcdError, status } from "../etcd/errors.ts";
+import { CommandExit, EXIT, usageError } from "../exit.ts";
+import type { Io } from "../io.ts";
+
+export interface EtcdOptions {
+  readonly etcdCacert?: string;
+  readonly etcdCert?: string;
+  readonly etcdKey?: string;
+  readonly etcdUser?: string;
+}
+
+/** Of a list of endpoints, the first one is used. @throws CommandExit (usage) */
+export function clientOptionsOf(
+  endpoints: string,
+  options: EtcdOptions,
+  env: Io["env"],
+): Omit<EtcdClientOptions, "timeoutMs"> {
+  const paths = [
+    options.etcdCacert ?? env.ETCDCTL_CACERT,
+    options.etcdCert ?? env.ETCDCTL_CERT,
+    options.etcdKey ?? env.ETCDCTL_KEY,
+  ];
+  const [ca, cert, key] = paths.map((path) => (path ? readFileSync(path) : undefined));
+  if (!cert !== !key) throw usageError("a certificate for etcd needs both --etcd-cert and --etcd-key");
+  const [, scheme = ca || cert ? "https" : "http", host, port = ":2379"] =
+    /^(?:(https?):\/\/)?([\w.-]+|\[[\da-f:.]+\])(:\d{1,5})?\/?(?:,|$)/i.exec(endpoints) ?? [];
+  const url = `${scheme.toLowerCase()}://${host}${port}`;
+  if (host === undefined || !URL.canParse(url)) {
+    throw usageError("--from-etcd needs an address such as 127.0.0.1:2379 or https://etcd.example:2379");
+  }
+  if (url.startsWith("http:") && (options.etcdCacert || options.etcdCert)) {
+    throw usageError(`${url} uses no TLS; write https://, or leave out the certificates`);
+  }
+  try {
+    return { url, tls: { secureContext: createSecureContext({ ca, cert, key }) }, user: userOf(options, env) };
+  } catch (error) {
+    if (error instanceof CommandExit) throw error;
+    throw usageError(
+      `the files for etcd must be PEM, and the key must belong to the certificate (${(error as Error).message})`,
+    );
+  }
+}
+
+function userOf({ etcdUser }: EtcdOptions, env: Io["env"]): EtcdClientOptions["user"] {
+  const given = etcdUser ?? env.ETCDCTL_USER;
+  if (!given) return null;
+  if (env.ETCDCTL_PASSWORD) return { name: given, password: env.ETCDCTL_PASSWORD };
+  const [, name, password] = /^([^:]*):(.*)$/s.exec(given) ?? [];
+  if (name === undefined || password === undefined)
+    throw usageError("etcd's user needs a password; put it into ETCDCTL_PASSWORD");
+  return { name, password };
+}
+
+const ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    /compacted/,
+    "etcd was compacted during the copy; import again, with its automatic compaction paused if this repeats",
+  ],
+  [
+    /user name is empty|authentication failed/,
+    "name a user with --etcd-user, and put the password into ETCDCTL_PASSWORD",
+  ],
+  [/permission denied/, "use a user that may read all keys, or choose the keys with --prefix"],
+  [/altnames/, "use a name or address that its certificate has"],
+  [/self.signed|unable to (verify|get)/, "name the authority of its certificate with --etcd-cacert"],
+  [/alert/, "give a certificate that it accepts, with --etcd-cert and --etcd-key"],
+  [/ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|no answer|no leader|timed out/, "does etcd run there, and is it healthy?"],
+  [/./, "is this the port for etcd's clients, does it need https:// or http://, and does it need --etcd-cert?"],
+];
+
+/** Returns other errors than those of etcd unchanged. `instanceof` cannot tell them, because they come from another bundle. */
+export function explained(error: unknown, url: string): unknown {
+  if ((error as Error).name !== "EtcdError") return error;
+  const { code, details } = error as EtcdError;
+  const [, advice] = ADVICE.find(([pattern]) => pattern.test(details)) ?? [];
+  const why = /SSL routines:[^:]*:([^:]+)/.exec(details)?.[1] ?? details;
+  return new CommandExit(
+    code === status.UNAVAILABLE ? EXIT.UNAVAILABLE : EXIT.REFUSED,
+    `etcd at ${url}: ${why}; ${advice}`,
+  );
+}

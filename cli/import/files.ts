@@ -1,0 +1,210 @@
+/** Reads the files of `kv import`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
+import { latin1 } from "../../protocol/bytes.ts";
+import { fileText } from "../../protocol/file-text.ts";
+import { usageError } from "../exit.ts";
+import { JsonObjects } from "../json-objects.ts";
+import {
+  checkedRecord,
+  decodedPieces,
+  fromBase64,
+  isBlank,
+  type KeyValue,
+  LINE_BYTES_MAX,
+  LineError,
+  lineGroups,
+  parseRecordLine,
+  part,
+} from "../jsonl.ts";
+import type { RecordGroup } from "./records.ts";
+
+export interface ImportFile {
+  readonly stream: AsyncIterable<Uint8Array | string>;
+  /** Null if the size is not known. */
+  readonly bytesTotal: number | null;
+}
+
+export interface FileEvents {
+  /** The file comes from this revision of etcd. */
+  readonly onEtcdRevision: (revision: number) => Promise<void>;
+  /** The user should know this about the file. */
+  readonly note: (text: string) => void;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
+
+const HEAD_BYTES = 64;
+/** The files that users may bring but that have no records to read: a place, the bytes there, and what to do. */
+const SNAPSHOTS = [
+  [
+    16,
+    "\xed\xda\x0c\xed",
+    "this is a snapshot of etcd, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
+      "(up to etcd 3.4: etcdctl instead of etcdutl; for a copy of member/snap/db add --skip-hash-check); then: etcd --data-dir restored; " +
+      "and while it runs: kv import --from-etcd 127.0.0.1:2379",
+  ],
+  [0, "QSNAP1", "this is a snapshot of Quorate; make a cluster from it with: kv init --from-snapshot FILE"],
+  [
+    0,
+    "\x1f\x8b",
+    "this file is compressed; use: gunzip <FILE | kv import -. If it is a snapshot of Consul, restore it there, and import the output " +
+      "of: consul kv export",
+  ],
+] as const;
+
+/** Finds the format of a file from its beginning. @throws CommandExit (usage) for a snapshot */
+export async function readerOf({ stream, bytesTotal }: ImportFile): Promise<Reader> {
+  const pieces = stream[Symbol.asyncIterator]();
+  let head = Buffer.alloc(0);
+  while (head.length < HEAD_BYTES) {
+    const { done, value } = await pieces.next();
+    if (done) break;
+    head = Buffer.concat([head, Buffer.from(value)]);
+  }
+  const begin = head.subarray(0, HEAD_BYTES);
+  for (const [at, bytes, advice] of SNAPSHOTS) {
+    if (!latin1(begin).startsWith(bytes, at)) continue;
+    await pieces.return?.();
+    throw usageError(advice);
+  }
+  async function* whole(): AsyncGenerator<Uint8Array | string> {
+    try {
+      yield head;
+      yield* { [Symbol.asyncIterator]: () => pieces };
+    } finally {
+      await pieces.return?.();
+    }
+  }
+  const file = { stream: whole(), bytesTotal };
+  const text = fileText(begin);
+  if (/^\s*\[\s*[{\]]/.test(text)) return (events) => consulRecords(file, events);
+  if (/^\s*\{\s*"(header|kvs|count)"/.test(text)) return (events) => etcdRecords(file, events);
+  return () => lineRecords(file);
+}
+
+const shareOf = ({ bytesTotal }: ImportFile, bytesRead: number): number | null =>
+  bytesTotal === null ? null : Math.min(1, bytesRead / bytesTotal);
+
+function placed(error: unknown, place: string): unknown {
+  return error instanceof LineError ? new LineError(`${place}: ${error.message}`) : error;
+}
+
+async function* lineRecords(file: ImportFile): AsyncGenerator<RecordGroup> {
+  let number = 0;
+  try {
+    for await (const { lines, bytesRead } of lineGroups(file.stream)) {
+      yield* groupOf(lines, shareOf(file, bytesRead), (line) => {
+        number++;
+        return isBlank(line) ? null : parseRecordLine(line);
+      });
+    }
+  } catch (error) {
+    throw placed(error, `line ${error instanceof LineError && error.unread ? number + 1 : number}`);
+  }
+}
+
+/** Yields the records before the first wrong one, and then throws its error. */
+function* groupOf(texts: readonly Uint8Array[], share: number | null, parse: (text: Uint8Array) => KeyValue | null) {
+  const records: KeyValue[] = [];
+  try {
+    for (const text of texts) {
+      const record = parse(text);
+      if (record) records.push(record);
+    }
+  } finally {
+    yield { records, share };
+  }
+}
+
+/** Reads a file whose records are the objects that `objects` finds. Returns the JSON around them; several texts may follow each other. */
+async function* objectRecords(
+  file: ImportFile,
+  objects: JsonObjects,
+  recordOf: (fields: Fields) => KeyValue,
+): AsyncGenerator<RecordGroup, readonly unknown[]> {
+  let number = 0;
+  let bytesRead = 0;
+  try {
+    for await (const { chunk, read } of decodedPieces(file.stream)) {
+      bytesRead += read;
+      yield* groupOf(objects.push(chunk), shareOf(file, bytesRead), (text) => {
+        number++;
+        return checkedRecord(recordOf(parsed(text)));
+      });
+      if (objects.pendingBytes > LINE_BYTES_MAX) throw new LineError(`longer than ${LINE_BYTES_MAX} bytes`, true);
+    }
+  } catch (error) {
+    throw placed(error, `record ${error instanceof LineError && error.unread ? number + 1 : number}`);
+  }
+  try {
+    if (objects.pendingBytes === 0) return JSON.parse(`[${objects.around.replace(/(?<=[}\]])\s*(?=[{[])/g, ",")}]`);
+  } catch {
+    // The error below says more.
+  }
+  throw new LineError("the file is cut off, or is not JSON outside of its records");
+}
+
+function parsed(text: Uint8Array): Fields {
+  try {
+    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(text));
+  } catch {
+    throw new LineError("not JSON in UTF-8");
+  }
+}
+
+async function* etcdRecords(file: ImportFile, { onEtcdRevision, note }: FileEvents): AsyncGenerator<RecordGroup> {
+  const objects = new JsonObjects(2);
+  let [count, withValue] = [0, 0];
+  const groups = objectRecords(file, objects, ({ key, value = "", lease = 0 }) => {
+    count++;
+    if (value !== "") withValue++;
+    // `JSON.parse` has rounded the id of the lease, but only its presence matters.
+    const leased = Number(lease) === 0 ? {} : { lease: "etcd" };
+    return { key: fromBase64(key, "key"), value: fromBase64(value, "value"), ...leased };
+  });
+  try {
+    let step = await groups.next();
+    for (let isTold = false; !step.done; step = await groups.next()) {
+      if (!isTold && count > 0) await onEtcdRevision(Number(/.*"revision":\s*"?(\w+)/s.exec(objects.around)?.[1] ?? 0));
+      isTold = count > 0;
+      yield step.value;
+    }
+    const answers = step.value as readonly { header?: { revision?: unknown }; count?: unknown }[];
+    for (const { header } of answers) await onEtcdRevision(Number(header?.revision ?? 0));
+    const inEtcd = answers.reduce((sum, answer) => sum + Number(answer.count ?? 0), 0);
+    if (inEtcd > count)
+      note(
+        `the file has only ${count} of the ${inEtcd} keys that etcd found; write it without --limit and --count-only`,
+      );
+    if (count > 0 && withValue === 0) note("all values in the file are empty; was it written with --keys-only?");
+  } finally {
+    await groups.return([]);
+  }
+}
+
+/** The flags with which Consul marks the keys of its locks and semaphores, rounded as `JSON.parse` rounds them. */
+const CONSUL_LOCKS: readonly unknown[] = [Number(0x2ddc_cbc0_58a5_0c18n), Number(0xe0f6_9a2b_aa41_4de0n)];
+
+async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGenerator<RecordGroup> {
+  let flagged = 0;
+  yield* objectRecords(file, new JsonObjects(1), (fields) => {
+    const { key, flags, value, ...others } = fields;
+    // Without this test, the text values of some other list would be read as base64.
+    if (typeof flags !== "number") {
+      throw new LineError(
+        "flags is missing, so this list is not from consul kv export; give each record a line: jq -c '.[]'",
+      );
+    }
+    const [other] = Object.entries(others).filter(([, each]) => each !== "" && each !== "default");
+    if (other) throw new LineError(`${other[0]} has no counterpart here; put it into the key, and remove the field`);
+    const isLock = CONSUL_LOCKS.includes(flags);
+    if (flags !== 0 && !isLock) flagged++;
+    return {
+      key: part({ key }, "key"),
+      value: fromBase64(value ?? "", "value"),
+      ...(isLock ? { lease: "consul" } : {}),
+    };
+  });
+  if (flagged > 0) note(`the flags of ${flagged} of the keys were not copied, because keys have no flags here`);
+  note("Consul's file does not say which keys a session held; only those of its locks and semaphores were recognized");
+}

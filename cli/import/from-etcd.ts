@@ -1,0 +1,166 @@
+/**
+ * Copies the keys of a running etcd (docs/coming-from-etcd.md, "Move the data"). Guarantees:
+ * - All keys come from one revision of etcd.
+ * - The keys of a lock's holder and waiters are created in the order in which etcd created them, so the lock keeps its holder.
+ * - The copy succeeds only if a second reading of both sides finds each copied key equal.
+ */
+import { bytesOf, hex, latin1, sameBytes } from "../../protocol/bytes.ts";
+import { entriesWithLeases } from "../entries-with-leases.ts";
+import type { EtcdClient, EtcdEntry } from "../etcd/client.ts";
+import type { Bounds } from "../etcd/key-range.ts";
+import { CommandExit, EXIT, usageError } from "../exit.ts";
+import type { Io } from "../io.ts";
+import { checkedRecord, type KeyValue, LineError } from "../jsonl.ts";
+import { progressOn } from "../progress.ts";
+import type { BytesKv } from "../session.ts";
+import { printable } from "../text.ts";
+import type { Arrival } from "./arrival.ts";
+import { CopiedLeases } from "./leases.ts";
+import { NamedKeys } from "./named-keys.ts";
+import { type ImportCount, type ImportRecord, importRecords, type RecordGroup } from "./records.ts";
+
+export type EtcdSource = Pick<EtcdClient, "count" | "pages" | "leaseSeconds">;
+
+export interface EtcdCopy extends ImportCount {
+  readonly etcdRevision: string;
+  readonly leases: number;
+  /** How many keys the comparison has found equal. */
+  readonly equal: number;
+}
+
+interface Move {
+  readonly kv: BytesKv;
+  readonly etcd: EtcdSource;
+  readonly bounds: Bounds;
+  readonly arrival: Arrival;
+  readonly io: Io;
+}
+
+interface Begun extends Move {
+  readonly revision: number;
+  readonly count: number;
+  readonly leases: CopiedLeases;
+}
+
+/** @throws CommandExit, QuorateError, EtcdError */
+export async function copyEtcd(move: Move): Promise<EtcdCopy> {
+  const { kv, etcd, bounds, arrival, io } = move;
+  const { count, revision, cluster } = await etcd.count(bounds);
+  if (hex(bytesOf(kv.view.cluster)).startsWith(cluster)) {
+    throw usageError("this endpoint is a kv etcd of this same cluster; name the address of etcd");
+  }
+  await arrival.beginAbove(revision);
+  arrival.note(`copying the ${count} keys that etcd has at revision ${revision}`);
+  const leases = new CopiedLeases(kv, (id) => etcd.leaseSeconds(id));
+  try {
+    const begun = { ...move, revision, count, leases };
+    const imported = await importRecords(kv, recordsOf(begun), progressOn(io, { label: "copied", unit: "keys" }));
+    arrival.note(`copied ${imported.imported} keys; comparing both sides`);
+    const equal = await compare(begun);
+    const newest = (await etcd.count(bounds)).revision;
+    if (newest > revision) {
+      arrival.note(
+        `etcd has reached revision ${newest} meanwhile, and these changes were not copied; stop its writers and import again`,
+      );
+    }
+    await leases.renewAll();
+    const { copied, renamed } = leases.counts;
+    if (copied > 0)
+      arrival.note(`${copied} of etcd's leases were copied; they end unless their programs renew them through kv etcd`);
+    if (renamed > 0)
+      arrival.note(`${renamed} of them got another id because theirs is taken, so their programs cannot renew them`);
+    return { ...imported, etcdRevision: String(revision), leases: copied, equal };
+  } finally {
+    leases.close();
+  }
+}
+
+/** Returns what the cluster must have for an entry, or null if the entry is left out. */
+function wantedFor({ key, value, lease }: EtcdEntry, { arrival, leases }: Begun): KeyValue | null {
+  if (lease === undefined || arrival.leasedKeys === "permanent") return { key, value };
+  const id = leases.idOf(lease);
+  return id === undefined ? null : { key, value, lease: id };
+}
+
+async function* recordsOf(begun: Begun): AsyncGenerator<RecordGroup> {
+  const { etcd, bounds, revision, count, arrival, leases } = begun;
+  const queued: (ImportRecord & { readonly createRevision: number })[] = [];
+  let read = 0;
+  for await (const page of etcd.pages(bounds, revision)) {
+    if (arrival.leasedKeys === "lease") await leases.copy(page.flatMap(({ lease }) => lease ?? []));
+    const records: ImportRecord[] = [];
+    for (const entry of page) {
+      const record = wantedFor(entry, begun);
+      if (!record) {
+        arrival.leftOut.add(entry.key);
+        continue;
+      }
+      requireFit(record);
+      const queue = queueOf(entry);
+      // These records wait for the last page. Without a copy, each would keep its whole page in memory.
+      if (queue)
+        queued.push({
+          ...record,
+          key: Buffer.from(record.key),
+          value: Buffer.from(record.value),
+          queue,
+          createRevision: entry.createRevision,
+        });
+      else records.push(record);
+    }
+    read += page.length;
+    yield { records, share: read / Math.max(1, count) };
+  }
+  yield { records: queued.sort((a, b) => a.createRevision - b.createRevision), share: 1 };
+}
+
+function requireFit(record: KeyValue): void {
+  try {
+    checkedRecord(record);
+  } catch (error) {
+    const key = printable(record.key.subarray(0, 100));
+    throw new LineError(`${key}: ${(error as Error).message}; delete it in etcd, or copy the other keys with --prefix`);
+  }
+}
+
+/** The libraries for locks and elections name a key by a common prefix and the id of its lease. Returns this prefix. */
+function queueOf({ key, lease }: EtcdEntry): string | undefined {
+  if (lease === undefined) return undefined;
+  const name = latin1(key);
+  const id = BigInt.asIntN(64, BigInt(`0x${lease}`));
+  const end = [id.toString(16), id.toString()].find((digits) => name.endsWith(`/${digits}`));
+  return end && name.slice(0, -end.length);
+}
+
+/** Returns the number of equal keys. @throws CommandExit if a key differs */
+async function compare(begun: Begun): Promise<number> {
+  const { kv, etcd, bounds, revision, count, arrival, io } = begun;
+  const progress = progressOn(io, { label: "compared", unit: "keys" });
+  const [different, further] = [new NamedKeys(), new NamedKeys()];
+  const entries = entriesWithLeases(kv, { from: bounds.from, to: bounds.to ?? undefined });
+  let equal = 0;
+  try {
+    let here = (await entries.next()).value;
+    for await (const page of etcd.pages(bounds, revision)) {
+      for (const entry of page) {
+        const wanted = wantedFor(entry, begun);
+        if (!wanted) continue;
+        for (; here && Buffer.compare(here.key, wanted.key) < 0; here = (await entries.next()).value)
+          further.add(here.key);
+        const found = here && sameBytes(here.key, wanted.key) ? here : null;
+        if (found?.value && sameBytes(found.value, wanted.value) && found.lease === wanted.lease) equal++;
+        else different.add(wanted.key);
+        if (found) here = (await entries.next()).value;
+      }
+      progress.update(() => ({ count: equal, share: equal / Math.max(1, count) }));
+    }
+    for (; here; here = (await entries.next()).value) further.add(here.key);
+  } finally {
+    progress.end();
+  }
+  if (further.count > 0)
+    arrival.note(`the cluster also has ${further}, which this import did not write and does not delete`);
+  if (different.count === 0) return equal;
+  const todo = "does another program write to the cluster? stop it and import again";
+  throw new CommandExit(EXIT.REFUSED, `after the copy, the cluster differs from etcd in ${different}; ${todo}`);
+}

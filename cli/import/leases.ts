@@ -1,0 +1,100 @@
+/**
+ * Gives each lease of etcd a lease in the cluster, with the same time and, if possible, the same id. So its program can go on renewing it
+ * through `kv etcd`. The import renews the leases while it runs.
+ */
+import { systemClock } from "../../client/clock.ts";
+import { Commands } from "../../client/commands.ts";
+import { refusal } from "../../client/results.ts";
+import { fromHex, hex } from "../../protocol/bytes.ts";
+import { LEASE_SECONDS_MIN, LEASES_PER_COMMAND_MAX } from "../../protocol/limits.ts";
+import type { StoreCommand, StoreResult } from "../../protocol/store-commands.ts";
+import type { BytesKv } from "../session.ts";
+
+const LOOK_MS = 1_000;
+const AT_ONCE = 200;
+
+interface Copy {
+  readonly id: string;
+  readonly seconds: number;
+  renewedMs: number;
+}
+
+export class CopiedLeases {
+  readonly #commands: Commands;
+  readonly #secondsOf: (id: string) => Promise<number | null>;
+  /** By the id in etcd. Null if the lease has ended there. */
+  readonly #copies = new Map<string, Copy | null>();
+  readonly #timer = setInterval(() => void this.#renew(1 / 3).catch(() => undefined), LOOK_MS);
+
+  constructor(kv: BytesKv, secondsOf: (id: string) => Promise<number | null>) {
+    this.#commands = new Commands(kv.service, {
+      clock: systemClock(),
+      orderedReads: false,
+      consistency: "linearizable",
+    });
+    this.#secondsOf = secondsOf;
+  }
+
+  /** How many leases were copied, and how many of them got another id. */
+  get counts(): { readonly copied: number; readonly renamed: number } {
+    const copies = [...this.#copies].filter(([, copy]) => copy !== null);
+    return { copied: copies.length, renamed: copies.filter(([id, copy]) => copy?.id !== id).length };
+  }
+
+  /** Returns the id in the cluster, or undefined if the lease has ended in etcd. */
+  idOf(id: string): string | undefined {
+    return this.#copies.get(id)?.id;
+  }
+
+  async copy(ids: readonly string[]): Promise<void> {
+    const missing = [...new Set(ids)].filter((id) => !this.#copies.has(id));
+    for (let at = 0; at < missing.length; at += AT_ONCE) {
+      await Promise.all(missing.slice(at, at + AT_ONCE).map(async (id) => this.#copies.set(id, await this.#copy(id))));
+    }
+  }
+
+  /** Gives each lease its full time once more. */
+  renewAll(): Promise<void> {
+    return this.#renew(0);
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  async #copy(etcdId: string): Promise<Copy | null> {
+    const inEtcd = await this.#secondsOf(etcdId);
+    if (inEtcd === null) return null;
+    const seconds = Math.max(inEtcd, LEASE_SECONDS_MIN);
+    const renewedMs = performance.now();
+    const id = fromHex(etcdId);
+    let result = await this.#commands.write({}, () => ({ type: "grantLease", id, seconds }), same);
+    if (result.type === "refused" && result.code === "LEASE_EXISTS") {
+      // An earlier import may have made this lease. Otherwise the id belongs to another client, or is one that only replicas choose.
+      const kept = await this.#repeat({ type: "keepLeases", ids: [id] });
+      if (kept.type === "leasesKept" && kept.seconds[0] === seconds) return { id: etcdId, seconds, renewedMs };
+      result = await this.#commands.write({}, () => ({ type: "grantLease", id: null, seconds }), same);
+    }
+    if (result.type !== "leaseGranted") throw refusal(result);
+    return { id: hex(result.id), seconds, renewedMs };
+  }
+
+  /** Renews the leases of whose time this share has passed. */
+  async #renew(share: number): Promise<void> {
+    const nowMs = performance.now();
+    const isDue = ({ seconds, renewedMs }: Copy): boolean => nowMs - renewedMs >= share * seconds * 1_000;
+    const due = [...this.#copies.values()].filter((copy): copy is Copy => copy !== null && isDue(copy));
+    for (const copy of due) copy.renewedMs = nowMs;
+    for (let at = 0; at < due.length; at += LEASES_PER_COMMAND_MAX) {
+      const ids = due.slice(at, at + LEASES_PER_COMMAND_MAX).map(({ id }) => fromHex(id));
+      const result = await this.#repeat({ type: "keepLeases", ids });
+      if (result.type !== "leasesKept") throw refusal(result);
+    }
+  }
+
+  #repeat(command: StoreCommand): Promise<StoreResult> {
+    return this.#commands.repeat({}, () => command, same);
+  }
+}
+
+const same = (result: StoreResult): StoreResult => result;

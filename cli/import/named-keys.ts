@@ -1,0 +1,18 @@
+/** Counts keys, and names the first ones in a message. */
+import { printable } from "../text.ts";
+
+const NAMED_MAX = 3;
+
+export class NamedKeys {
+  count = 0;
+  readonly #first: string[] = [];
+
+  add(key: Uint8Array): void {
+    if (this.count++ < NAMED_MAX) this.#first.push(printable(key.subarray(0, 100)));
+  }
+
+  toString(): string {
+    const names = [...this.#first, ...(this.count > NAMED_MAX ? ["…"] : [])].join(", ");
+    return `${this.count} ${this.count === 1 ? "key" : "keys"} (${names})`;
+  }
+}
