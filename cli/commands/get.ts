@@ -83,8 +83,13 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
       const { consistency, revision } = options;
       const read = async (kv: BytesKv) => {
         if (globals.output !== "json") return await kv.get(keyBytes, { revision });
-        const range = { from: keyBytes, to: Uint8Array.of(...keyBytes, 0), revision, consistency };
-        return (await entriesWithLeases(kv, range).next()).value;
+        const { value: first } = await entriesWithLeases(kv, {
+          prefix: keyBytes,
+          limit: 1,
+          revision,
+          consistency,
+        }).next();
+        return first?.key.length === keyBytes.length ? first : null;
       };
       const entry = await withKv(globals, io, read, { consistency });
       if (entry?.value) return await writeEntry(io, globals.output, { ...entry, key: keyBytes, value: entry.value });

@@ -1,6 +1,7 @@
 /** Converts between etcd's messages and their JSON form. Guarantee: a number is read with all its digits, or refused. */
 import type { Field, Type } from "protobufjs";
 import { fromJson } from "protobufjs/ext/protojson.js";
+import { jsonFaults } from "../../protocol/json-text.ts";
 import { REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
 import { JsonObjects } from "../json-objects.ts";
 import { EtcdError, status, tooLarge } from "./errors.ts";
@@ -31,6 +32,8 @@ const DIGITS = "\u0000digits";
 const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|(?<![\w.+-])-?[1-9]\d{15,}(?![\w.])/g;
 
 function parsed(text: string): object {
+  const { repeated } = jsonFaults(text);
+  if (repeated !== null) throw new EtcdError(status.INVALID_ARGUMENT, `duplicate field ${JSON.stringify(repeated)}`);
   let inText = false;
   const exact = !/\d{16}/.test(text)
     ? text
@@ -68,11 +71,18 @@ function known(type: Type, json: unknown): unknown {
 
 function fieldOf({ name, type, resolvedType: inner }: Field, value: unknown): unknown {
   if (inner && "fields" in inner) return known(inner, value);
+  // `fromJson` would read other bytes from base64 with a line end.
+  if (type === "bytes" && typeof value === "string" && !isBase64(value)) throw new Error(`${name} is not base64`);
   if (!type.endsWith("int64") || value === null) return value;
   if (typeof value === "object") return (value as Record<string, unknown>)[DIGITS] ?? value;
   const isDigits = typeof value === "string" && /^[+-]?\d+$/.test(value);
   if (isDigits || !(Math.abs(Number(value)) > Number.MAX_SAFE_INTEGER)) return value;
   throw new Error(`${name}: write a number of this size with all its digits, and without a point or an exponent`);
+}
+
+function isBase64(text: string): boolean {
+  const digits = text.length % 4 === 0 ? text.slice(0, -2) + text.slice(-2).replace(/=+$/, "") : text;
+  return digits.length % 4 !== 1 && !/[^\w+/-]/.test(digits);
 }
 
 /** Converts an answer to JSON in etcd's form: 64-bit numbers are strings, bytes are base64, and fields with the value 0 are left out. */

@@ -26,12 +26,14 @@ export function isSingle({ range_end }: KeyRange): boolean {
 
 /** @throws EtcdError if a key is empty or too long */
 export function boundsOf(range: KeyRange): Bounds {
-  const from = requireKey(range.key);
-  const end = range.range_end;
-  if (isSingle(range)) return only(from);
-  if (sameBytes(end, ENDLESS)) return { from, to: null };
-  if (end.length > KEY_BYTES_MAX) throw tooLarge();
-  return { from, to: end };
+  const { key, range_end: end } = range;
+  if (isSingle(range)) return only(requireKey(key));
+  return { from: requireKey(fitted(key) ?? key), to: sameBytes(end, ENDLESS) ? null : fitted(end) };
+}
+
+/** Clients append a byte to a key to get the next page. Returns a bound that is short enough and lies between the same possible keys. */
+function fitted(bound: Uint8Array): Uint8Array | null {
+  return bound.length > KEY_BYTES_MAX ? prefixEndBytes(bound.subarray(0, KEY_BYTES_MAX)) : bound;
 }
 
 /** The range that has only this key: it ends before the next possible key. */

@@ -34,7 +34,7 @@ export interface Place {
 
 /** Returns the range with the keys of all clients that wait for the lock or the leadership `name`. */
 export function queueOf(name: Uint8Array): Bounds {
-  return below(concat([requireKey(name), utf8("/")]));
+  return below(requireKey(concat([name, utf8("/")])));
 }
 
 /** Waits until the client with this lease has the lock. @throws EtcdError, QuorateError */

@@ -212,3 +212,11 @@ describe("--from-etcd", () => {
       expect(() => clientOptionsOf(text, {}, {})).toThrow("needs an address");
   });
 });
+
+test("kv get -o json finds a key of the greatest length, and no other one", async () => {
+  const { kv } = newCluster();
+  const longest = "k".repeat(4_096);
+  await kv(`put ${longest} 1`);
+  expect(JSON.parse((await kv(`get ${longest} -o json`)).out)).toMatchObject({ value: "1" });
+  expect(await kv("get k -o json")).toMatchObject({ code: 1, out: "null\n" });
+});

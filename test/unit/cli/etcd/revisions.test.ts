@@ -139,3 +139,12 @@ test("the parts of RangeStream are together the answer of Range", async () => {
     );
   }
 });
+
+test("a client can read the page after a key of the greatest length", async () => {
+  const { one, put } = await started();
+  const longest = "k".repeat(4_096);
+  for (const key of [longest, "l"]) await put(key);
+  const next = base64(`${longest}\0`);
+  expect(await one.call(`${KV}/Range`, { ...ALL, key: next })).toMatchObject({ kvs: [{ key: "l" }] });
+  expect(await one.call(`${KV}/Range`, { ...ALL, range_end: next })).toMatchObject({ kvs: [{ key: longest }] });
+});

@@ -44,6 +44,8 @@ test.for([
   ["TxnRequest", '{"compare":[{"target":"value"}]}'],
   ["RangeRequest", '{"key":"aw=="'],
   ["RangeRequest", '[{"key":"aw=="}]'],
+  ["RangeRequest", '{"key":"aw==\\n"}'],
+  ["RangeRequest", '{"key":"aw==","key":"bA=="}'],
   ["RangeRequest", "0"],
   ["RangeRequest", "key=aw"],
 ] as const)("%s is refused: %s", async ([name, body]) => {
