@@ -77,7 +77,9 @@ export function refusal(result: StoreResult): QuorateError {
     return new QuorateError("COMPACTED", message, { oldest: BigInt(result.oldest) });
   }
   if (result.type !== "refused") return unexpected(`"${result.type}" to another command`, NOT_THE_STORE);
-  const { code, message } = result;
+  const { code } = result;
+  // The text is part of released levels, but a client cannot follow its advice.
+  const message = result.message.replace("kv client list shows", "an administrator can see with kv client list");
   if (REFUSAL_CODES.has(code)) return new QuorateError(code as ErrorCode, message);
   return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });
 }

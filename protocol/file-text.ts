@@ -106,6 +106,10 @@ export function clusterFileFrom(bytes: Uint8Array, name: string): ClusterFile {
 /** Returns the keys in a key file. @throws QuorateError KEY_FILE_INVALID */
 export function keyFileFrom(bytes: Uint8Array, name: string): { role: Role; identity: Identity } {
   const invalid = (why: string): QuorateError =>
-    new QuorateError("KEY_FILE_INVALID", `${name} is not a key file: it ${why}; create keys with: kv init`, { name });
+    new QuorateError(
+      "KEY_FILE_INVALID",
+      `${name} is not a key file: it ${why}; restore it, or make a new client key with kv client-key`,
+      { name },
+    );
   return parseKeyFile(jsonFileText(bytes, invalid), name);
 }

@@ -91,9 +91,13 @@ export function keyFileText(role: Role, identity: Identity): string {
 /** Parses the text of a key file, and checks the keys. @throws QuorateError KEY_FILE_INVALID */
 export function parseKeyFile(text: string, name: string): { role: Role; identity: Identity } {
   const invalid = (why: string): never => {
-    throw new QuorateError("KEY_FILE_INVALID", `${name} is not a key file (${why}); create keys with: kv init`, {
-      name,
-    });
+    throw new QuorateError(
+      "KEY_FILE_INVALID",
+      `${name} is not a key file (${why}); restore it, or make a new client key with kv client-key`,
+      {
+        name,
+      },
+    );
   };
   let file: Record<string, unknown>;
   try {
