@@ -1,7 +1,7 @@
 /**
  * `npm run build` writes everything that package.json names into `dist`. The two libraries share their modules, so a program that imports
  * both has one `QuorateError` (docs/decisions/063). Each of the programs `kv` and `kv-server` is one script (docs/decisions/038). The
- * bundles contain all packages that they use, except the native ones. dist/LICENSES.txt has the names and licences of these packages.
+ * bundles contain all packages that they use, except the native ones. contents.ts declares these packages.
  * `kv-server` begins with a shell script, which starts node with the right options (server/launch.sh).
  */
 import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -10,6 +10,7 @@ import { isBuiltin } from "node:module";
 import { join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Plugin, transform } from "esbuild";
+import { declare, packageAt, packagesOf } from "./contents.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { withConstants, withPlainMembers } from "./faster-code.ts";
 
@@ -141,27 +142,6 @@ async function scripts(entryPoints: string[]): Promise<Bundles> {
   return bundles;
 }
 
-/** Returns the folders of all packages that have code in the bundles. */
-function packagesOf(inputs: readonly string[]): string[] {
-  const folders = new Set<string>();
-  for (const input of inputs) {
-    const [folder] = input.match(/^.*node_modules\/(?:@[^/]+\/)?[^/]+/) ?? [];
-    if (folder) folders.add(folder);
-  }
-  return [...folders].sort();
-}
-
-function licenceOf(folder: string): string {
-  const { name, version, license } = JSON.parse(readFileSync(join(ROOT, folder, "package.json"), "utf8")) as Record<
-    "name" | "version" | "license",
-    string
-  >;
-  const files = readdirSync(join(ROOT, folder)).filter((file) => /^(licen[cs]e|notice|copying)/i.test(file));
-  if (files.length === 0) throw new Error(`${folder} has no licence file: it cannot be bundled`);
-  const texts = files.map((file) => readFileSync(join(ROOT, folder, file), "utf8").trim());
-  return `${name} ${version} (${license})\n\n${texts.join("\n\n")}\n`;
-}
-
 /**
  * Writes the files that package.json names as programs. The file of the server is both a shell script and a JavaScript file. The line after
  * `#!/bin/sh` is `":" /*`. In a shell, this line does nothing, and the shell then runs the commands of server/launch.sh. For JavaScript,
@@ -207,6 +187,6 @@ const built = await Promise.all([
 for (const file of PAGE_FILES) copyFileSync(join(ROOT, "cli/ui/page", file), join(DIST, "cli/ui/page", file));
 removeOthers(new Set(built.flatMap(({ outputs }) => outputs.map((file) => join(ROOT, file)))));
 await writePrograms();
-const rule = `\n${"-".repeat(80)}\n\n`;
-const inputs = built.flatMap((bundles) => bundles.inputs);
-writeFileSync(join(DIST, "LICENSES.txt"), packagesOf(inputs).map(licenceOf).join(rule));
+// The bundler puts a few functions of its own into the bundles.
+const inputs = [...built.flatMap((bundles) => bundles.inputs), "node_modules/esbuild/package.json"];
+declare(DIST, packageAt(ROOT), packagesOf(inputs.map((input) => join(ROOT, input))));

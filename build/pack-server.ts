@@ -1,13 +1,18 @@
 /**
  * `npm run pack:server` makes the package for servers. It has the files of `npm pack` and also the binaries of uWebSockets.js, for each
  * version of Node.js that Quorate supports, and the binary of sodium-native. Normally the binaries are for the system on which the command
- * runs. To choose another system, name it: `npm run pack:server -- linux-arm64`.
+ * runs. To choose another system, name it: `npm run pack:server -- linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from the
+ * makers' release in that folder, instead of the repackaging that npm installs.
  */
 import { execFileSync } from "node:child_process";
-import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { hash } from "node:crypto";
+import { copyFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
+import { declareAlso, noticesIn, type Part, packageAt } from "./contents.ts";
+import { IN_SODIUM, IN_UWS, notice } from "./native-parts.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 /** The versions of the binary interface of Node.js 20, 22 and 24. */
@@ -25,32 +30,80 @@ function npmPack(...args: string[]): Packed {
   return packed;
 }
 
-const [system = `${process.platform}-${process.arch}`] = process.argv.slice(2);
-const binaries = dirname(fileURLToPath(import.meta.resolve("uWebSockets.js")));
-const sodium = dirname(fileURLToPath(import.meta.resolve("sodium-native")));
-const names = NODE_MODULE_VERSIONS.map((version) => `uws_${system.replace("-", "_")}_${version}.node`);
-const there = readdirSync(binaries);
-if (!names.every((name) => there.includes(name))) {
-  const systems = new Set(there.flatMap((name) => /^uws_(.+)_137\.node$/.exec(name)?.[1]?.replace("_", "-") ?? []));
-  console.error(`uWebSockets.js has binaries for ${[...systems].join(", ")}, not for ${system}: use npm pack`);
+function refuse(why: string): never {
+  console.error(why);
   process.exit(2);
+}
+
+function readArguments(): { system: string; named: string | undefined } {
+  try {
+    const { values, positionals } = parseArgs({ options: { uws: { type: "string" } }, allowPositionals: true });
+    const [system = `${process.platform}-${process.arch}`, ...more] = positionals;
+    if (more.length === 0) return { system, named: values.uws };
+  } catch {
+    // The usage says it better.
+  }
+  return refuse("usage: npm run pack:server -- [SYSTEM] [--uws FOLDER]");
+}
+
+function digestsOf(folder: string, files: readonly string[]): Record<string, string> {
+  return Object.fromEntries(files.map((file) => [`sha256:${file}`, hash("sha256", readFileSync(join(folder, file)))]));
+}
+
+const { system, named } = readArguments();
+const installed = dirname(fileURLToPath(import.meta.resolve("uWebSockets.js")));
+// npm runs scripts in the root of the project, wherever the user is.
+const binaries = named === undefined ? installed : resolve(process.env.INIT_CWD ?? ".", named);
+const sodium = dirname(fileURLToPath(import.meta.resolve("sodium-native")));
+if (!existsSync(`${binaries}/`)) refuse(`there is no folder ${binaries}`);
+const wanted = NODE_MODULE_VERSIONS.map((version) => `uws_${system.replace("-", "_")}_${version}.node`);
+const there = readdirSync(binaries);
+const names = wanted.filter((name) => there.includes(name));
+if (names.length < (named === undefined ? wanted.length : 1)) {
+  const systems = new Set(there.flatMap((name) => /^uws_(.+)_137\.node$/.exec(name)?.[1]?.replace("_", "-") ?? []));
+  if (systems.size === 0) refuse(`${binaries} has no ${wanted.join(", ")}: name an unpacked release of uWebSockets.js`);
+  refuse(`uWebSockets.js has binaries for ${[...systems].join(", ")}, not for ${system}: use npm pack`);
+}
+
+function uwsPart(): Part {
+  const manifest = there.includes("package.json") ? readFileSync(join(binaries, "package.json"), "utf8") : "{}";
+  const { name, version } = JSON.parse(manifest) as { name?: string; version?: string };
+  const repackaging = packageAt(installed);
+  const isRepackaged = name === repackaging.name;
+  const source = isRepackaged
+    ? `a third party's repackaging, the npm package ${name}@${version}`
+    : `the makers' release ${version ?? "of unknown version"}, from a folder that the operator named`;
+  const own = noticesIn(binaries);
+  return {
+    name: "uWebSockets.js",
+    version,
+    purl: isRepackaged
+      ? `pkg:npm/${name}@${version}`
+      : `pkg:github/unetworking/uwebsockets.js${version ? `@v${version}` : ""}`,
+    licence: "Apache-2.0",
+    notices: [notice("uwebsockets"), ...(own.length > 0 ? own : repackaging.notices)],
+    properties: { source, ...digestsOf(binaries, names) },
+    parts: IN_UWS,
+  };
 }
 
 const staged = mkdtempSync(join(tmpdir(), "quorate-pack-"));
 try {
   for (const { path } of npmPack("--dry-run").files) cpSync(join(ROOT, path), join(staged, path));
   mkdirSync(join(staged, "dist/uws"));
-  for (const name of [...names, "LICENSE"]) copyFileSync(join(binaries, name), join(staged, "dist/uws", name));
+  for (const name of names) copyFileSync(join(binaries, name), join(staged, "dist/uws", name));
   mkdirSync(join(staged, "dist/sodium"));
-  copyFileSync(
-    join(sodium, "prebuilds", system, "sodium-native.node"),
-    join(staged, "dist/sodium", `sodium_${system.replace("-", "_")}.node`),
-  );
-  copyFileSync(join(sodium, "LICENSE"), join(staged, "dist/sodium/LICENSE"));
+  const sodiumName = `sodium_${system.replace("-", "_")}.node`;
+  copyFileSync(join(sodium, "prebuilds", system, "sodium-native.node"), join(staged, "dist/sodium", sodiumName));
+  const uws = uwsPart();
+  const properties = digestsOf(join(staged, "dist/sodium"), [sodiumName]);
+  declareAlso(join(staged, "dist"), [uws, { ...packageAt(sodium), properties, parts: IN_SODIUM }]);
   const { filename } = npmPack(staged, "--pack-destination", staged);
-  const named = filename.replace(/\.tgz$/, `-${system}.tgz`);
-  copyFileSync(join(staged, filename), named);
-  console.log(named);
+  const packed = filename.replace(/\.tgz$/, `-${system}.tgz`);
+  copyFileSync(join(staged, filename), packed);
+  console.error(`uWebSockets.js: ${uws.properties?.source} (${binaries})`);
+  for (const name of wanted) if (!names.includes(name)) console.error(`${name} is missing: that Node.js will use ws`);
+  console.log(packed);
 } finally {
   rmSync(staged, { recursive: true, force: true });
 }

@@ -1,4 +1,6 @@
 /** The package as its users get it: what package.json exports is built, packed, runs and has types (docs/library.md). */
+import { execFileSync } from "node:child_process";
+import { hash } from "node:crypto";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { join } from "node:path";
@@ -139,3 +141,73 @@ test("beside node itself the compiled files need native packages alone", async (
   expect([...Object.keys(manifest().dependencies), ...optional]).toEqual(expect.arrayContaining([...needed]));
   expect(needed).toContain("classic-level");
 });
+
+interface Listed {
+  readonly name: string;
+  readonly version?: string;
+  readonly properties?: readonly { readonly name: string; readonly value: string }[];
+  readonly components?: readonly Listed[];
+}
+
+/** The names in the CycloneDX list of a package. Each must have its notice. */
+function declared(dist: string): Map<string, Listed> {
+  const list = JSON.parse(readFileSync(join(dist, "sbom.cdx.json"), "utf8")) as Listed & { bomFormat: string };
+  expect(list.bomFormat).toBe("CycloneDX");
+  const all = ({ components = [] }: Listed): Listed[] => components.flatMap((each) => [each, ...all(each)]);
+  const notices = `\n\n${readFileSync(join(dist, "LICENSES.txt"), "utf8")}`;
+  for (const { name, version } of all(list)) expect(notices).toContain(`\n\n${name} ${version ? `${version} ` : ""}(`);
+  return new Map(all(list).map((each) => [each.name, each]));
+}
+
+test("the package declares what is bundled, and nothing native", async () => {
+  const names = [...declared(join(root, "dist")).keys()];
+  expect(names).toEqual(expect.arrayContaining(["ws", "zod", "@noble/hashes", "@grpc/grpc-js"]));
+  expect(names).not.toContain("BoringSSL");
+  expect(await packed()).toContain("dist/sbom.cdx.json");
+});
+
+test("the package for servers takes uWebSockets.js from a named folder, says so, and declares what is in its binaries", async () => {
+  const cwd = temporaryFolder();
+  const pack = (...args: string[]) =>
+    run(pathToFileURL(join(root, "build/pack-server.ts")), ["linux-x64", ...args], {
+      cwd,
+      env: { INIT_CWD: cwd },
+      timeoutMs: COMPILE_MS_MAX,
+    });
+  mkdirSync(join(cwd, "release"));
+  expect(await pack("--uws", "release")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("has no uws_linux_x64"),
+  });
+  writeFileSync(join(cwd, "release/package.json"), '{"name":"uWebSockets.js","version":"20.99.0"}');
+  for (const node of [127, 137]) writeFileSync(join(cwd, `release/uws_linux_x64_${node}.node`), "stand-in");
+  const { code, stdout, stderr } = await pack("--uws", "release");
+  expect(code, stderr).toBe(0);
+  expect(stderr).toMatch(/the makers' release 20\.99\.0.*\n.*_115\.node is missing/);
+  execFileSync("tar", ["-xzf", stdout.trim()], { cwd });
+  expect(readFileSync(join(cwd, "package/dist/uws/uws_linux_x64_137.node"), "utf8")).toBe("stand-in");
+  const parts = declared(join(cwd, "package/dist"));
+  expect([...parts.keys()]).toEqual(expect.arrayContaining(["ws", "BoringSSL", "lsquic", "libsodium"]));
+  expect(parts.get("uWebSockets.js")?.properties).toContainEqual({
+    name: "quorate:sha256:uws_linux_x64_137.node",
+    value: hash("sha256", "stand-in"),
+  });
+}, 300_000);
+
+test("npx uses the build that is there, and everything else that prepares the package builds", async () => {
+  const cwd = temporaryFolder();
+  const { prepare } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).scripts;
+  cpSync(join(root, "build/is-built.mjs"), join(cwd, "build/is-built.mjs"));
+  const scripts = { prepare, build: "mkdir -p dist && echo built >>dist/LICENSES.txt" };
+  writeFileSync(
+    join(cwd, "package.json"),
+    JSON.stringify({ name: "stand-in", version: "1.0.0", bin: { kv: "kv.js" }, scripts }),
+  );
+  writeFileSync(join(cwd, "kv.js"), "#!/usr/bin/env node\n", { mode: 0o755 });
+  const buildsAfter = (...args: string[]): number => {
+    const env = { PATH: process.env.PATH, HOME: temporaryFolder() };
+    execFileSync("npm", ["--offline", "--no-audit", ...args], { cwd, env, stdio: "pipe" });
+    return readFileSync(join(cwd, "dist/LICENSES.txt"), "utf8").split("built").length - 1;
+  };
+  expect([["install"], ["exec", "--", "kv"], ["pack"]].map((args) => buildsAfter(...args))).toEqual([1, 1, 2]);
+}, 300_000);

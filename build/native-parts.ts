@@ -1,0 +1,35 @@
+/** What is linked into the binaries of the package for servers. Their packages do not say it; the texts in notices/ are the makers'. */
+import { fileURLToPath } from "node:url";
+import type { Part } from "./contents.ts";
+
+const APACHE = fileURLToPath(new URL("../LICENSE", import.meta.url));
+
+export function notice(name: string): string {
+  return fileURLToPath(new URL(`./notices/${name}.txt`, import.meta.url));
+}
+
+function part(name: string, repository: string, licence: string, notices: readonly string[]): Part {
+  return { name, purl: `pkg:github/${repository}`, licence, notices };
+}
+
+export const IN_UWS: readonly Part[] = [
+  part("uWebSockets", "unetworking/uwebsockets", "Apache-2.0", [APACHE]),
+  part("uSockets", "unetworking/usockets", "Apache-2.0", [APACHE]),
+  // BoringSSL changed its licence. The binary for Node.js 20 is from before that.
+  part("BoringSSL", "google/boringssl", "Apache-2.0 AND OpenSSL AND ISC AND MIT", [
+    notice("boringssl"),
+    notice("boringssl-apache"),
+  ]),
+  part("lsquic", "litespeedtech/lsquic", "MIT AND BSD-3-Clause", [notice("lsquic"), notice("lsquic-chromium")]),
+  part("ls-hpack", "litespeedtech/ls-hpack", "MIT", [notice("ls-hpack")]),
+  part("ls-qpack", "litespeedtech/ls-qpack", "MIT", [notice("ls-qpack")]),
+  part("xxHash", "cyan4973/xxhash", "BSD-2-Clause", [notice("xxhash")]),
+  // On Linux. The exception asks for no notice.
+  part("libstdc++", "gcc-mirror/gcc", "GPL-3.0-or-later WITH GCC-exception-3.1", []),
+];
+
+export const IN_SODIUM: readonly Part[] = [
+  part("libsodium", "jedisct1/libsodium", "ISC AND BSD-2-Clause", [notice("libsodium"), notice("libsodium-parts")]),
+  part("libjstl", "holepunchto/libjstl", "Apache-2.0", [APACHE]),
+  { name: "pbkdf2 of sodium-native", licence: "BSD-2-Clause", notices: [notice("sodium-native-pbkdf2")] },
+];
