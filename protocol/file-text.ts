@@ -2,7 +2,7 @@
  * Reads text files as different editors save them: with or without a byte-order mark, in UTF-8 or UTF-16, and with any line ends. The
  * result is the same for all these forms. Use this module for every file that a person may have written.
  */
-import { concat, EMPTY, utf8 } from "./bytes.ts";
+import { concat, EMPTY, textOf, utf8 } from "./bytes.ts";
 import { type ClusterFile, clusterFileSchema, firstIssue } from "./cluster.ts";
 import { QuorateError } from "./errors.ts";
 import { withHosts } from "./host-name.ts";
@@ -73,6 +73,16 @@ export function fileText(bytes: Uint8Array): string {
     return lossy.decode(concat([decoder.push(bytes), decoder.end()]));
   } catch {
     return lossy.decode(bytes);
+  }
+}
+
+/** Returns the text of a whole file, or null if it is not valid UTF-8 or UTF-16. */
+export function exactFileText(bytes: Uint8Array): string | null {
+  const decoder = new FileDecoder();
+  try {
+    return textOf(concat([decoder.push(bytes), decoder.end()]));
+  } catch {
+    return null;
   }
 }
 

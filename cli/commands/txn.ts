@@ -5,7 +5,7 @@
 import { Command } from "commander";
 import { refusal } from "../../client/results.ts";
 import type { NestedTxn } from "../../client/txn-types.ts";
-import { textOf } from "../../protocol/bytes.ts";
+import { exactFileText } from "../../protocol/file-text.ts";
 import { jsonFaults } from "../../protocol/json-text.ts";
 import { EXIT, type ExitCode, usageError } from "../exit.ts";
 import { globalsOf, helpTail, requireFormat } from "../globals.ts";
@@ -65,9 +65,9 @@ Names with Base64 at the end, such as keyBase64, are for bytes that are not UTF-
 
 /** Parses a transaction from its text or JSON form. @throws CommandExit (usage), which names the place of the mistake */
 export function readTxn(input: Uint8Array): NestedTxn<Uint8Array> {
-  const text = textOf(input)?.replace(/^\ufeff/, "");
-  if (text === undefined)
-    throw usageError("the transaction is not UTF-8; in JSON, other bytes can be written as base64");
+  const text = exactFileText(input);
+  if (text === null)
+    throw usageError("the transaction is not UTF-8 or UTF-16; in JSON, other bytes can be written as base64");
   const lines = new Map<unknown, number>();
   try {
     const txn = txnFrom(text.trimStart().startsWith("{") ? jsonIn(text) : txnFromText(text, lines), lines);

@@ -117,6 +117,9 @@ const TARGETS = ["value", "createRevision", "modRevision", "version", "lease"] a
 
 function conditionOf(fields: Fields): Condition<Uint8Array> {
   onlyKnown(fields, CONDITION);
+  if (has(fields, "key") && BOUNDS.some((name) => Object.hasOwn(fields, name))) {
+    throw new LineError("give either a key, or a range");
+  }
   const of = compare(has(fields, "key") ? keyIn(fields) : rangeIn(fields));
   const { target, relation } = fields;
   const kinds = ["missing", "exists", "target"].filter((name) => fields[name] !== undefined);
@@ -124,6 +127,7 @@ function conditionOf(fields: Fields): Condition<Uint8Array> {
   if (target === undefined) {
     const [kind] = kinds as ["missing" | "exists"];
     if (fields[kind] !== true) throw new LineError(`"${kind}" must be true`);
+    if (relation !== undefined || has(fields, "operand")) throw new LineError(`"${kind}" has no relation or operand`);
     return of[kind]();
   }
   if (!TARGETS.some((known) => known === target)) throw new LineError(`"target" must be one of ${TARGETS.join(", ")}`);

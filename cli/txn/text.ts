@@ -40,6 +40,10 @@ const PLACES: Readonly<Record<string, readonly string[]>> = {
 /** Options without a value. */
 const FLAGS: ReadonlySet<string> = new Set(["reverse", "keysOnly"]);
 const BOUNDS = ["key", "prefix", "from", "to"];
+/** Some editors show a new line for these. */
+const OTHER_LINE_END = /[\v\f\u0085\u2028\u2029]/;
+/** Text that was copied from a web page may contain these. */
+const INVISIBLE = /[\p{Cc}\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060]/u;
 const EXAMPLE = "write for example: if KEY missing, put KEY VALUE, or else";
 
 /**
@@ -49,7 +53,7 @@ const EXAMPLE = "write for example: if KEY missing, put KEY VALUE, or else";
 export function txnFromText(text: string, lines: Map<unknown, number>): TxnFields {
   const txn = { if: [] as Fields[], do: [] as Fields[], else: [] as Fields[] };
   let branch = txn.do;
-  for (const [index, line] of text.split(/\r?\n/).entries()) {
+  for (const [index, line] of text.split("\n").entries()) {
     const number = index + 1;
     try {
       const words = wordsIn(line);
@@ -62,7 +66,10 @@ export function txnFromText(text: string, lines: Map<unknown, number>): TxnField
         continue;
       }
       const isCondition = first.text === "if" && !first.quoted;
-      if (isCondition && txn.do.length + txn.else.length > 0) {
+      if (isCondition && branch === txn.else) {
+        throw new LineError("a condition cannot follow else; only the JSON form can have a transaction inside another");
+      }
+      if (isCondition && txn.do.length > 0) {
         throw new LineError("conditions stand before all operations");
       }
       const fields = isCondition ? conditionIn(words.slice(1)) : operationIn(first, words.slice(1));
@@ -80,19 +87,34 @@ export function txnFromText(text: string, lines: Map<unknown, number>): TxnField
 function wordsIn(line: string): Word[] {
   const words: Word[] = [];
   let rest = line.trim();
-  if (rest.startsWith("#")) return words;
+  if (rest.startsWith("#")) {
+    refuseHidden(OTHER_LINE_END, rest);
+    return words;
+  }
   while (rest !== "") {
     const [written = ""] = /^(?:"(?:[^"\\]|\\.)*"|'[^']*'|[^\s"'][^\s]*)(?=\s|$)/.exec(rest) ?? [];
     if (written === "") throw new LineError("a quote is not closed, or text follows it without a space");
     words.push(wordOf(written));
-    rest = rest.slice(written.length).trimStart();
+    const after = rest.slice(written.length);
+    rest = after.trimStart();
+    refuseHidden(OTHER_LINE_END, after.slice(0, after.length - rest.length));
   }
   return words;
 }
 
+function refuseHidden(characters: RegExp, text: string): void {
+  const code = characters.exec(text)?.[0].charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
+  if (code) throw new LineError(`there is an invisible character (U+${code}); remove it, or put the text in quotes`);
+}
+
 function wordOf(written: string): Word {
   if (written.startsWith("'")) return { text: written.slice(1, -1), quoted: true };
-  if (!written.startsWith('"')) return { text: written, quoted: false };
+  if (!written.startsWith('"')) {
+    const [quote] = /^\p{Quotation_Mark}/u.exec(written) ?? [];
+    if (quote) throw new LineError(`${quote} is a typographic quote; write " or ' instead, or around it if it is text`);
+    refuseHidden(INVISIBLE, written);
+    return { text: written, quoted: false };
+  }
   if (jsonFaults(written).syntax !== null) {
     throw new LineError("a string in double quotes is not as in JSON; use single quotes for text with a backslash");
   }
@@ -104,8 +126,13 @@ function operationIn({ text: type, quoted }: Word, words: readonly Word[]): Fiel
   if (!places) throw new LineError(`${JSON.stringify(type)} is no operation; ${EXAMPLE}`);
   const { fields, others } = optionsIn(words);
   if (others.length > places.length) throw new LineError("too many words; put quotes around a value with spaces");
-  for (const [at, word] of others.entries()) fields[places[at] as string] = word;
-  return { type, ...fields };
+  return joined(fields, { type, ...Object.fromEntries(others.map((word, at) => [places[at], word])) });
+}
+
+function joined(options: Fields, words: Fields): Fields {
+  const twice = Object.keys(words).find((name) => Object.hasOwn(options, name));
+  if (twice !== undefined) throw new LineError(`--${twice} does not belong here`);
+  return { ...words, ...options };
 }
 
 function conditionIn(words: readonly Word[]): Fields {
@@ -114,8 +141,8 @@ function conditionIn(words: readonly Word[]): Fields {
     fields.key = others.shift();
   }
   const [target, relation, operand] = others;
-  if (others.length === 1 && (target === "missing" || target === "exists")) return { ...fields, [target]: true };
-  if (others.length === 3) return { ...fields, target, relation, operand };
+  if (others.length === 1 && (target === "missing" || target === "exists")) return joined(fields, { [target]: true });
+  if (others.length === 3) return joined(fields, { target, relation, operand });
   throw new LineError(
     "a condition is KEY missing, KEY exists, or for example: KEY value = VALUE, KEY modRevision < 12",
   );
@@ -139,7 +166,8 @@ function optionsIn(words: readonly Word[]): { fields: Fields; others: string[] }
     if (FLAGS.has(name)) fields[name] = true;
     else {
       const value = words[++at];
-      if (value === undefined) throw new LineError(`${text} needs a value`);
+      if (value === undefined || (!value.quoted && value.text.startsWith("--")))
+        throw new LineError(`${text} needs a value`);
       fields[name] = value.text;
     }
   }

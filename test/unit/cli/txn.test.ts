@@ -80,6 +80,18 @@ describe("the text form", () => {
     ["if a version = many", /^line 1: "operand" must be an integer/],
     ["if a lease < none", /^line 1: leases can only be compared with = and !=/],
     ["get a\nif b missing", /^line 2: conditions stand before all operations/],
+    ["if a missing\nelse\nif b exists\ndelete c", /^line 3: a condition cannot follow else/],
+    ["put a \u201cb\u201d", /^line 1: \u201c is a typographic quote/],
+    ["if \u2018a\u2019 missing", /^line 1: \u2018 is a typographic quote/],
+    ["delete --prefix \u00aba\u00bb", /^line 1: \u00ab is a typographic quote/],
+    ["delete a\u200b", /^line 1: there is an invisible character \(U\+200B\)/],
+    ["# note\u2028if a missing\nput a b", /^line 1: there is an invisible character \(U\+2028\)/],
+    ["put a\fb", /^line 1: there is an invisible character/],
+    ["get a --type delete", /^line 1: --type does not belong here/],
+    ["delete --key a b", /^line 1: --key does not belong here/],
+    ["range --prefix --reverse", /^line 1: --prefix needs a value/],
+    ["if a missing --operand 3", /^line 1: "missing" has no relation or operand/],
+    ['{"if":[{"key":"a","prefix":"b","missing":true}]}', /^if\[0\]: give either a key, or a range/],
     ["get a\nelse\nelse", /^line 3: there is a second else/],
     ["else get a", /^line 1: else stands on a line of its own/],
     ["__proto__ a", /^line 1: "__proto__" is no operation/],
@@ -88,6 +100,20 @@ describe("the text form", () => {
   ])("%j is refused, with its line", (text, message) => {
     expect(() => read(text)).toThrow(message);
   });
+});
+
+test.each([
+  "# a note\nif a missing\nput a '\u201c\u00e4\u201d'\nelse\nput b it\u2019s\n",
+  '{\n"do":[{"type":"put","key":"a","value":"\u00e4"}]\n}\n',
+])("%j means the same with all line ends and encodings", (text) => {
+  for (const end of ["\n", "\r\n", "\r"]) {
+    for (const mark of ["", "\ufeff"]) {
+      const saved = mark + text.replaceAll("\n", end);
+      for (const bytes of [utf8(saved), Buffer.from(saved, "utf16le"), Buffer.from(saved, "utf16le").swap16()]) {
+        expect(readTxn(bytes)).toEqual(read(text));
+      }
+    }
+  }
 });
 
 test("keys and values have the limits of the store", () => {
@@ -151,7 +177,9 @@ test("both examples in the documentation mean the same", () => {
 });
 
 test("input of any bytes is a transaction or a usage error", async () => {
-  expect(() => readTxn(Uint8Array.of(0xff))).toThrow(/not UTF-8; in JSON, other bytes can be written as base64/);
+  expect(() => readTxn(Uint8Array.of(0xff))).toThrow(
+    /not UTF-8 or UTF-16; in JSON, other bytes can be written as base64/,
+  );
   const word = fc.constantFrom("if", "else", "put", "get", "--prefix", "a", "''", '"', "=", "missing", "\n", "{", "}");
   await fc.assert(
     fc.asyncProperty(fc.array(word), async (words) => {
