@@ -5,6 +5,7 @@
  * - No function here throws.
  * - With `secret`, nobody on the way can read the answer, unless the replica's release is too old to encrypt it.
  */
+
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { readIdentityFile } from "../client/identity-file.ts";
@@ -13,15 +14,19 @@ import { type Digest, fromHex, latin1 } from "../protocol/bytes.ts";
 import type { Signer } from "../protocol/crypto/contract.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import { QuorateError } from "../protocol/errors.ts";
+import { hostPort } from "../protocol/host-name.ts";
 import type { Identity, PublicKeys } from "../protocol/identity.ts";
 import { SEALED_PATH, sealRequest, UNSEALED_PARAMETER } from "../protocol/sealed-request.ts";
 import type { Member } from "../protocol/view.ts";
 import { isLoopback } from "../server/ports/this-machine.ts";
 import type { ClusterChoice } from "./globals.ts";
+import { isSecure } from "./network.ts";
 
 export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
   /** The replica's key, as bytes or hexadecimal digits. Without it, requests cannot be encrypted. */
   readonly boxKey?: Uint8Array | string;
+  /** True for the address at which the replica itself listens, behind any proxy. */
+  readonly direct?: boolean;
 };
 
 /** The client or administrator for whom `kv` asks. */
@@ -73,13 +78,13 @@ export type HttpBytes =
   /** `status` is the HTTP status, if there was an answer. */
   | { readonly problem: string; readonly status?: number };
 
-const FORBIDDEN = 403;
+export const FORBIDDEN = 403;
 const UNKNOWN_PATH = 404;
 /** An encrypted answer is longer by at most this many bytes. */
 const SEAL_BYTES_MAX = 256;
 
-export function adminUrl({ host, adminPort }: Pick<Member, "host" | "adminPort">, path: string): string {
-  return `http://${host.includes(":") ? `[${host}]` : host}:${adminPort}${path}`;
+export function adminUrl({ host, adminPort, direct }: Omit<AdminAddress, "id">, path: string): string {
+  return `${isSecure() && !direct ? "https" : "http"}://${hostPort(host, adminPort)}${path}`;
 }
 
 /** Sends a GET for this path, which may have a query, to the admin port of a replica. */
@@ -175,5 +180,6 @@ export async function httpBytes(
 function problemOf(error: unknown): string {
   if (error instanceof DOMException && error.name === "TimeoutError") return "no answer in time";
   const { code } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
+  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "does not speak TLS (--secure)";
   return code === "ECONNREFUSED" ? "not running" : `unreachable (${code ?? "no connection"})`;
 }

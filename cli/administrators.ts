@@ -2,6 +2,7 @@
  * The common parts of all commands for administrators: the options, the keys for signing, and a connection that can change clients' rights
  * and the level. The keys are in the files that `--admin-key` names, or in `admin.key` beside the cluster file.
  */
+
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Administration } from "../client/administration.ts";
@@ -10,6 +11,7 @@ import { QuorateError } from "../protocol/errors.ts";
 import type { Identity } from "../protocol/identity.ts";
 import { type ClusterChoice, DEFAULT_TIMEOUT_MS, type Globals } from "./globals.ts";
 import type { Io } from "./io.ts";
+import { networkOf } from "./network.ts";
 import { viewStoreOf } from "./session.ts";
 
 export const ADMIN_KEY_OPTION = [
@@ -55,7 +57,7 @@ export async function administered<T>(
     cluster: cluster.file,
     administrators,
     timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS,
-    transport: io.network?.transport,
+    transport: (await networkOf(io)).transport,
     views: viewStoreOf(cluster),
   });
   try {

@@ -1,7 +1,9 @@
 /** The options that every command takes, before or after its name, and their defaults. */
+
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { systemCause } from "../files/system-cause.ts";
 import { type ClusterFile, clusterOf } from "../protocol/cluster.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import { QuorateError } from "../protocol/errors.ts";
@@ -27,6 +29,7 @@ export interface Globals {
   readonly outputIsHabit?: boolean;
   /** The value of `--timeout`. Undefined if the user does not give this option, because some commands have a longer default. */
   readonly timeout?: number;
+  readonly secure?: boolean;
 }
 
 /** Adds the global options to the program; commander accepts them before and after the name of the command. */
@@ -45,12 +48,18 @@ export function addGlobalOptions(program: Command): void {
       "how long to wait for the cluster: 500ms, 3s, 1m (default: $KV_TIMEOUT, else 5s)",
       parseDurationMs,
     )
+    .option("--secure", "reach the replicas with TLS (wss: and https:), as through a proxy (default: $KV_SECURE)")
     .setOptionValueWithSource("output", "simple", "default");
 }
 
-/** Returns the name of the environment variable that replaces a missing global option: KV_CLUSTER, KV_IDENTITY, KV_OUTPUT, KV_TIMEOUT. */
+/** Returns the name of the environment variable that replaces a missing global option: KV_CLUSTER, KV_IDENTITY, and so on. */
 function variableOf(option: Option): string {
   return `KV_${option.attributeName().toUpperCase()}`;
+}
+
+function flagIn(text: string): boolean {
+  if (!/^(1|true|0|false)$/i.test(text)) throw new InvalidArgumentError("Write 1 or 0.");
+  return /^(1|true)$/i.test(text);
 }
 
 /** Sets missing global options from the environment. @throws CommandExit (usage), which names the variable */
@@ -61,7 +70,8 @@ export function takeEnvironment(program: Command, { env }: Pick<Io, "env">): voi
     const text = env[variable];
     if (!text || program.getOptionValueSource(name) === "cli") continue;
     try {
-      program.setOptionValueWithSource(name, option.parseArg ? option.parseArg(text, undefined) : text, "env");
+      const value = option.isBoolean() ? flagIn(text) : (option.parseArg?.(text, undefined) ?? text);
+      program.setOptionValueWithSource(name, value, "env");
     } catch (error) {
       if (error instanceof InvalidArgumentError) throw usageError(`${variable}=${text}: ${error.message}`);
       throw error;
@@ -130,7 +140,7 @@ export function chooseIdentity(globals: Globals, cluster: ClusterChoice): string
 function unreadableCluster(choice: { path: string; named: boolean }, cause: unknown): QuorateError {
   const { code } = cause as NodeJS.ErrnoException;
   if (code !== "ENOENT" && code !== "ENOTDIR") {
-    const why = `cannot be read (${code ?? "unknown error"}); name a cluster file with --cluster`;
+    const why = `cannot be read ${systemCause(cause)}`;
     return new QuorateError("CONFIG_INVALID", `cluster file ${choice.path} ${why}`, {}, cause);
   }
   const todo = choice.named

@@ -2,7 +2,9 @@
  * The main module of the `kv` program. It calls `run` with the arguments and streams of the process. If the reader of stdout closes the
  * pipe, the program ends without an error message.
  */
+
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
+import { systemCause } from "../files/system-cause.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/dialling.ts";
 import { exactArguments } from "./exact-arguments.ts";
 import { EXIT } from "./exit.ts";
@@ -11,7 +13,7 @@ import { isPartlyRead } from "./shared-input.ts";
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code === "EPIPE") process.exit(EXIT.OK);
-  process.stderr.write(`kv: cannot write to stdout (${error.code ?? error.message})\n`);
+  process.stderr.write(`kv: cannot write to stdout ${systemCause(error)}\n`);
   process.exit(EXIT.USAGE);
 });
 process.stderr.on("error", () => {});

@@ -2,8 +2,10 @@
  * Reads and writes a public file with a statement or a list of addresses. Several administrators sign it one after the other, each on their
  * own machine (`--sign-only`, `kv sign`), until there are enough signatures.
  */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { z } from "zod";
+import { systemCause } from "../files/system-cause.ts";
 import { decodeAddressList, encodeAddressList, type SignedAddressList } from "../protocol/address-list.ts";
 import { decodeSignedStatement, encodeSignedStatement, type SignedStatement } from "../protocol/administration.ts";
 import { type Digest, fromHex, hex, latin1 } from "../protocol/bytes.ts";
@@ -36,7 +38,7 @@ export function writeOrderFile(path: string, cluster: Digest, order: Order): voi
   try {
     writeFileSync(path, `${JSON.stringify(file, null, 2)}\n`);
   } catch (error) {
-    throw usageError(`cannot write ${path} (${(error as NodeJS.ErrnoException).code ?? "unknown error"})`);
+    throw usageError(`cannot write ${path} ${systemCause(error)}`);
   }
 }
 
@@ -48,7 +50,7 @@ export function readOrderFile(path: string, cluster: Digest): Order {
   } catch (cause) {
     throw new QuorateError(
       "CONFIG_MISSING",
-      `${path} cannot be read; name a file written with --sign-only`,
+      `${path} cannot be read ${systemCause(cause)}; name a file written with --sign-only`,
       { path },
       cause,
     );

@@ -4,6 +4,7 @@
  * - Every failure prints one line on stderr and sets the right exit code (exit.ts).
  * - If there was no quorum, stderr also gets one line for each alarm that the replicas report.
  */
+
 import { readFileSync } from "node:fs";
 import { Command } from "commander";
 import { alarmsBehind } from "./alarms-behind.ts";
@@ -34,6 +35,7 @@ import { refuseLostBytes } from "./exact-arguments.ts";
 import { EXIT, endingOf } from "./exit.ts";
 import { addGlobalOptions, helpTail, takeEnvironment } from "./globals.ts";
 import type { Io } from "./io.ts";
+import { setSecure } from "./network.ts";
 
 const EXIT_CODES = `Exit codes:
   0  ok
@@ -62,6 +64,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
   addGlobalOptions(program);
   program.hook("preAction", (_, command) => {
     takeEnvironment(program, io);
+    setSecure(program.opts().secure === true);
     refuseLostBytes(command);
   });
   const verbs = [

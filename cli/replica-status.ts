@@ -8,7 +8,7 @@ import { type ClusterFile, keySchema } from "../protocol/cluster.ts";
 import { FOUNDING_LEVEL } from "../protocol/levels.ts";
 import { REPLICAS_MAX } from "../protocol/limits.ts";
 import { type View, weakQuorumOf } from "../protocol/view.ts";
-import { type AdminAddress, type Asker, adminGet } from "./admin-port.ts";
+import { type AdminAddress, type Asker, adminGet, FORBIDDEN } from "./admin-port.ts";
 
 const count = z.int().min(0);
 /** Milliseconds since 1970. JavaScript cannot convert a higher number to a date. */
@@ -21,6 +21,8 @@ const stepTimes = z.record(z.string().regex(/^\d{1,9}$/), z.number());
 const statusSchema = z.object({
   replica: count,
   cluster: keySchema,
+  /** The digest of the cluster file with which the replica runs. */
+  genesis: z.optional(keySchema),
   view: count,
   regency: count,
   leader: count,
@@ -31,6 +33,12 @@ const statusSchema = z.object({
   revision: z.union([count, z.string().regex(/^\d{1,16}$/)]).transform(String),
   historyDigest: z.string().max(128),
   state: z.string().max(32).optional(),
+  /** Whether the replica takes part in ordering, and what it knows of the others. Earlier releases do not report `votes`. */
+  votes: z.boolean().optional(),
+  peers: z
+    .array(z.object({ connected: z.boolean(), votes: z.boolean().optional() }))
+    .max(REPLICAS_MAX)
+    .optional(),
   /** The level in force, and the newest level that the replica knows. */
   level: count.optional(),
   levelNewest: count.optional(),
@@ -144,6 +152,8 @@ export interface StatusAnswer {
   readonly status: ReplicaStatus | null;
   /** The reason why there is no status, or null if there is one. */
   readonly problem: string | null;
+  /** True if the replica answers, but not to this caller. */
+  readonly refuses?: boolean;
 }
 
 export type Member = ClusterFile["members"][number];
@@ -165,7 +175,8 @@ export async function askReplica(
   const { id: replica, host, adminPort } = member;
   const about = { replica, host, adminPort };
   const body = await adminText(member, "/status", limits);
-  if (body.problem !== null) return { ...about, status: null, problem: body.problem };
+  if (body.problem !== null)
+    return { ...about, status: null, problem: body.problem, refuses: body.status === FORBIDDEN };
   const status = parseStatus(body.text);
   if (!status) return { ...about, status: null, problem: "answers something else" };
   if (status.cluster !== clusterId) return { ...about, status: null, problem: "belongs to another cluster" };
@@ -193,7 +204,7 @@ export async function adminText(
   member: AdminAddress,
   path: string,
   { timeoutMs, asker }: { readonly timeoutMs: number; readonly asker: Asker | null },
-): Promise<{ readonly text: string; readonly problem: null } | { readonly problem: string }> {
+): Promise<{ readonly text: string; readonly problem: null } | { readonly problem: string; readonly status?: number }> {
   const answer = await adminGet(member, path, { timeoutMs, bytesMax: ANSWER_BYTES_MAX, asker });
   return answer.problem === null ? { text: Buffer.from(answer.bytes).toString("utf8"), problem: null } : answer;
 }

@@ -19,7 +19,8 @@ export async function inScratchFolder<T>(
   const stop = (signal: NodeJS.Signals): void => {
     remove();
     release();
-    process.kill(process.pid, signal);
+    // Windows delivers SIGHUP when the console closes, but cannot send it.
+    process.kill(process.pid, process.platform === "win32" ? "SIGTERM" : signal);
   };
   const release = (): void => {
     process.off("exit", remove);

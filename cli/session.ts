@@ -1,4 +1,5 @@
 /** Opens the connection to the cluster for one command, as the global options say, and always closes it afterwards. */
+
 import type { Consistency } from "../client/kv-types.ts";
 import { addressesBeside, viewFile, viewsBeside } from "../client/view-file.ts";
 import type { ViewStore } from "../client/view-follower.ts";
@@ -10,6 +11,7 @@ import type { Member, View } from "../protocol/view.ts";
 import type { ViewChain } from "../protocol/view-chain.ts";
 import { type ClusterChoice, chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "./globals.ts";
 import type { Io } from "./io.ts";
+import { networkOf } from "./network.ts";
 
 /** Returns the path of the file in which `kv` stores the chain of views that it has verified, for this cluster file. */
 export function viewsOf(cluster: ClusterChoice): string {
@@ -77,7 +79,7 @@ export async function openKv(globals: Globals, io: Io, options: SessionOptions =
     cluster: cluster.file,
     identity,
     views: viewStoreOf(cluster),
-    transport: io.network?.transport,
+    transport: (await networkOf(io)).transport,
     codec: bytes,
     timeoutMs: globals.timeout ?? options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
     orderedReads: options.orderedReads ?? false,

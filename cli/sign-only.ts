@@ -1,4 +1,5 @@
 /** The option `--sign-only`: signs a statement and writes it to a file, so that other administrators can sign it with `kv sign`. */
+
 import { areAdministrators, signersOf } from "../client/statements.ts";
 import { type Statement, signStatement } from "../protocol/administration.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
@@ -7,9 +8,10 @@ import type { View } from "../protocol/view.ts";
 import { administratorsOf } from "./administrators.ts";
 import { type ClusterChoice, chooseCluster, type Globals } from "./globals.ts";
 import { type Io, writeOut } from "./io.ts";
+import { networkOf } from "./network.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
 import { knownView } from "./session.ts";
-import { administrationOf, handedOnText, networkOf } from "./view/change.ts";
+import { administrationOf, handedOnText } from "./view/change.ts";
 
 /**
  * Signs a statement and writes it to a file. `kv` asks the cluster for its current view only if the newest view that `kv` knows does not

@@ -2,7 +2,9 @@
  * Finds the VALUE of a command: the argument itself, `@file`, or stdin for `-` and for no argument. The exception is a shell loop that reads
  * its list from a file: if a value in the list is empty, the command would read the rest of the list.
  */
+
 import { createReadStream } from "node:fs";
+import { systemCause } from "../files/system-cause.ts";
 import { QuorateError } from "../protocol/errors.ts";
 import { VALUE_BYTES_MAX } from "../protocol/limits.ts";
 import { argumentBytes } from "./exact-arguments.ts";
@@ -38,7 +40,11 @@ async function readValueFile(argument: Uint8Array): Promise<Uint8Array> {
     const { code } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
     const why =
-      code === "ENOENT" ? "does not exist" : code === "EISDIR" ? "is a directory" : `cannot be read (${code})`;
+      code === "ENOENT"
+        ? "does not exist"
+        : code === "EISDIR"
+          ? "is a directory"
+          : `cannot be read ${systemCause(error)}`;
     throw usageError(`file ${file} ${why}; to store text that begins with @, send it through a pipe`);
   }
   return notTooLarge(value, `file ${file}`);

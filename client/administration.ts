@@ -50,6 +50,7 @@ import { storedViews, type ViewStore } from "./view-follower.ts";
  */
 const VALID_MS = 60_000;
 const TIMEOUT_MS = 5_000;
+const ATTEMPTS_MAX = 8;
 /**
  * An id that is higher than every client's id. To learn the number of the newest statement, this module asks for the list of clients from
  * this id on. The answer contains this number and no clients.
@@ -234,6 +235,23 @@ export class Administration implements AsyncDisposable {
    */
   async limitHistory(limits: HistoryLimits, options: CallOptions = {}): Promise<void> {
     await this.#orderNewer("history", { body: historyBody(limits), tooLow: levelTooLow(STORE_LEVEL) }, options);
+  }
+
+  /**
+   * @internal Sets the limits that `next` derives from those in force. The statement gets the very next number, so the cluster refuses it
+   * if any other came in between. Then `next` is asked again.
+   */
+  async changeHistory(next: () => Promise<HistoryLimits>): Promise<HistoryLimits> {
+    for (let attempt = 1; ; attempt++) {
+      const { number } = await this.#page(LAST_ID, {});
+      const limits = await next();
+      try {
+        await this.#submit("history", { number: number + 1, body: historyBody(limits) }, {});
+        return limits;
+      } catch (error) {
+        if (!(error instanceof QuorateError && error.code === "BUSY") || attempt === ATTEMPTS_MAX) throw error;
+      }
+    }
   }
 
   /**

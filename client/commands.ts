@@ -11,6 +11,8 @@ import type { ServiceProxy } from "./service-proxy.ts";
  */
 const CROWDED_OUT_MAX = 8;
 
+const isFuture = (result: StoreResult): boolean => result.type === "refused" && result.code === "FUTURE_REVISION";
+
 export interface CommandsOptions {
   readonly clock: Clock;
   /** True if all reads are ordered requests, like writes. */
@@ -60,7 +62,12 @@ export class Commands {
     const ordered = options.ordered ?? (consistency !== "local" && this.#options.orderedReads);
     const made = command();
     const submit = { timeoutMs, signal, consistency, ordered, crowdedOut };
-    const result = readResult(await this.service.invokeUnorderedHashed(encodeStoreCommand(made), submit));
+    const bytes = encodeStoreCommand(made);
+    let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+    // The replicas answer local reads in turn. The revision may be that of an earlier page, from a replica that is further than this one.
+    for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
+      result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+    }
     return decode(atLevel(made, result), made);
   }
 

@@ -121,7 +121,8 @@ export function newIdentity(): Identity {
 }
 
 /** Options of `connectAdministration()`. */
-export interface AdministrationConnectOptions extends Pick<ConnectServiceOptions, "cluster" | "views" | "viewFile"> {
+export interface AdministrationConnectOptions
+  extends Pick<ConnectServiceOptions, "cluster" | "views" | "viewFile" | "secure"> {
   /**
    * The paths of the administrators' key files, or the keys themselves. Their number must be at least the cluster's
    * `administratorThreshold`.
@@ -144,7 +145,7 @@ export interface AdministrationConnectOptions extends Pick<ConnectServiceOptions
  * ```
  */
 export async function connectAdministration(options: AdministrationConnectOptions): Promise<Administration> {
-  const { cluster, administrators, timeoutMs, transport = wsTransport } = options;
+  const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
   const identities: Identity[] = [];
   for (const keys of administrators) identities.push(typeof keys === "string" ? await readIdentityFile(keys) : keys);

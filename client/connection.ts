@@ -441,7 +441,7 @@ export class Connection {
     const verdict = this.#options.events.onLinks(links);
     if (this.#channel !== channel || this.#closed) return;
     if (verdict === "invalid") {
-      this.#punish("it sent links that prove nothing");
+      this.#punish("it sent links that prove nothing (kv status shows whether cluster.json was edited)");
       return;
     }
     if (verdict === "advanced") this.#linksAgainAt = 0;

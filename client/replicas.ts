@@ -2,10 +2,12 @@
  * Keeps all connections of one session, and chooses the replica that sends the full result. The connected replicas take turns. A replica
  * that recently failed to send a full result is skipped (docs/protocol.md section 3).
  */
+
 import { sameBytes } from "../protocol/bytes.ts";
 import type { CollectedReply, Links, Reply } from "../protocol/client-frames.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import { type ErrorCode, QuorateError } from "../protocol/errors.ts";
+import { hostPort } from "../protocol/host-name.ts";
 import { CLIENT_LOOK_MS } from "../protocol/limits.ts";
 import type { Member, ReplicaId, View } from "../protocol/view.ts";
 import { NOBODY } from "./call.ts";
@@ -201,7 +203,7 @@ export class Replicas {
       .filter((connection) => !connection.answers)
       .map(
         ({ member: { id }, dialled: { host, clientPort }, fault }) =>
-          `replica ${id} (${host}:${clientPort}) ${fault?.message ?? "is connecting"}`,
+          `replica ${id} (${hostPort(host, clientPort)}) ${fault?.message ?? "is connecting"}`,
       );
     if (this.connections.some(refuses)) missing.push("ask an administrator for rights: kv client grant");
     return {
@@ -214,7 +216,7 @@ export class Replicas {
   get states(): ReplicaState[] {
     return this.connections.map(({ member, dialled: { host, clientPort }, answers, encrypted, faults, fault }) => ({
       replica: member.id,
-      address: `${host}:${clientPort}`,
+      address: hostPort(host, clientPort),
       connected: answers,
       encrypted,
       faults,

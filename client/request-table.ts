@@ -8,7 +8,9 @@
  * Unordered requests have their own sequences, because replicas never execute them in the session. So they take no place in the session's
  * window.
  */
+
 import type { Reply } from "../protocol/client-frames.ts";
+import { LOCAL_READ } from "../protocol/request.ts";
 import { type InFlight, isUnordered, LANE_KINDS } from "./call.ts";
 
 export class RequestTable {
@@ -51,8 +53,8 @@ export class RequestTable {
     return { sequence: this.#nextOrdered++, ackedBelow };
   }
 
-  nextUnordered(): { sequence: number; ackedBelow: number } {
-    return { sequence: this.#nextUnordered++, ackedBelow: 0 };
+  nextUnordered(local = false): { sequence: number; ackedBelow: number } {
+    return { sequence: this.#nextUnordered++, ackedBelow: local ? LOCAL_READ : 0 };
   }
 
   add(entry: InFlight): void {

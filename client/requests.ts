@@ -168,7 +168,9 @@ export class Requests {
   /** Sends the calls as one request to every replica, or to the leader alone (collector.ts). A local read goes to one replica. */
   #dispatch(lane: Lane, calls: Call[], now: number): boolean {
     if (calls.length === 0) return false;
-    const { sequence, ackedBelow } = isUnordered(lane) ? this.#table.nextUnordered() : this.#table.nextOrdered();
+    const { sequence, ackedBelow } = isUnordered(lane)
+      ? this.#table.nextUnordered(lane === "local")
+      : this.#table.nextOrdered();
     const entry = this.#sender.build({ lane, calls, session: this.#opening.number, sequence, ackedBelow, now });
     entry.otherBytes = Math.min(this.#otherBytes(lane), ALLOWED_BYTES_MAX);
     entry.resendAt += allowanceMs(entry.otherBytes);

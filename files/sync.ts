@@ -3,7 +3,7 @@
  * objects, which have no method `sync`. For Node only.
  */
 import { fsync } from "node:fs";
-import { type FileHandle, open } from "node:fs/promises";
+import { type FileHandle, open, stat } from "node:fs/promises";
 import { promisify } from "node:util";
 
 const synced = promisify(fsync);
@@ -12,9 +12,11 @@ export function syncFile({ fd }: FileHandle): Promise<void> {
   return synced(fd);
 }
 
-/** Syncs the file or directory at this path. */
+/** Syncs the file or directory at this path. Windows syncs only what is open for writing, so it cannot sync a directory. */
 export async function syncPath(path: string): Promise<void> {
-  const file = await open(path, "r");
+  const isWindows = process.platform === "win32";
+  if (isWindows && (await stat(path)).isDirectory()) return;
+  const file = await open(path, isWindows ? "r+" : "r");
   try {
     await syncFile(file);
   } finally {

@@ -2,6 +2,11 @@
 import type { ClusterFile } from "./cluster.ts";
 import { QuorateError } from "./errors.ts";
 
+/** Returns `host:port`, with brackets around an IPv6 address. */
+export function hostPort(host: string, port: number): string {
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
 /** Returns the reason why no client could connect to this host, or null if it is valid. */
 export function hostFault(host: string): string | null {
   return typingFault(host) ?? (isDialled(host) ? null : noHost(host));
@@ -24,7 +29,7 @@ export function typingFault(host: string): string | null {
 /** Returns true if the host is valid in a URL, because clients connect to replicas by URL. */
 function isDialled(host: string): boolean {
   try {
-    const { port, pathname, username, search, hash } = new URL(`ws://${host.includes(":") ? `[${host}]` : host}:1/`);
+    const { port, pathname, username, search, hash } = new URL(`ws://${hostPort(host, 1)}/`);
     return port === "1" && pathname === "/" && username + search + hash === "";
   } catch {
     return false;

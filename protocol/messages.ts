@@ -3,7 +3,20 @@
  * 4).
  */
 import { bytesOf, type Digest, latin1 } from "./bytes.ts";
-import { bytes, decode, encode, type Infer, list, nullable, record, type Schema, u32, u53, union } from "./codec.ts";
+import {
+  bool,
+  bytes,
+  decode,
+  encode,
+  type Infer,
+  list,
+  nullable,
+  record,
+  type Schema,
+  u32,
+  u53,
+  union,
+} from "./codec.ts";
 import { decoded, Malformed, type Rejection } from "./errors.ts";
 import { flatLatin1 } from "./flat-codec.ts";
 import type { ImageHeader } from "./image.ts";
@@ -199,6 +212,8 @@ const message = union({
   /** Tells the time on the sender's clock, in milliseconds since 1970. */
   CLOCK: [26, { ...place, wallMs: u53 }],
   // 27 was PASSIVE. Releases of level 5 still send it on a link whose other end names this number, so it is never used again.
+  /** Says whether the sender takes part in ordering, and how its h(0) begins. Only health checks use it. */
+  HEALTH: [28, { ...place, votes: bool, genesis: u32 }],
 });
 
 export type Message = Infer<typeof message>;

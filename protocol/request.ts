@@ -20,6 +20,12 @@ const MAGIC = 0x5152_5131; // "QRQ1"
 export const REQUEST_KINDS = ["unordered", "ordered", "resolve", "administer"] as const;
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
+/**
+ * The `ackedBelow` of a local read. The mark is part of the request's digest, so the answer can never count for a linearizable read.
+ * Replicas of earlier releases ignore it.
+ */
+export const LOCAL_READ = 1;
+
 export interface RequestFields {
   readonly cluster: Digest;
   readonly client: Digest;
@@ -27,7 +33,7 @@ export interface RequestFields {
   readonly sequence: number;
   /**
    * The client has finished all its requests with a lower sequence, so replicas need not keep the replies to them. This number is at most
-   * `sequence`.
+   * `sequence`. In an unordered request it is 0, or `LOCAL_READ`.
    */
   readonly ackedBelow: number;
   readonly kind: RequestKind;

@@ -12,6 +12,7 @@ import { dirname, resolve } from "node:path";
 import { parse as parseYaml, YAMLParseError } from "yaml";
 import { z } from "zod";
 import { refuseReadable } from "../files/key-file-access.ts";
+import { systemCause } from "../files/system-cause.ts";
 import { ADDRESSES_SUFFIX, decodeAddressFile, type KnownAddresses, reachedAt } from "../protocol/address-list.ts";
 import { sameBytes } from "../protocol/bytes.ts";
 import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protocol/cluster.ts";
@@ -36,9 +37,6 @@ export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
 const WORKERS_MAX = 64;
-
-/** The advice in an error about a file that this user may not read. */
-const OWNED = "run as the user that owns it, or give it to this one with chown";
 
 const path = z.string().min(1);
 /** A host name or an address at which to listen. */
@@ -386,7 +384,7 @@ function unreadableKey(file: string, cause: unknown): QuorateError {
   const why =
     code === "ENOENT" || code === "ENOTDIR"
       ? "does not exist; kv init and kv client-key write key files"
-      : `cannot be read (${code ?? "unknown error"}); ${OWNED}`;
+      : `cannot be read ${systemCause(cause)}`;
   return new QuorateError("KEY_FILE_UNREADABLE", `key file ${file} ${why}`, { file, errno: code }, cause);
 }
 
@@ -398,10 +396,7 @@ function readConfigBytes(file: string, expected: string): Buffer {
     const missing = code === "ENOENT" || code === "ENOTDIR";
     const [errorCode, why]: [ErrorCode, string] = missing
       ? ["CONFIG_MISSING", `does not exist; name ${expected}`]
-      : [
-          "CONFIG_INVALID",
-          `cannot be read (${code ?? "unknown error"}); ${code === "EACCES" ? OWNED : `name ${expected}`}`,
-        ];
+      : ["CONFIG_INVALID", `cannot be read ${systemCause(cause)}`];
     throw new QuorateError(errorCode, `${file} ${why}`, { file, errno: code }, cause);
   }
 }

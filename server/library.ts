@@ -95,7 +95,7 @@ export class Replica implements AsyncDisposable {
   }
 
   /**
-   * Resolves once this replica has recovered, is connected to a quorum and is not far behind. `/readyz` checks the same.
+   * Resolves once this replica has recovered, votes together with a quorum and is not far behind. `/readyz` checks the same.
    * @throws QuorateError ABORTED, CLOSED; and the error that `failed` resolves with
    */
   async ready(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {

@@ -3,6 +3,7 @@
  * and all changes of one write are written atomically and synced. In production, LevelDB implements this interface. In the simulator, a
  * store in memory implements it. So the simulator runs the same `StoredJournal` and `StoredState` as production.
  */
+import { systemCause } from "../files/system-cause.ts";
 import { QuorateError } from "../protocol/errors.ts";
 import { Reader } from "../protocol/layout.ts";
 
@@ -145,5 +146,7 @@ export function damaged(
 }
 
 export function failed(store: StoreName, what: string, cause?: unknown): QuorateError {
-  return new QuorateError("STORAGE_FAILED", `the ${store} store ${what}; the replica has to stop`, { store }, cause);
+  const isUnnamed = cause instanceof Error && "syscall" in cause && !what.includes("(");
+  const why = isUnnamed ? `${what} ${systemCause(cause)}` : what;
+  return new QuorateError("STORAGE_FAILED", `the ${store} store ${why}; the replica has to stop`, { store }, cause);
 }

@@ -1,4 +1,5 @@
 /** `kv client encryption`: decides whether clients must encrypt their connections. */
+
 import { Argument, Command } from "commander";
 import { reachedView } from "../../protocol/address-list.ts";
 import { askerFor } from "../admin-port.ts";
@@ -6,9 +7,10 @@ import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../administrat
 import { followViews } from "../follow.ts";
 import { type ClusterChoice, chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
 import { type Io, writeOut } from "../io.ts";
+import { networkOf } from "../network.ts";
 import { knownAddresses } from "../session.ts";
 import { signedTo } from "../sign-only.ts";
-import { ask, networkOf } from "../view/change.ts";
+import { ask } from "../view/change.ts";
 import { statusesOf } from "../view/levels.ts";
 import { plainClientsAmong, plainClientsText } from "../view/plain-clients.ts";
 

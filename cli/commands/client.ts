@@ -1,7 +1,9 @@
 /** `kv client`: shows and changes the clients and their rights. Administrators decide about the rights, and the cluster stores them. */
+
 import { readFileSync } from "node:fs";
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import type { ClientList, ClientRights } from "../../client/administration.ts";
+import { systemCause } from "../../files/system-cause.ts";
 import { fromHex, hex, textOf } from "../../protocol/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { fileText } from "../../protocol/file-text.ts";
@@ -233,7 +235,7 @@ function keysText(file: string): string {
   try {
     text = fileText(readFileSync(file)).trim();
   } catch (error) {
-    throw usageError(`--key-file ${file} cannot be read (${(error as NodeJS.ErrnoException).code ?? "unknown error"})`);
+    throw usageError(`--key-file ${file} cannot be read ${systemCause(error)}`);
   }
   if (!text.startsWith("{")) return text;
   try {

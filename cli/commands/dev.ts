@@ -3,11 +3,13 @@
  * files beside the cluster file. If you kill a replica, `kv dev` does not restart it. So users can see how the
  * cluster works without this replica. The console (`kv ui`) can start it again.
  */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
 import type { ClusterFile } from "../../protocol/cluster.ts";
 import { QuorateError } from "../../protocol/errors.ts";
+import { hostPort } from "../../protocol/host-name.ts";
 import type { Member, View } from "../../protocol/view.ts";
 import { CommandExit, EXIT } from "../exit.ts";
 import { chooseCluster, DEFAULT_DIRECTORY, globalsOf, helpTail, requireFormat } from "../globals.ts";
@@ -42,7 +44,10 @@ export function devCommand(io: Io): Command {
       const { here, elsewhere } = membersIn(options.dir, view);
       for (const { id, host, clientPort } of elsewhere) {
         const missing = join(options.dir, `replica-${id}`, "node.yaml");
-        await writeOut(io, `replica ${id}  not started: ${missing} does not exist (it is at ${host}:${clientPort})\n`);
+        await writeOut(
+          io,
+          `replica ${id}  not started: ${missing} does not exist (it is at ${hostPort(host, clientPort)})\n`,
+        );
       }
       await refuseTakenPorts(here, "start a new cluster with --dir DIR --base-port PORT");
       await runCluster({ view, members: here, directory: options.dir, io });
@@ -108,7 +113,7 @@ async function refuseTakenPorts(
   if (code !== "EADDRINUSE") {
     throw new QuorateError(
       "CONFIG_INVALID",
-      `cannot listen on ${host}:${port} (${code}); kv dev runs every replica here`,
+      `cannot listen on ${hostPort(host, port)} (${code}); kv dev runs every replica here`,
     );
   }
   const todo = `stop what runs there (another kv dev?), or ${otherwise}`;

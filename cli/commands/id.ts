@@ -1,9 +1,10 @@
 /**
  * `kv id`, `kv client-key` and `kv admin-key`: show the id and public keys in a key file, and create keys for clients and administrators.
  */
+
 import { readFileSync, writeFileSync } from "node:fs";
-import { dirname, resolve } from "node:path";
 import { Command } from "commander";
+import { systemCause } from "../../files/system-cause.ts";
 import { hex } from "../../protocol/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { QuorateError } from "../../protocol/errors.ts";
@@ -97,7 +98,10 @@ function readClientKey(file: string): Identity {
     bytes = readFileSync(file);
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
-    const why = code === "ENOENT" ? "does not exist; create one with: kv client-key FILE" : `cannot be read (${code})`;
+    const why =
+      code === "ENOENT"
+        ? "does not exist; create one with: kv client-key FILE"
+        : `cannot be read ${systemCause(cause)}`;
     throw new QuorateError("KEY_FILE_UNREADABLE", `key file ${file} ${why}`, { file }, cause);
   }
   const { role, identity } = keyFileFrom(bytes, file);
@@ -117,7 +121,6 @@ function writeNewKey(file: string, text: string): void {
     const { code } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
     if (code === "EEXIST") throw usageError(`${file} exists already; key files are never overwritten, name another`);
-    const directory = dirname(resolve(file));
-    throw usageError(`cannot write ${file} (${code}); name a file in a directory you can write, not ${directory}`);
+    throw usageError(`cannot write ${file} ${systemCause(error)}`);
   }
 }

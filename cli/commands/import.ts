@@ -1,6 +1,9 @@
 /** `kv import` and `kv export`: copy all records into and out of the cluster. */
+
 import { createReadStream, statSync } from "node:fs";
 import { Command, Option } from "commander";
+import type { Consistency } from "../../client/kv-types.ts";
+import { systemCause } from "../../files/system-cause.ts";
 import { EMPTY } from "../../protocol/bytes.ts";
 import { entriesWithLeases, type ShownEntry } from "../entries-with-leases.ts";
 import { below } from "../etcd/key-range.ts";
@@ -17,6 +20,7 @@ import { type Io, writeOut } from "../io.ts";
 import { recordLine } from "../jsonl.ts";
 import { progressOn } from "../progress.ts";
 import { type BytesKv, withKv } from "../session.ts";
+import { consistencyOption } from "./get.ts";
 import { writeLines } from "./range.ts";
 
 const IMPORT_TIMEOUT_MS = 15_000;
@@ -130,7 +134,7 @@ function openFile(file: string): ImportFile {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
-    const why = code === "ENOENT" ? "does not exist" : `cannot be read (${code})`;
+    const why = code === "ENOENT" ? "does not exist" : `cannot be read ${systemCause(error)}`;
     throw usageError(`file ${file} ${why}; name a file of JSON lines, or - for stdin`);
   }
 }
@@ -154,6 +158,7 @@ function entryLine({ key, value, lease }: ShownEntry): string {
 export function exportCommand(io: Io): Command {
   return new Command("export")
     .description("print every record as a JSON line, in the order of the keys' bytes")
+    .addOption(consistencyOption())
     .addHelpText(
       "after",
       helpTail({
@@ -162,12 +167,14 @@ export function exportCommand(io: Io): Command {
           "may contain only some of the writes that happen meanwhile; so stop the writers first.\n" +
           'A line per record: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           'A key with a lease also has "lease"; kv import leaves it out unless it gets --leased-keys permanent.',
-        examples: ["kv export > backup.jsonl", "kv export | wc -l"],
+        examples: ["kv export > backup.jsonl", "kv export | wc -l", "kv export --consistency local > rescued.jsonl"],
       }),
     )
-    .action(async (_options: object, command: Command) => {
+    .action(async ({ consistency }: { consistency: Consistency }, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
-      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, {}), entryLine));
+      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, { consistency }), entryLine), {
+        consistency,
+      });
     });
 }

@@ -2,10 +2,12 @@
  * `kv init`: writes the files of a new cluster. With --join, it writes the files of one new replica. With --rotate-key, it writes new keys
  * for a replica.
  */
+
 import { join } from "node:path";
 import { Command, Option } from "commander";
 import { hex } from "../../protocol/bytes.ts";
 import { type ClusterFile, ORIGIN_REVISION_OFFSET, rotationOf } from "../../protocol/cluster.ts";
+import { hostPort } from "../../protocol/host-name.ts";
 import { LEVEL_NEWEST } from "../../protocol/levels.ts";
 import { shellPath } from "../../protocol/shell-words.ts";
 import { type FaultModel, type Mode, quorumOf, ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/view.ts";
@@ -240,7 +242,10 @@ async function prepareMember(
     `  ${programWord("kv", io)} view ${change} ${shellPath(file)}${sameCluster(globals)}`,
     "",
   ];
-  await writeOut(io, [`created ${dir}: replica ${id} at ${host}:${basePort}`, "start it here:", ...steps].join("\n"));
+  await writeOut(
+    io,
+    [`created ${dir}: replica ${id} at ${hostPort(host, basePort)}`, "start it here:", ...steps].join("\n"),
+  );
 }
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT */

@@ -1,13 +1,27 @@
 /** `kv retention`: shows how much history the cluster keeps, and lets administrators change it. */
+
+import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import type { HistoryLimits } from "../../client/store-types.ts";
+import { type ErrorCode, QuorateError } from "../../protocol/errors.ts";
 import { HISTORY_LIMITS } from "../../protocol/limits.ts";
-import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../administrators.ts";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../globals.ts";
+import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "../administrators.ts";
+import { usageError } from "../exit.ts";
+import {
+  type ClusterChoice,
+  chooseCluster,
+  DEFAULT_TIMEOUT_MS,
+  type Globals,
+  globalsOf,
+  helpTail,
+  requireFormat,
+} from "../globals.ts";
 import { type Io, writeOut } from "../io.ts";
 import { integerIn } from "../numbers.ts";
-import { withKv } from "../session.ts";
+import { knownView, newestFile, withKv } from "../session.ts";
 import { signedTo } from "../sign-only.ts";
+
+const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED"];
 
 export function retentionCommand(io: Io): Command {
   return new Command("retention")
@@ -44,15 +58,15 @@ function showCommand(io: Io): Command {
     });
 }
 
-interface SetOptions extends HistoryLimits {
+interface SetOptions extends Partial<HistoryLimits> {
   readonly adminKey?: readonly string[];
   readonly signOnly?: string;
 }
 
 const limitOption = (name: keyof HistoryLimits, text: string): Option =>
-  new Option(`--${name} <n>`, `${text}, at least ${HISTORY_LIMITS[name].min}`)
-    .argParser(integerIn(HISTORY_LIMITS[name]))
-    .makeOptionMandatory();
+  new Option(`--${name} <n>`, `${text}, at least ${HISTORY_LIMITS[name].min}`).argParser(
+    integerIn(HISTORY_LIMITS[name]),
+  );
 
 function setCommand(io: Io): Command {
   return new Command("set")
@@ -66,26 +80,62 @@ function setCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "All three limits are necessary. The cluster deletes its oldest changes as soon as the history exceeds one of them, so a lower\n" +
+          "A limit that you do not name stays. The cluster deletes its oldest changes as soon as the history exceeds a limit, so a lower\n" +
           "limit deletes history that you cannot get back. The newest value of each key always stays. A change takes about 30 bytes of\n" +
           "memory at each replica, and disk space for its key and value.",
         json: '{"seconds":86400,"changes":5000000,"bytes":4294967296}',
-        examples: ["kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296"],
+        examples: [
+          "kv retention set --seconds 86400",
+          "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296",
+        ],
       }),
     )
-    .action(async ({ seconds, changes, bytes, adminKey, signOnly }: SetOptions, command: Command) => {
+    .action(async ({ adminKey, signOnly, ...named }: SetOptions, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
-      const limits = { seconds, changes, bytes };
+      if (Object.keys(named).length === 0) throw usageError("name a limit: --seconds, --changes or --bytes");
+      const cluster = chooseCluster(globals);
+      const { seconds, changes, bytes } = named;
+      const all = seconds && changes && bytes ? { seconds, changes, bytes } : null;
+      const next = async (): Promise<HistoryLimits> =>
+        all ?? { ...(await limitsInForce(globals, io, { cluster, adminKey })), ...named };
       if (signOnly !== undefined) {
         const { historyBody } = await import("../../client/administration.ts");
-        return await signedTo(signOnly, { adminKey, globals, io }, { type: "history", body: historyBody(limits) });
+        return await signedTo(
+          signOnly,
+          { adminKey, globals, io },
+          { type: "history", body: historyBody(await next()) },
+        );
       }
-      await administered({ globals, io, cluster: chooseCluster(globals), adminKey }, (administration) =>
-        administration.limitHistory(limits),
+      const limits = await administered({ globals, io, cluster, adminKey }, (administration) =>
+        all ? administration.limitHistory(all).then(() => all) : administration.changeHistory(next),
       );
       await writeOut(io, format === "json" ? `${JSON.stringify(limits)}\n` : historyLimitsText(limits));
     });
+}
+
+/** An administrator need not be a client. Without a client's key, a quorum of equal reports at the admin ports proves the limits. */
+async function limitsInForce(
+  globals: Globals,
+  io: Io,
+  { cluster, adminKey }: { cluster: ClusterChoice; adminKey: SetOptions["adminKey"] },
+): Promise<HistoryLimits> {
+  try {
+    const { seconds, changes, bytes } = await withKv(globals, io, (kv) => kv.historyState());
+    return { seconds, changes, bytes };
+  } catch (error) {
+    if (!(error instanceof QuorateError && NO_CLIENT.includes(error.code))) throw error;
+  }
+  const { askerOf } = await import("../admin-port.ts");
+  const { askReplicas } = await import("../replica-status.ts");
+  const [administrator] = await administratorsOf(cluster, adminKey);
+  const asker = askerOf(cluster.file.clusterId, administrator);
+  const answers = await askReplicas(await newestFile(cluster), globals.timeout ?? DEFAULT_TIMEOUT_MS, asker);
+  const said = answers.flatMap(({ status }) => status?.history?.most ?? []);
+  const { quorum } = await knownView(cluster);
+  const agreed = said.find((one) => said.filter((other) => isDeepStrictEqual(one, other)).length >= quorum);
+  if (agreed) return agreed;
+  throw usageError("too few admin ports report the limits in force; name all three, or a client's key with --identity");
 }
 
 /** Returns a line with the limits of the history. Users read this line, and administrators read it before they sign new limits. */

@@ -2,6 +2,7 @@
  * `kv sign`: adds an administrator's signature to a statement that another administrator has signed. When enough administrators have
  * signed, `kv sign` sends the statement to the cluster.
  */
+
 import { Command } from "commander";
 import { requireAdministrators, signersOf } from "../../client/statements.ts";
 import { addressesBeside } from "../../client/view-file.ts";
@@ -25,10 +26,11 @@ import { ADMIN_KEY_OPTION, administratorsOf } from "../administrators.ts";
 import { followViews } from "../follow.ts";
 import { type ClusterChoice, chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
 import { type Io, writeOut } from "../io.ts";
+import { networkOf } from "../network.ts";
 import { readOrderFile, writeOrderFile } from "../order-file.ts";
 import { knownAddresses } from "../session.ts";
 import { printable } from "../text.ts";
-import { administrationOf, ask, handedOnText, networkOf } from "../view/change.ts";
+import { administrationOf, ask, handedOnText } from "../view/change.ts";
 import { planOf, planText } from "../view/plan.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
 import { encryptionText } from "./client-encryption.ts";

@@ -1,4 +1,5 @@
 /** `kv status`: prints what each replica reports about itself, once or repeatedly. Reads and writes never depend on these reports. */
+
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
@@ -6,10 +7,11 @@ import type { ClusterFile } from "../../protocol/cluster.ts";
 import type { Asker } from "../admin-port.ts";
 import { parseDurationMs } from "../duration.ts";
 import { EXIT, type ExitCode, usageError } from "../exit.ts";
-import { followViews } from "../follow.ts";
+import { followViews, orders } from "../follow.ts";
 import { type ClusterChoice, chooseCluster, type Format, globalsOf, helpTail, requireFormat } from "../globals.ts";
 import { type Io, writeOut } from "../io.ts";
 import { integerIn } from "../numbers.ts";
+import { missingQuorum } from "../serving.ts";
 import { knownView, newestFile } from "../session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../status-text.ts";
 import { sizesOf } from "./init.ts";
@@ -48,7 +50,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       "after",
       helpTail({
         notes:
-          "Exit code 3 if fewer than a quorum of this cluster's replicas answer (with --watch: in the last report; 0 after Ctrl-C). LAG\n" +
+          "Exit code 3 if the cluster cannot order writes (with --watch: at the last report; 0 after Ctrl-C). If the reports show no quorum\n" +
+          "that votes, the command checks this with a request that changes nothing. Exit code 4 if the replicas refuse to report. LAG\n" +
           "shows how many instances a replica is behind the furthest one. Lines below the table show each alarm, and the progress of\n" +
           "each replica that recovers. -o table adds CHECKPOINT (the newest one; + while another one is being taken), LOG (instances\n" +
           "kept), DISK (size of the data directory) and WATCHES (of clients). From level 2 on, a line below the table shows how much history\n" +
@@ -77,19 +80,22 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const { askerFor } = await import("../admin-port.ts");
       const asking = { timeoutMs, asker: await askerFor(globals, choice) };
       const first = await look(known, asking);
+      const { editedLines } = await import("../edited-file.ts");
+      for (const line of await editedLines(choice, first.replicas, asking)) io.stderr.write(`kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
       const file = await newestFile(choice);
+      const serves = (): Promise<boolean> => orders(globals, io, choice);
       if (!options.watch) {
         const cluster = isDeepStrictEqual(file, known) ? first : await look(file, asking);
         await writeOut(
           io,
           format === "json" ? statusJson(cluster) : statusTable(cluster, { wide: format === "table" }),
         );
-        endWith(io, cluster, end);
+        end(await verdictOn(io, cluster, serves));
         return;
       }
       const last = await watch(io, { file, asking, format, ...options });
-      if (last) endWith(io, last, end);
+      if (last) end(await verdictOn(io, last, serves));
     });
 }
 
@@ -112,10 +118,23 @@ async function look(file: ClusterFile, { timeoutMs, asker }: Asking): Promise<Cl
   return { ...sizesOf(file), reachable, replicas };
 }
 
-function endWith(io: Io, { reachable, quorum, n }: ClusterStatus, end: (code: ExitCode) => void): void {
-  if (reachable >= quorum) return;
-  io.stderr.write(`kv: no quorum: ${reachable} of ${n} replicas answer, ${quorum} are needed\n`);
-  end(EXIT.UNAVAILABLE);
+/** Reports can be missing or a moment old. So if they show no quorum, the cluster itself has the last word. */
+async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<boolean>): Promise<ExitCode> {
+  const { replicas, reachable, quorum, n } = cluster;
+  const missing = missingQuorum(replicas, cluster);
+  if (missing === null) return EXIT.OK;
+  const answer = `only ${reachable} of ${n} admin ports answer`;
+  if (await serves()) {
+    if (reachable < quorum) io.stderr.write(`kv: the cluster serves, but ${answer}\n`);
+    return EXIT.OK;
+  }
+  const refusing = replicas.filter(({ refuses }) => refuses).length;
+  if (reachable < quorum && reachable + refusing >= quorum) {
+    io.stderr.write(`kv: cannot tell whether the cluster serves: ${answer}; name a key of it with --identity\n`);
+    return EXIT.REFUSED;
+  }
+  io.stderr.write(`kv: no quorum: ${missing}\n`);
+  return EXIT.UNAVAILABLE;
 }
 
 /** Prints the status repeatedly. Returns the last status if the loop ended after `count` times, or null if it was interrupted. */

@@ -2,8 +2,10 @@
  * `kv view`: shows the members of the cluster and lets administrators change them. A command that changes something first shows the effects
  * of the change.
  */
+
 import { readFileSync } from "node:fs";
 import { Command, Option } from "commander";
+import { systemCause } from "../../files/system-cause.ts";
 import { fromHex, latin1 } from "../../protocol/bytes.ts";
 import { clusterOf } from "../../protocol/cluster.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
@@ -18,9 +20,10 @@ import { usageError } from "../exit.ts";
 import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat } from "../globals.ts";
 import { parseHost } from "../hosts.ts";
 import { type Io, writeOut } from "../io.ts";
+import { networkOf } from "../network.ts";
 import { integerIn } from "../numbers.ts";
 import { withKv } from "../session.ts";
-import { applied, type ChangeOptions, changeCommand, networkOf, unattended, withWait } from "../view/change.ts";
+import { applied, type ChangeOptions, changeCommand, unattended, withWait } from "../view/change.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
 import { plainClientsAmong } from "../view/plain-clients.ts";
 import { setAddressesCommand } from "../view/set-addresses.ts";
@@ -284,7 +287,12 @@ function readJson(path: string): string {
   try {
     bytes = readFileSync(path);
   } catch (cause) {
-    throw new QuorateError("CONFIG_MISSING", `${path} cannot be read; name a file that kv init wrote`, { path }, cause);
+    throw new QuorateError(
+      "CONFIG_MISSING",
+      `${path} cannot be read ${systemCause(cause)}; name a file that kv init wrote`,
+      { path },
+      cause,
+    );
   }
   return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}`, { path }));
 }

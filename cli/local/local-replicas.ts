@@ -5,6 +5,7 @@
  * - frozen: the process exists, but does nothing.
  * - cut off, lying: the process runs faulty-replica.ts instead of kv-server, on the same data.
  */
+import { platform } from "node:os";
 import { join } from "node:path";
 import type { Condition, LocalReplica } from "../ui/api.ts";
 import type { Changeable } from "../ui/dev-control.ts";
@@ -84,6 +85,7 @@ export class LocalReplicas implements Changeable {
 
   async #change(id: number, place: Place, condition: Condition): Promise<void> {
     if (this.#stopping || place.condition === condition) return;
+    if (condition === "frozen" && platform() === "win32") throw new Error("Windows cannot freeze a process");
     const { process } = place;
     if (place.condition === "frozen") process?.kill("SIGCONT");
     if (process && condition === "frozen") {

@@ -90,7 +90,7 @@ async function newestChain(
 function adminOf(config: ServerConfig, chain: ViewChain): AdminAddress {
   const { adminHost, adminPort } = listenAt(config, chain, chain.newest);
   const { boxKey } = config.identity;
-  return { id: config.replica, host: ANY_HOST[adminHost] ?? adminHost, adminPort, boxKey };
+  return { id: config.replica, host: ANY_HOST[adminHost] ?? adminHost, adminPort, boxKey, direct: true };
 }
 
 /** Returns the options for questions to other replicas. The questions are signed with this replica's key, so the others answer them. */

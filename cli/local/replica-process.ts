@@ -27,7 +27,7 @@ export function programCommand(program: URL): readonly [file: string, ...args: s
  */
 function replicaCommand(program: URL | undefined): readonly [file: string, ...args: string[]] {
   const path = fileURLToPath(program ?? siblingProgram("../../server/main"));
-  if (!path.endsWith("/server/main.js")) return programCommand(pathToFileURL(path));
+  if (process.platform === "win32" || !path.endsWith("/server/main.js")) return programCommand(pathToFileURL(path));
   return program ? [path] : ["/bin/sh", path];
 }
 
@@ -79,6 +79,7 @@ export function startReplica(options: {
       // The replica gets its own process group. So Ctrl-C in the terminal reaches only this process, which then stops the replicas with
       // `stop()`.
       detached: true,
+      windowsHide: true,
     });
   } finally {
     closeSync(log);
@@ -99,7 +100,9 @@ export function startReplica(options: {
     retired,
     kill,
     async stop() {
-      kill("SIGTERM");
+      // On Windows every signal kills at once.
+      if (process.platform === "win32") child.stdin?.end();
+      else kill("SIGTERM");
       const force = setTimeout(() => kill("SIGKILL"), STOP_GRACE_MS);
       try {
         return await exited;

@@ -3,9 +3,11 @@
  * Secret keys have mode 0600 in a 0700 directory and never leave it. A public file beside them contains what administrators need. Existing
  * files are never overwritten.
  */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { stringify as yamlText } from "yaml";
+import { systemCause } from "../../files/system-cause.ts";
 import { type ClusterFile, clusterFileText, clusterOf } from "../../protocol/cluster.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { QuorateError } from "../../protocol/errors.ts";
@@ -88,7 +90,7 @@ export function writeNextKeys(nodeFile: string): NextKeys {
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     const why =
-      code === "EEXIST" ? "exists already: these keys were created earlier and are not in use yet" : `(${code})`;
+      code === "EEXIST" ? "exists already: these keys were created earlier and are not in use yet" : systemCause(cause);
     throw new QuorateError("INVALID_ARGUMENT", `cannot write ${keyFile} ${why}`, { keyFile }, cause);
   }
   const { signKey, boxKey } = identity;
@@ -102,7 +104,7 @@ function readText(file: string): string {
   try {
     return fileText(readFileSync(file));
   } catch (cause) {
-    const message = `${file} cannot be read; name the node.yaml of the replica whose keys you want to change`;
+    const message = `${file} cannot be read ${systemCause(cause)}; name the node.yaml of the replica whose keys you want to change`;
     throw new QuorateError("CONFIG_MISSING", message, { file }, cause);
   }
 }

@@ -7,6 +7,8 @@ export interface ClusterAnswer {
   readonly cluster: ClusterFile;
   /** The content of the client's key file. */
   readonly keyFile: string;
+  /** True if the page must connect with wss:. */
+  readonly secure: boolean;
   /** The verified views and addresses that `kv` has stored beside the cluster file, as base64, or null. */
   readonly views: string | null;
   readonly addresses: string | null;

@@ -2,6 +2,7 @@
  * The local server of `kv ui`. It gives the page to the user's browser, together with the cluster file and the client's keys. The page then
  * talks to the replicas itself. Only the status reports come through this server, because a page cannot read the admin ports of replicas.
  */
+
 import { existsSync, readFileSync } from "node:fs";
 import { isIPv6 } from "node:net";
 import { readIdentityFile } from "../../client/identity-file.ts";
@@ -9,6 +10,7 @@ import type { ViewStore } from "../../client/view-follower.ts";
 import { fileText } from "../../protocol/file-text.ts";
 import { type Asker, askerOf } from "../admin-port.ts";
 import type { ClusterChoice } from "../globals.ts";
+import { isSecure } from "../network.ts";
 import { askReplicas } from "../replica-status.ts";
 import { knownMembers, newestFile, viewStoreOf } from "../session.ts";
 import type { ClusterAnswer, StatusReport } from "./api.ts";
@@ -46,10 +48,11 @@ function pageFolder(): URL {
  * the replicas. Text can never become HTML, because no function of the page may create HTML from text (trusted types).
  */
 export function contentPolicy(members: readonly { readonly host: string; readonly clientPort: number }[]): string {
+  const scheme = isSecure() ? "wss" : "ws";
   // A policy cannot name IPv6 addresses. So if a member has one, the policy allows WebSockets to all addresses.
   const named = members.some(({ host }) => isIPv6(host))
-    ? ["ws:"]
-    : members.map(({ host, clientPort }) => `ws://${host}:${clientPort}`);
+    ? [`${scheme}:`]
+    : members.map(({ host, clientPort }) => `${scheme}://${host}:${clientPort}`);
   return [
     "default-src 'none'",
     "script-src 'self'",
@@ -114,6 +117,7 @@ async function clusterAnswer(cluster: ClusterChoice, keyFile: string, store: Vie
   return {
     cluster: cluster.file,
     keyFile,
+    secure: isSecure(),
     views: await stored(store.load),
     addresses: await stored(store.loadAddresses),
   };

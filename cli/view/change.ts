@@ -1,4 +1,5 @@
 /** Makes a change of the view for `kv view`. This module has the common options, and all steps from the user's request to the next view. */
+
 import { createInterface } from "node:readline/promises";
 import { Command } from "commander";
 import type { ViewAdministration } from "../../client/view-administration.ts";
@@ -9,7 +10,7 @@ import type { Identity } from "../../protocol/identity.ts";
 import type { Change, Ready } from "../../protocol/reconfiguration.ts";
 import { shellPath } from "../../protocol/shell-words.ts";
 import { type Member, memberOf, type View } from "../../protocol/view.ts";
-import { type Asker, askerOf } from "../admin-port.ts";
+import { askerOf } from "../admin-port.ts";
 import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "../administrators.ts";
 import { parseDurationMs } from "../duration.ts";
 import { usageError } from "../exit.ts";
@@ -24,6 +25,7 @@ import {
   requireFormat,
 } from "../globals.ts";
 import { type Io, type Network, writeOut } from "../io.ts";
+import { networkOf } from "../network.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "../order-file.ts";
 import { programWord, sameCluster } from "../pasted.ts";
 import { lineOn } from "../progress.ts";
@@ -178,14 +180,6 @@ export function handedOnText(
       ? `give it to another administrator, who runs: ${sign}`
       : `these are enough; to make the change, run: ${sign}${sameCluster(globals)}`;
   return `${file} has ${have} of the ${needed} signatures that it needs; ${todo}\n`;
-}
-
-/**
- * Returns the real network, or the network of a test. `asker` is the client or administrator whose key signs the requests to admin ports.
- */
-export async function networkOf(io: Io, asker: Asker | null = null): Promise<Network> {
-  const network = io.network ?? { transport: (await import("../../client/transport-ws.ts")).wsTransport, fetch };
-  return { ...network, asker };
 }
 
 function appliedText(view: View, format: Format): string {

@@ -3,10 +3,12 @@
  * pure. Guarantee: if the cluster would refuse a change, this module refuses it with the same code. There is one exception: this module
  * cannot notice a wrong READY message, because that message does not exist yet.
  */
+
 import { type KnownAddresses, reachedMembers } from "../../protocol/address-list.ts";
 import { hex, sameBytes } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { assertNever, QuorateError } from "../../protocol/errors.ts";
+import { hostPort } from "../../protocol/host-name.ts";
 import { REPLICAS_MAX } from "../../protocol/limits.ts";
 import { changedView, REFUSALS } from "../../protocol/next-view.ts";
 import { type Address, type Change, sameAddress } from "../../protocol/reconfiguration.ts";
@@ -78,7 +80,7 @@ function sizesAfter({ n, f }: View, change: Change): { n: number; f: number } {
 }
 
 function place({ host, clientPort }: Pick<Member, "host" | "clientPort">): string {
-  return `${host}:${clientPort}`;
+  return hostPort(host, clientPort);
 }
 
 /** Names all three ports if the host and the port for clients stay, because the two addresses would look the same otherwise. */

@@ -6,8 +6,10 @@
  * - The wait ends if the change is not possible any more.
  * - Apart from the READY, nothing that the replica sends is trusted.
  */
+
 import { setTimeout as pause } from "node:timers/promises";
 import { QuorateError } from "../../protocol/errors.ts";
+import { hostPort } from "../../protocol/host-name.ts";
 import { parseReady, type ReadyAnswer } from "../../protocol/member-file.ts";
 import type { Ready } from "../../protocol/reconfiguration.ts";
 import type { Member, View } from "../../protocol/view.ts";
@@ -99,7 +101,7 @@ async function invited({ network: { fetch }, look }: Awaited): Promise<Joining> 
 /** Returns the replica's answer, or the reason why there is none. */
 async function askReady(network: Network, member: Member): Promise<ReadyAnswer | string> {
   const got = await textAt(network, member, "/ready");
-  if (!got) return `there is no answer from ${member.host}:${member.adminPort}`;
+  if (!got) return `there is no answer from ${hostPort(member.host, member.adminPort)}`;
   if (got.status === 404) return FETCHING;
   return parseReady(got.text) ?? `it answers something else (HTTP ${got.status})`;
 }

@@ -3,9 +3,11 @@
  * changed. Then the replicas cannot form a quorum to order a change of the view (docs/protocol.md section 7, "Addresses without a quorum").
  * The command also works if no replica answers.
  */
+
 import { Command, Option } from "commander";
 import { requireAdministrators, signersOf } from "../../client/statements.ts";
 import { addressesBeside } from "../../client/view-file.ts";
+import { systemCause } from "../../files/system-cause.ts";
 import {
   encodeAddressFile,
   type KnownAddresses,
@@ -109,8 +111,7 @@ export async function putInForce(cluster: ClusterChoice, chain: ViewChain, list:
   try {
     await viewStoreOf(cluster).saveAddresses?.(encodeAddressFile(chain, list));
   } catch (error) {
-    const { code = "unknown error" } = error as NodeJS.ErrnoException;
-    throw usageError(`cannot write ${addressesBeside(cluster.path)} (${code}); use a folder that you can write`);
+    throw usageError(`cannot write ${addressesBeside(cluster.path)} ${systemCause(error)}`);
   }
 }
 

@@ -2,6 +2,7 @@
  * `kv view upgrade`: raises the cluster to the newest level that this release knows, one level at a time. It first checks that every member
  * knows this newest level, because a level cannot be lowered again.
  */
+
 import { setTimeout as pause } from "node:timers/promises";
 import { Command, Option } from "commander";
 import { reachedView } from "../../protocol/address-list.ts";
@@ -14,9 +15,10 @@ import { usageError } from "../exit.ts";
 import { followViews } from "../follow.ts";
 import { chooseCluster, DEFAULT_TIMEOUT_MS, globalsOf, helpTail, requireFormat } from "../globals.ts";
 import { type Io, type Network, writeOut } from "../io.ts";
+import { networkOf } from "../network.ts";
 import { integerIn } from "../numbers.ts";
 import { knownAddresses } from "../session.ts";
-import { ask, networkOf } from "./change.ts";
+import { ask } from "./change.ts";
 import { type Levels, levelsOf } from "./levels.ts";
 
 const LOOK_AGAIN_MS = 200;

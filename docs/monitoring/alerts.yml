@@ -1,5 +1,6 @@
 # Alert rules for Prometheus (rule_files). They expect that Prometheus reads /metrics on the admin port of each replica in a job whose name
 # begins with "quorate". docs/operations.md explains the metrics, the alarms and what to do.
+# Each cluster needs a job of its own. Take a member out of the job when you remove it from the cluster.
 groups:
   - name: quorate
     rules:
@@ -11,21 +12,63 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           todo: Start the replica again. Until then, the cluster tolerates one fault less.
 
+      # One of three: most replicas are down, and none is ready; some are not ready, and too few are to include a correct one; no replica
+      # has links to a majority, which also earlier releases report.
+      - alert: QuorateNoQuorum
+        expr: |
+          (2 * sum by (job) (up{job=~"quorate.*"}) <= count by (job) (up) unless max by (job) (quorate_ready) == 1)
+          or (sum by (job) (quorate_ready) < min by (job) (quorate_weak_quorum) and min by (job) (quorate_ready) == 0)
+          or 2 * (1 + max by (job) (sum by (job, instance) (quorate_replica_connected)))
+            <= 1 + max by (job) (count by (job, instance) (quorate_replica_connected))
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has no quorum, so reads and writes wait"
+          todo: Look at kv status. A quorum of replicas must run, be connected and vote.
+
+      - alert: QuorateTargetsGone
+        expr: group by (job) (last_over_time(up{job=~"quorate.*"}[1d])) unless group by (job) (up)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Prometheus finds no replica of {{ $labels.job }} any more"
+          todo: Start the replicas again, or correct the discovery of their addresses.
+
+      # An idle cluster replaces a dead leader only at the next write, and its replicas stay ready.
       - alert: QuorateNoLeader
-        expr: sum by (job) (quorate_is_leader) == 0
+        expr: sum by (job) (quorate_is_leader) == 0 unless max by (job) (quorate_ready) == 1
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: "No replica of {{ $labels.job }} leads, so writes wait"
           todo: Look at kv status. Most probably too few replicas run, or they cannot reach each other.
 
+      # A replica that is cut off may still take itself for the leader, so no replica of the job may have advanced.
       - alert: QuorateWritesStopped
-        expr: quorate_is_leader == 1 and quorate_pending_requests > 0 and changes(quorate_instances_decided[1m]) == 0
+        expr: |
+          quorate_is_leader == 1 and quorate_pending_requests > 0 and quorate_pending_requests offset 1m > 0
+          unless on (job) (quorate_instances_decided != quorate_instances_decided offset 1m)
         for: 10s
         labels: { severity: critical }
         annotations:
           summary: "Requests wait at the leader {{ $labels.instance }}, but nothing is decided"
           todo: Look at kv status. A quorum of replicas must run and be connected.
+
+      - alert: QuoratePutsRefused
+        expr: sum by (job) (quorate_refuses_puts) >= min by (job) (quorate_quorum)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} takes no new data, because disk or memory is scarce"
+          todo: The alarms in kv status say what is scarce, and what to do.
+
+      - alert: QuorateReplicaNotReady
+        expr: quorate_ready == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is not ready"
+          todo: Its /readyz names the checks that fail.
 
       - alert: QuorateReplicaDisconnected
         expr: quorate_replica_connected == 0
@@ -36,16 +79,25 @@ groups:
           todo: Check that this replica runs, and that the network between the two machines works.
 
       - alert: QuorateReplicaBehind
-        expr: max by (job) (quorate_instances_executed) - on (job) group_right () quorate_instances_executed > 1000
+        expr: quantile by (job) (0.5, quorate_instances_executed) - on (job) group_right () quorate_instances_executed > 1000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} instances behind"
           todo: If the replica fetches a checkpoint, wait. Otherwise check its disk, its CPU and its connections.
 
+      # A counter of faults begins with its first value, which increase() does not see. The codes after `unless` also count delays and
+      # crashes of correct replicas, so they must be frequent.
       - alert: QuorateReplicaMisbehaves
-        expr: sum by (job, from, code) (increase(quorate_rejected_total{source="message", from!="unknown"}[5m])) > 0
-        for: 5m
+        expr: |
+          sum by (job, from, code) (
+            (
+              increase(quorate_rejected_total{source="message", from!="unknown"}[10m]) > 0
+              or quorate_rejected_total{source="message", from!="unknown"} > 0 unless quorate_rejected_total offset 10m
+            )
+            unless quorate_rejected_total{code=~".*_OVERDUE|HELD_.*|NO_SYNC|SLOW_LEADER|CLIENT_NEGLECTED|REQUEST_UNPROVEN|BALLOT_DIVIDED|NOT_A_MEMBER"}
+          )
+          or sum by (job, from, code) (increase(quorate_rejected_total{source="message", from!="unknown"}[10m])) > 20
         labels: { severity: warning }
         annotations:
           summary: "Other replicas refuse messages of replica {{ $labels.from }} ({{ $labels.code }})"

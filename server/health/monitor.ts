@@ -12,6 +12,7 @@ import type { FoundingWatch } from "./founding-watch.ts";
 import type { HostView } from "./host-view.ts";
 import { CatchingUpReport } from "./recovery-report.ts";
 import { stateOf } from "./replica-state.ts";
+import type { Voters } from "./voters.ts";
 import { VotingWatch } from "./voting-watch.ts";
 
 const LOOK_MS = 500;
@@ -19,6 +20,7 @@ const LOOK_MS = 500;
 export interface MonitorParts {
   readonly host: HostView;
   readonly founding: FoundingWatch;
+  readonly voters: Voters;
   readonly config: Pick<ServerConfig, "dataDir" | "diskReserveBytes">;
   readonly logger: DriverLogger;
 }
@@ -26,6 +28,7 @@ export interface MonitorParts {
 export class Monitor {
   readonly #host: HostView;
   readonly #founding: FoundingWatch;
+  readonly #voters: Voters;
   readonly #reserve: DiskReserve;
   readonly #clocks: ClockAlarms;
   readonly #voting: VotingWatch;
@@ -34,9 +37,10 @@ export class Monitor {
   #lookingAtStores = false;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor({ host, founding, config, logger }: MonitorParts) {
+  constructor({ host, founding, voters, config, logger }: MonitorParts) {
     this.#host = host;
     this.#founding = founding;
+    this.#voters = voters;
     this.#reserve = new DiskReserve(config.dataDir, config.diskReserveBytes);
     this.#clocks = new ClockAlarms(logger);
     this.#voting = new VotingWatch(logger);
@@ -64,6 +68,7 @@ export class Monitor {
     this.#host.lookAtHeap();
     this.#host.lookAtInvitations();
     this.#founding.check(this.#host);
+    this.#voters.look(this.#host, performance.now());
     if (this.#looks % 2 === 0) this.#lookEverySecond();
     if (this.#looks % 4 === 0) void this.#lookAtDisk();
   }

@@ -28,6 +28,7 @@ import type { HostView, Stage } from "./host-view.ts";
 import type { Monitor } from "./monitor.ts";
 import type { PlainClients, PlainClientsStatus } from "./plain-clients.ts";
 import { stateOf } from "./replica-state.ts";
+import type { Voters } from "./voters.ts";
 
 /** A replica counts as ready only if it is at most this many instances behind the others (`#lag`). */
 const READY_LAG_MAX = 1_000;
@@ -41,6 +42,7 @@ export interface HealthParts {
   /** The keys of this replica, and the keys that will replace them, if `kv init --rotate-key` has created some. */
   readonly keys: { readonly current: Identity; readonly next: Identity | null };
   readonly monitor: Monitor;
+  readonly voters: Voters;
   readonly heap: Heap;
   /** Other parts of the process that may have an alarm. */
   readonly alarming: readonly { readonly alarm: Alarm | null }[];
@@ -54,6 +56,8 @@ const FAULT_KINDS_MAX = 64;
 export interface PeerStatus {
   readonly replica: number;
   readonly connected: boolean;
+  /** True if the other replica is connected and says that it takes part in ordering. */
+  readonly votes?: boolean;
   /** The last instance that the other replica has decided. Null if it has not said so yet. */
   readonly decided: number | null;
   /**
@@ -175,6 +179,10 @@ export class Health implements AdminRoutes {
     return stage.type === "replica" || stage.type === "transfer" ? stage.links : null;
   }
 
+  clusterFile(): object {
+    return this.#parts.config.clusterFile;
+  }
+
   snapshot(request: SnapshotRequest): Promise<SnapshotAnswer> {
     return this.#parts.access.answer(request);
   }
@@ -186,16 +194,24 @@ export class Health implements AdminRoutes {
   readyz(): HealthReport {
     const view = this.#view;
     const replica = this.#running?.replica;
-    const connected = (this.#links?.connected().length ?? 0) + 1;
+    const hindrance = this.#parts.voters.hindrance(this.#parts.host.stage);
+    const peers = this.#peers();
+    const self = memberOf(view, this.#parts.config.replica) ? 1 : 0;
+    const connected = peers.filter((peer) => peer.connected).length + self;
+    const voting = peers.filter((peer) => peer.votes).length + (hindrance === null ? self : 0);
     const lag = this.#lag;
     return report([
       { name: "running", ok: replica !== undefined && !replica.halted },
       { name: "accepting", ok: replica !== undefined && !replica.draining && !replica.room.diskFull },
       { name: "recovered", ok: replica?.recovered ?? false },
+      // A replica that is not a member yet has no vote to give.
+      self === 0 || hindrance === null
+        ? { name: "voting", ok: true }
+        : { name: "voting", ok: false, detail: hindrance },
       {
         name: "quorum",
-        ok: connected >= view.quorum,
-        detail: `${connected} of ${view.n} connected, quorum ${view.quorum}`,
+        ok: voting >= view.quorum,
+        detail: `${connected} of ${view.n} connected, ${voting} voting, quorum ${view.quorum}`,
       },
       { name: "lag", ok: lag <= READY_LAG_MAX, detail: `${lag} instances` },
     ]);
@@ -211,6 +227,12 @@ export class Health implements AdminRoutes {
     for (const [name, bytes] of Object.entries(await host.diskUse())) {
       metrics.setDiskBytes(name.replace(/Bytes$/, ""), bytes);
     }
+    metrics.peers = this.#peers();
+    metrics.ready = this.readyz().ok;
+    metrics.refusesPuts = host.diskLow || running?.replica.room.refusesSome === true;
+    metrics.quorum = this.#view.quorum;
+    metrics.weakQuorum = this.#view.weakQuorum;
+    metrics.isLeader = false;
     if (running) this.#measure(running);
     return metrics.text();
   }
@@ -240,7 +262,7 @@ export class Health implements AdminRoutes {
   }
 
   #peers(): PeerStatus[] {
-    const { config } = this.#parts;
+    const { config, voters } = this.#parts;
     const links = this.#links;
     const connected = new Set(links?.connected());
     const others = this.#view.members.filter((member) => member.id !== config.replica);
@@ -249,6 +271,7 @@ export class Health implements AdminRoutes {
       return {
         replica: id,
         connected: connected.has(id),
+        votes: links !== null && voters.votes(id, links),
         decided: status?.decided ?? null,
         abstainingUntil: status ? abstentionIn(status) : null,
         queuedBytes: links?.queuedBytes(id) ?? 0,
@@ -277,6 +300,7 @@ export class Health implements AdminRoutes {
       version,
       pid: process.pid,
       cluster: hex(bytesOf(config.cluster.id)),
+      genesis: hex(bytesOf(config.cluster.genesis)),
       mode,
       n,
       f,
@@ -287,6 +311,7 @@ export class Health implements AdminRoutes {
       ...(running ? runningStatus(running) : IDLE),
       levelNewest: LEVEL_NEWEST,
       state: stateOf(host.stage),
+      votes: this.#parts.voters.hindrance(host.stage) === null,
       peers: this.#peers(),
       faults: this.#parts.metrics.faultsOfReplicas(FAULT_KINDS_MAX),
       plainClients: this.#parts.plainClients.status,

@@ -1,6 +1,6 @@
 /**
  * The admin port of a replica. GET (or HEAD) /livez, /readyz (alias /health) and /ready answer every caller. `AdminAccess` decides who may
- * read /metrics, /status and /snapshot/…. POST /sealed takes an encrypted GET for any of these paths. POST /invitation takes an invitation:
+ * read /metrics, /status, /cluster.json and /snapshot/…. POST /sealed takes an encrypted GET for any of these paths. POST /invitation takes an invitation:
  * with it, administrators allow a replica that will become a member to fetch the state. Answers are never cached. The port runs on
  * uWebSockets.js or, where uWebSockets.js has no binary, on node:http. Both give the same answers and pass the same test suite.
  */
@@ -33,6 +33,8 @@ export interface AdminRoutes {
   metrics(): Promise<string>;
   /** Returns the answer to /status: any object that JSON can represent. */
   status(): Promise<object>;
+  /** Returns the content of the cluster file with which this replica runs. */
+  clusterFile?(): object;
   /** Answers requests for paths below /snapshot/. Without this function, these paths do not exist. */
   snapshot?(request: SnapshotRequest): Promise<SnapshotAnswer>;
   /**
@@ -193,6 +195,8 @@ async function answerTo(options: AdminOptions, request: AdminRequest): Promise<A
           ? { status: 404, type: TEXT, body: "not ready\n" }
           : { status: 200, type: JSON_TYPE, body: `${ready}\n` };
       }
+      case "/cluster.json":
+        return { status: 200, type: JSON_TYPE, body: `${JSON.stringify(routes.clusterFile?.() ?? null)}\n` };
       case "/status":
         return { status: 200, type: JSON_TYPE, body: `${JSON.stringify(await routes.status())}\n` };
       default:
@@ -203,10 +207,17 @@ async function answerTo(options: AdminOptions, request: AdminRequest): Promise<A
     return { status: 500, type: TEXT, body: "internal error, see the log\n" };
   }
 }
-const PATHS = new Set(["/ready", "/livez", "/readyz", "/health", "/metrics", "/status"]);
+const PATHS = new Set(["/ready", "/livez", "/readyz", "/health", "/metrics", "/status", "/cluster.json"]);
 /** `AdminAccess` decides who may read these paths. Everybody may read the health checks and /ready. */
-const GUARDED = new Set(["/metrics", "/status"]);
+const GUARDED = new Set(["/metrics", "/status", "/cluster.json"]);
 const SNAPSHOT_PATHS = new Set(["/snapshot/offer", "/snapshot/manifest", "/snapshot/chunk", "/snapshot/log"]);
+
+const PROXY_HEADERS = ["forwarded", "x-forwarded-for", "x-real-ip"];
+
+/** The caller behind a proxy has no known address, so that a proxy on this machine does not make everybody local. */
+function callerOf(address: string, header: (name: string) => unknown): string {
+  return PROXY_HEADERS.some(header) ? "" : address;
+}
 
 /** Collects a copy of a request's body. A body that is too large counts as empty. */
 class Body {
@@ -237,7 +248,9 @@ async function openUws(uws: Uws, options: AdminOptions): Promise<Admin> {
       path: request.getUrl(),
       query: request.getQuery() ?? "",
       authorization: request.getHeader("authorization"),
-      remote: Buffer.from(response.getRemoteAddressAsText()).toString("latin1"),
+      remote: callerOf(Buffer.from(response.getRemoteAddressAsText()).toString("latin1"), (name) =>
+        request.getHeader(name),
+      ),
       sealed: false,
     };
     const answer = (body: Uint8Array): void => {
@@ -283,7 +296,8 @@ async function openNode(options: AdminOptions): Promise<Admin> {
       const body = new Body();
       request.on("data", (chunk: Uint8Array) => body.add(chunk));
       const { method = "", headers, socket } = request;
-      const caller = { authorization: headers.authorization ?? "", remote: socket.remoteAddress ?? "" };
+      const remote = callerOf(socket.remoteAddress ?? "", (name) => headers[name]);
+      const caller = { authorization: headers.authorization ?? "", remote };
       const asked = { method, ...partsOf(request.url ?? ""), ...caller, sealed: false };
       request.on("end", () => {
         void answerTo(options, { ...asked, body: body.bytes }).then((answer) => {

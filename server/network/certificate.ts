@@ -3,10 +3,12 @@
  * restart. Guarantees: a new certificate replaces the old one only if it can be used; while the files are wrong, the old certificate stays
  * and there is an alarm. Without any usable certificate, the replica still serves `ws:` connections.
  */
+
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { refuseReadable } from "../../files/key-file-access.ts";
+import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/errors.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -70,8 +72,7 @@ function readPem(file: string): string {
     return readFileSync(file, "utf8");
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
-    const why =
-      code === "ENOENT" ? "does not exist" : `cannot be read (${code}); this replica's user must be able to read it`;
+    const why = code === "ENOENT" ? "does not exist" : `cannot be read ${systemCause(cause)}`;
     throw invalid(`${file} ${why}`, cause);
   }
 }

@@ -39,6 +39,12 @@ export class Metrics {
   view = 0;
   regency = 0;
   isLeader = false;
+  ready = false;
+  refusesPuts = false;
+  quorum = 0;
+  weakQuorum = 0;
+  /** The other members of the view. */
+  peers: readonly { readonly replica: number; readonly connected: boolean }[] = [];
   rotation = 0;
   leadersOnProbation = 0;
   handovers = 0;
@@ -66,7 +72,6 @@ export class Metrics {
   readonly #requests = new Map<string, number>();
   readonly #fetches = new Map<string, number>();
   readonly #rejected = new Map<string, Rejected>();
-  readonly #connected = new Map<number, boolean>();
   readonly #disk = new Map<string, number>();
   readonly #batchRequests: Distribution;
   readonly #batchBytes: Distribution;
@@ -143,10 +148,6 @@ export class Metrics {
     return faults.sort((a, b) => b.count - a.count).slice(0, most);
   }
 
-  setConnected(replica: number, connected: boolean): void {
-    this.#connected.set(replica, connected);
-  }
-
   observeCheckpoint(checkpoint: { instance: number; bytes: number; seconds: number }): void {
     this.#checkpoint = checkpoint;
   }
@@ -179,6 +180,10 @@ export class Metrics {
       ["quorate_view", "Id of the installed view", () => this.view],
       ["quorate_regency", "Installed regency", () => this.regency],
       ["quorate_is_leader", "1 while this replica leads", () => (this.isLeader ? 1 : 0)],
+      ["quorate_ready", "1 while /readyz passes", () => (this.ready ? 1 : 0)],
+      ["quorate_refuses_puts", "1 while disk or memory is too scarce for new data", () => (this.refusesPuts ? 1 : 0)],
+      ["quorate_quorum", "Replicas in a quorum", () => this.quorum],
+      ["quorate_weak_quorum", "Replicas among which one is correct", () => this.weakQuorum],
       ["quorate_rotation", "Instances in a leader's turn; 0 when one leads until it fails", () => this.rotation],
       [
         "quorate_leaders_on_probation",
@@ -310,14 +315,15 @@ export class Metrics {
         for (const { source, from, code, count } of rejected.values()) this.inc({ source, from, code }, count);
       },
     });
-    const connected = this.#connected;
+    const peers = (): Metrics["peers"] => this.peers;
     new Gauge({
       name: "quorate_replica_connected",
       help: "1 while the link to the replica stands",
       labelNames: ["replica"],
       registers,
       collect() {
-        for (const [replica, up] of connected) this.set({ replica: String(replica) }, up ? 1 : 0);
+        this.reset();
+        for (const { replica, connected } of peers()) this.set({ replica: String(replica) }, connected ? 1 : 0);
       },
     });
     const disk = this.#disk;

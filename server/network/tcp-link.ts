@@ -2,7 +2,9 @@
  * One TCP connection between two replicas, from its first byte to its end (docs/protocol.md section 2): the handshake within its deadline,
  * then frames. Any fault ends this connection, is reported once, and affects nothing else.
  */
+
 import type { Socket } from "node:net";
+import { hostPort } from "../../protocol/host-name.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/limits.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
 import { FrameOpener, FrameSealer, FrameSplitter, type LinkFaultCode } from "./frames.ts";
@@ -107,7 +109,7 @@ export class TcpLink {
 
   #nameRemote(): void {
     const { remoteAddress = "unknown", remotePort = 0 } = this.#socket;
-    this.remote = remoteAddress.includes(":") ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;
+    this.remote = hostPort(remoteAddress, remotePort);
   }
 
   #onConnect(peer: ReplicaId): void {

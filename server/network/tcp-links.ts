@@ -5,10 +5,12 @@
  * connection, even if this replica has not noticed that yet. Messages that are queued for a peer in one turn of the event loop leave in one
  * frame at `flush`.
  */
+
 import { createServer, connect as dialTcp, type Server, type Socket } from "node:net";
 import { type Digest, sameBytes } from "../../protocol/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { DIAL_EACH_ADDRESS } from "../../protocol/dialling.ts";
+import { hostPort } from "../../protocol/host-name.ts";
 import type { Identity } from "../../protocol/identity.ts";
 import { HANDSHAKE_MS_MAX, LINK_QUEUE_BYTES_MAX } from "../../protocol/limits.ts";
 import type { MessageType } from "../../protocol/messages.ts";
@@ -341,7 +343,7 @@ class TcpLinks implements Links {
   }
 
   #reportUnreachable({ member: { id, host, peerPort }, problem }: Slot): void {
-    this.#events.onUnreachable?.(id, { address: `${host}:${peerPort}`, reason: problem });
+    this.#events.onUnreachable?.(id, { address: hostPort(host, peerPort), reason: problem });
   }
 
   /**

@@ -13,8 +13,22 @@ export function isLoopback(host: string): boolean {
 }
 
 /** Returns true for loopback addresses, and for the addresses of this machine in its networks. */
-export function isThisMachine(host: string): boolean {
+export function isThisMachine(host: string, interfaces = networkInterfaces): boolean {
   if (isLoopback(host)) return true;
-  const address = host.replace(/^::ffff:(?=\d+\.)/, "");
-  return Object.values(networkInterfaces()).some((all) => all?.some((own) => own.address === address));
+  const [address = ""] = host.split("%");
+  const family = isIP(address);
+  return family !== 0 && ownAddresses(interfaces).check(address, family === 6 ? "ipv6" : "ipv4");
+}
+
+/** A list compares numbers, not texts: one IPv6 address has many spellings, and may stand for an IPv4 address. */
+function ownAddresses(interfaces: typeof networkInterfaces): BlockList {
+  const own = new BlockList();
+  try {
+    for (const { address, family } of Object.values(interfaces()).flatMap((all) => all ?? [])) {
+      own.addAddress(address, family === "IPv6" ? "ipv6" : "ipv4");
+    }
+  } catch {
+    // A sandbox may forbid the question. Then only loopback counts.
+  }
+  return own;
 }

@@ -5,6 +5,7 @@
  * Before the first successful open, no port answers, because this machine perhaps does not have the address yet.
  */
 
+import { hostPort } from "../../protocol/host-name.ts";
 import { isAwaited } from "../network/address-wait.ts";
 import { type Admin, type AdminOptions, openAdmin } from "../network/admin.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -47,7 +48,7 @@ export class AdminEndpoint {
 
   get url(): string {
     const { host } = this.#open?.listen ?? this.#wanted;
-    return `http://${host}:${this.#open?.admin.port ?? this.#wanted.port}/`;
+    return `http://${hostPort(host, this.#open?.admin.port ?? this.#wanted.port)}/`;
   }
 
   /**

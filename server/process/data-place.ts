@@ -2,8 +2,10 @@
  * Checks whether a data directory can be used at all, and says what an operator has to change. Without this check, the stores would fail
  * later, with a less helpful error.
  */
+
 import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/errors.ts";
 import { shellPath } from "../../protocol/shell-words.ts";
 
@@ -44,12 +46,25 @@ function refuseClosed(dataDir: string, path: string, access: Access): void {
     const { code } = cause as NodeJS.ErrnoException;
     // LevelDB may delete files during this check.
     if (code === "ENOENT") return;
-    const todo =
+    const why =
       code === "EACCES" && process.getuid
-        ? `it belongs to another user; run as root: chown -R ${process.getuid()} ${shellPath(dataDir)}`
-        : code === "EROFS"
-          ? "its file system is mounted read-only"
-          : "look at the disk";
-    throw new QuorateError("STORAGE_FAILED", `${path} cannot be written (${code}): ${todo}`, { dataDir }, cause);
+        ? `(${code}): ${ownerText(path, dataDir, process.getuid())}`
+        : systemCause(cause);
+    throw new QuorateError("STORAGE_FAILED", `${path} cannot be written ${why}`, { dataDir }, cause);
+  }
+}
+
+function ownerText(path: string, dataDir: string, uid: number): string {
+  return ownerOf(path) === uid && uid !== 0
+    ? `its mode forbids that; run: chmod -R u+rwX ${shellPath(dataDir)}`
+    : `it belongs to another user; run as root: chown -R ${uid} ${shellPath(dataDir)}`;
+}
+
+function ownerOf(path: string): number | null {
+  try {
+    return statSync(path).uid;
+  } catch {
+    // The folder around the file is closed.
+    return null;
   }
 }

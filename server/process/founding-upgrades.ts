@@ -3,9 +3,11 @@
  * UPGRADEs. It writes them to each data directory, and the first leader orders them before anything else. Their effect is the same as that
  * of a later `kv view upgrade`. Once the cluster has ordered any other request, it does not order these UPGRADEs any more.
  */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { systemCause } from "../../files/system-cause.ts";
 import {
   administratorsOf,
   encodeSignedStatement,
@@ -68,7 +70,7 @@ export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster:
     text = readFileSync(file, "utf8");
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-    throw new QuorateError("CONFIG_INVALID", `${file} cannot be read`, { file }, error);
+    throw new QuorateError("CONFIG_INVALID", `${file} cannot be read ${systemCause(error)}`, { file }, error);
   }
   const requests = decoded(() =>
     schema.safeParse(jsonOf(text)).data?.upgrades.map((each) => decodeRequest(crypto, fromHex(each))),

@@ -8,6 +8,7 @@ import { encodeMessage } from "../../protocol/messages.ts";
 import type { ReplicaId, View } from "../../protocol/view.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
 import type { FoundingWatch } from "../health/founding-watch.ts";
+import type { Voters } from "../health/voters.ts";
 import type { Views } from "../membership/views.ts";
 import type { ChainPort } from "../network/presentation.ts";
 import type { TcpLinksOptions } from "../network/tcp-links.ts";
@@ -49,17 +50,15 @@ function chainFor(views: Views, heard: (payload: Uint8Array) => void): ChainPort
 export function linksOptions(
   config: ServerConfig,
   listener: LinkListener,
-  at: Reporting & AtView & Peers & { readonly founding: FoundingWatch },
+  at: Reporting & AtView & Peers & { readonly founding: FoundingWatch; readonly voters: Voters },
 ): TcpLinksOptions {
-  const { faults, metrics, logger, view, others, views, listen, keys, founding } = at;
+  const { faults, logger, view, others, views, listen, keys, founding, voters } = at;
   const { cluster, replica: self, addresses } = config;
   const replicas = overruled({ chain: views.chain, list: addresses?.list ?? null }, view);
   if (replicas.length > 0) logger.warn({ replicas }, OVERRULED);
   const connected = (peer: ReplicaId, up: boolean): void => {
-    metrics.setConnected(peer, up);
     logger.info({ peer, up }, up ? "link stands" : "link lost");
   };
-  for (const { id } of view.members) if (id !== self) metrics.setConnected(id, false);
   return {
     crypto: serverCrypto,
     cluster: cluster.id,
@@ -70,6 +69,7 @@ export function linksOptions(
     chain: chainFor(views, (links) => listener.onMessage(self, links)),
     events: {
       onMessage: (from, payload) => {
+        if (voters.received(from, payload)) return;
         founding.received(from, payload);
         listener.onMessage(from, payload);
       },

@@ -2,9 +2,11 @@
  * One replica with all its real parts: host, links, gateway and admin HTTP. Faults are counted and logged. `library.ts` is the public
  * interface.
  */
+
 import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { QuorateError } from "../../protocol/errors.ts";
+import { hostPort } from "../../protocol/host-name.ts";
 import type { View } from "../../protocol/view.ts";
 import { openStorage } from "../../storage/leveldb.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
@@ -13,6 +15,7 @@ import { FoundingWatch } from "../health/founding-watch.ts";
 import { Monitor } from "../health/monitor.ts";
 import { PlainClients } from "../health/plain-clients.ts";
 import { Health } from "../health/status.ts";
+import { Voters } from "../health/voters.ts";
 import { AddressWait } from "../network/address-wait.ts";
 import { AdminAccess } from "../network/admin-access.ts";
 import { Certificate } from "../network/certificate.ts";
@@ -40,6 +43,7 @@ import { AdminEndpoint } from "./admin-endpoint.ts";
 import { gatewayOptions } from "./client-port.ts";
 import { consensusOptions } from "./consensus-options.ts";
 import { refuseUnusable } from "./data-place.ts";
+import { explainingEdits } from "./founded-with.ts";
 import { readFoundingUpgrades } from "./founding-upgrades.ts";
 import { Host } from "./host.ts";
 import { listenAt } from "./listen-at.ts";
@@ -132,6 +136,7 @@ export async function startServer(
   let admin: AdminEndpoint | null = null;
   const heap = new Heap();
   const founding = new FoundingWatch(self, fail);
+  const voters = new Voters(config);
   const connections = new ConnectionAlarm(logger, socketBudget(), () => Date.now());
   const plainClients = new PlainClients(() => Date.now());
   const certificate = config.tls && new Certificate(config.tls, { logger, nowMs: () => Date.now() });
@@ -141,7 +146,7 @@ export async function startServer(
     self,
     identityOf: (view) => keys.of(view),
     crypto: serverCrypto,
-    openStorage: (founding) => openStorage({ directory: dataDir, founding }),
+    openStorage: (founding) => explainingEdits(config, openStorage({ directory: dataDir, founding })),
     openLinks: async (listener, peers) => {
       const listen = listenIn(peers.view);
       await admin?.move(adminOf(listen));
@@ -152,6 +157,7 @@ export async function startServer(
         listen,
         keys,
         founding,
+        voters,
       });
       return await waiting.until(() => network.openLinks(options));
     },
@@ -179,7 +185,7 @@ export async function startServer(
     retired: () => retire(host.views.chain.newest.id),
     fatal: fail,
   });
-  const monitor = new Monitor({ host, founding, config, logger });
+  const monitor = new Monitor({ host, founding, voters, config, logger });
   const stop = async (drainMs: number): Promise<void> => {
     await host.stop(drainMs);
     monitor.close();
@@ -196,8 +202,8 @@ export async function startServer(
       source: sourceOf(host),
       mayRead: (client) => host.mayReadAll(client),
     });
-    const alarming = [connections, ...(certificate ? [certificate] : [])];
-    const watched = { host, metrics, monitor, heap, alarming, plainClients };
+    const alarming = [connections, voters, ...(certificate ? [certificate] : [])];
+    const watched = { host, metrics, monitor, voters, heap, alarming, plainClients };
     const health = new Health({ ...watched, config, version: VERSION, access, keys });
     const adminAt = adminOf(listenIn(host.views.chain.newest));
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);
@@ -231,7 +237,7 @@ export async function startServer(
       retired,
       get addresses() {
         const { host: at, clientPort, peerPort } = listenIn(host.views.chain.newest);
-        return { clients: `ws://${at}:${clientPort}/`, peers: `${at}:${peerPort}`, http: endpoint.url };
+        return { clients: `ws://${hostPort(at, clientPort)}/`, peers: hostPort(at, peerPort), http: endpoint.url };
       },
       stop() {
         waiting.end();

@@ -372,6 +372,7 @@ export class Core {
         return null;
       case "FORWARD":
         return this.#forwarding.onForward(from, message);
+      case "HEALTH": // For health/voters.ts.
       case "REPLY_MACS": // The driver handles this message (requests/reply-collector.ts).
         return null;
       case "CLOCK":

@@ -197,6 +197,12 @@ export class Driver {
     return this.recovered && this.core.current && !this.core.ending;
   }
 
+  /** Needs no other replica, so that a lone survivor answers after a restart. An empty disk must not look like an empty store. */
+  get answersLocalReads(): boolean {
+    const least = Math.max(1, this.#parts.settledFrom, this.#foundedAt);
+    return this.executedInstance >= least && !this.core.ending && !this.core.behind;
+  }
+
   /**
    * Returns whether this client may send requests now. Normally a grant expires when agreed time reaches the end of the grant. This check
    * also uses the local clock, because agreed time does not advance while nothing is ordered.

@@ -13,7 +13,15 @@ import type { Cluster } from "../../protocol/cluster.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { assertNever, decoded, isRejection, type Rejection, reject } from "../../protocol/errors.ts";
 import { READS_TURN_COST } from "../../protocol/limits.ts";
-import { decodeRequest, type Envelope, EVERYBODY, type Glance, glance, type Request } from "../../protocol/request.ts";
+import {
+  decodeRequest,
+  type Envelope,
+  EVERYBODY,
+  type Glance,
+  glance,
+  LOCAL_READ,
+  type Request,
+} from "../../protocol/request.ts";
 import type { ReplicaId } from "../../protocol/view.ts";
 import { lotOf, requestCost } from "../consensus/admission.ts";
 import { costOf, sourceOf } from "../consensus/client-queue.ts";
@@ -69,6 +77,8 @@ export interface ServingReplica extends WatchedReplica {
   readonly draining: boolean;
   /** True if this replica may answer unordered requests now (section 3, "Unordered requests"). */
   readonly answersReads: boolean;
+  /** True if its state is good enough for local reads, which may be out of date. */
+  readonly answersLocalReads?: boolean;
   /** Returns true if this client may send requests now, according to the executed state and this replica's clock. */
   admits(client: Digest): boolean;
   /** Passes a request to the consensus core. */
@@ -368,7 +378,8 @@ export class Intake {
     }
     const { executor, clock } = this.#parts;
     const sinceUs = clock.nowUs();
-    const { answersReads } = this.#replica;
+    const answersReads =
+      this.#replica.answersReads || (request.ackedBelow === LOCAL_READ && this.#replica.answersLocalReads);
     const answer = answersReads ? executor.query(request) : null;
     if (answer === null) this.#advise(connection, request, "NOT_READY");
     else {

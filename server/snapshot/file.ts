@@ -2,9 +2,11 @@
  * A snapshot file as a sequence of records (docs/snapshot-format.md). It is written and read as a stream, with one record in memory at a
  * time. If a reader reaches the end without an error, the file contains exactly the bytes that were written, in the same order.
  */
+
 import { createHash, type Hash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
 import { syncFile } from "../../files/sync.ts";
+import { systemCause } from "../../files/system-cause.ts";
 import { type Digest, sameBytes, utf8 } from "../../protocol/bytes.ts";
 import { bytes, encode, list, record, u32, u53 } from "../../protocol/codec.ts";
 import { QuorateError } from "../../protocol/errors.ts";
@@ -143,7 +145,8 @@ export class SnapshotReader {
       file = await open(path, "r");
     } catch (cause) {
       const { code } = cause as NodeJS.ErrnoException;
-      throw unreadable(code === "ENOENT" ? "does not exist" : `cannot be read (${code})`, cause);
+      if (code === "ENOENT") throw unreadable("does not exist", cause);
+      throw snapshotInvalid(`snapshot ${path} cannot be read ${systemCause(cause)}`, cause);
     }
     if (!(await file.stat()).isDirectory()) return new SnapshotReader(file);
     await file.close();

@@ -5,6 +5,7 @@
  *
  * Only the state at the end of the log is proven. The state in the chunks is only a claim of the replica that sent them.
  */
+
 import { decodeBatch } from "../../protocol/batch.ts";
 import { type Digest, hex, textOf } from "../../protocol/bytes.ts";
 import {
@@ -15,6 +16,7 @@ import {
   parseClusterFile,
   shortId,
 } from "../../protocol/cluster.ts";
+import { editsOf } from "../../protocol/cluster-edits.ts";
 import { decode } from "../../protocol/codec.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/errors.ts";
@@ -186,7 +188,9 @@ function clusterIn(bytes: Uint8Array, options: SnapshotOptions): { clusterFile: 
     const expected = clusterOf(options.crypto, options.clusterFile);
     if (expected.genesis !== cluster.genesis) {
       throw snapshotInvalid(
-        `it is of cluster ${shortId(cluster.id)}, not of ${shortId(expected.id)} as it was founded`,
+        expected.id === cluster.id
+          ? `the cluster file that you name differs from the one in the snapshot: ${editsOf(clusterFile, options.clusterFile)}`
+          : `it is of cluster ${shortId(cluster.id)}, not of ${shortId(expected.id)} as it was founded`,
       );
     }
     return { clusterFile: options.clusterFile, cluster: expected };

@@ -74,6 +74,31 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   expect(await read("config/limit")).toBe("25");
   await browser.press("Show the new value");
   await browser.shows(/version 3/);
+  const field = (id = "value") => browser.ask(`document.querySelector("#${id}")?.value`);
+  expect([await field(), await field("mine")]).toEqual(["25", "30"]);
+  await browser.press("Discard my text");
+
+  // Typed text stays, wherever the user goes, and Windows line ends stay, too.
+  await kv.put("a.ini", "a=1\r\n".repeat(2_000));
+  await browser.type("#value", "typed");
+  await open("a.ini");
+  await browser.shows(/Not saved: config\/limit[\s\S]*Value, with CRLF/);
+  await browser.type("#value", "a=2\nb=3\n");
+  await browser.press("Save");
+  await expect.poll(() => read("a.ini"), { timeout: 60_000 }).toBe("a=2\r\nb=3\r\n");
+  await browser.press("New key");
+  await browser.type("#key", "fresh");
+  await browser.type("#prefix", "conf");
+  await browser.press("Cluster");
+  await browser.press("Keys");
+  await browser.press("a new key");
+  await expect.poll(() => field("key"), { timeout: 60_000 }).toBe("fresh");
+  await browser.press("Save");
+  await browser.shows(/fresh\s+revision \d+/);
+  await browser.press("config/limit");
+  await expect.poll(field, { timeout: 60_000 }).toBe("typed");
+  await browser.press("Discard my text");
+  expect(await browser.text()).not.toMatch(/Not saved|replicas agree/);
   await browser.press("Delete");
   await browser.press("Delete it now");
   await until(async () => ((await read("config/limit")) === null ? true : null), { what: "the deletion" });
@@ -102,6 +127,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.type("#value", "2");
   await browser.press("Save");
   await browser.shows(/has not answered in time\. The change may still happen/);
+  await browser.shows(/The cluster has no quorum[\s\S]*Keys that begin with/);
   await Promise.all([change(2, "running"), change(3, "running")]);
   expect(await browser.shows(/late\s+revision \d+ · version 2/)).not.toContain("Somebody else");
 

@@ -161,7 +161,7 @@ function declared(dist: string): Map<string, Listed> {
 
 test("the package declares what is bundled, and nothing native", async () => {
   const names = [...declared(join(root, "dist")).keys()];
-  expect(names).toEqual(expect.arrayContaining(["ws", "zod", "@noble/hashes", "@grpc/grpc-js"]));
+  expect(names).toEqual(expect.arrayContaining(["ws", "zod", "@noble/hashes", "protobufjs"]));
   expect(names).not.toContain("BoringSSL");
   expect(await packed()).toContain("dist/sbom.cdx.json");
 });

@@ -34,6 +34,8 @@ export function messageWords(names: Names, message: Message): string {
     }
     case "REPLY_MACS":
       return `${type} i${message.instance}`;
+    case "HEALTH":
+      return type;
     case "CLOCK":
       return `${type} ${message.wallMs}`;
     case "FORWARD":

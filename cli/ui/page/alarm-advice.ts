@@ -2,6 +2,7 @@
 export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CERTIFICATE: "put a valid certificate and its key there; `detail` says what is wrong",
   CLOCK_WRONG: "correct the clock that is wrong",
+  CLUSTER_MISMATCH: "put the first `cluster.json` back on the replica that differs, and run `kv recover` there",
   CONNECTIONS_FULL: 'raise the limit: see "Open files"',
   DISK_FULL: "free disk space",
   DISK_LOW: "free disk space, or delete keys",

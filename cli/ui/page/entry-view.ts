@@ -1,13 +1,13 @@
 /**
  * Shows one key, and changes it. Guarantee: a change or a deletion happens only if nobody else has changed the key since the user saw it.
- * If the key has a lease, it keeps the lease.
+ * If the key has a lease, it keeps the lease. Typed text disappears only when it is saved, or when the user discards it.
  */
 import { ConflictError, type Entry, type Kv, type Put, UnknownOutcomeError } from "../../../client/browser.ts";
-import { addressOf } from "./address.ts";
 import { button, make, set, write } from "./dom.ts";
-import { bytesIn, charactersOf, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
+import { bytesIn, charactersOf, LABELS, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
 
 const VERSIONS = 8;
+const READ_AGAIN_MS = 1_000;
 const LATE = "The cluster has not answered in time. The change may still happen, so look at the key again later.";
 
 interface Context {
@@ -17,6 +17,10 @@ interface Context {
   readonly list: string;
   /** Called when this view has changed the store. */
   changed(): void;
+  /** Called when `unsaved` may have changed. */
+  typed(): void;
+  /** Called when the new key of this view exists. */
+  created(key: Uint8Array): void;
 }
 
 /** The version of the key that the user sees. A change may replace only this version. */
@@ -47,12 +51,23 @@ export class EntryView {
   readonly #save = make("button", { type: "submit", class: "primary" }, "Save");
   readonly #delete = button("Delete", () => void this.#deletePressed());
   readonly #theirs = button("Show the new value", () => void this.#read({ replace: true }), { hidden: true });
+  readonly #discard = button("Discard my text", () => this.#discardPressed(), { hidden: true });
+  /** What the user had typed when the field got the value of somebody else. */
+  readonly #mine = make("textarea", { id: "mine", readonly: true, rows: 6 });
+  readonly #aside = make(
+    "div",
+    { class: "mine", hidden: true },
+    make("label", { for: "mine" }, "Your text, not saved"),
+    this.#mine,
+  );
   readonly #versions = make("ol", { class: "versions" });
   #key: Uint8Array | null;
   #base: Base = { revision: 0n, lease: null };
   #form: Shown["form"] = "text";
   /** The text as it was read. If the field still has this text, the user has changed nothing. */
   #read0 = "";
+  #name0 = "";
+  #wasRead = false;
   #deleting = false;
 
   /** If `key` is null, this view creates a new key. */
@@ -68,17 +83,24 @@ export class EntryView {
       this.#label,
       this.#field,
       this.#said,
-      make("div", { class: "actions" }, this.#save, this.#theirs, key ? this.#delete : null),
+      make("div", { class: "actions" }, this.#save, this.#theirs, this.#discard, key ? this.#delete : null),
+      this.#aside,
     );
+    form.addEventListener("input", () => this.#noteTyped());
     form.addEventListener("submit", (event) => {
       event.preventDefault();
       void this.#write();
     });
     this.element = make("section", { class: "entry" }, title, this.#about, form, this.#versions);
-    if (key) void this.#follow(key);
-    else {
+    if (key) {
+      // Text that was typed before the first read would be based on no version.
+      this.#value.readOnly = true;
+      set(this.#save, "disabled", true);
+      void this.#follow(key);
+    } else {
       write(this.#about, "The key is written only if it does not exist yet.");
       this.#name.value = context.prefix;
+      this.#name0 = this.#name.value;
     }
   }
 
@@ -86,9 +108,27 @@ export class EntryView {
     this.#stop.abort();
   }
 
-  /** True if the user has typed a value that is not saved yet. */
+  /** True if the user has typed something that is not saved yet. */
   get unsaved(): boolean {
+    return this.#edited || this.#mine.value !== "" || this.#name.value !== this.#name0;
+  }
+
+  get #edited(): boolean {
     return this.#value.value !== this.#read0;
+  }
+
+  #noteTyped(): void {
+    set(this.#discard, "hidden", !this.unsaved);
+    set(this.#aside, "hidden", this.#mine.value === "");
+    this.#context.typed();
+  }
+
+  #discardPressed(): void {
+    this.#value.value = this.#read0;
+    this.#name.value = this.#name0;
+    this.#mine.value = "";
+    this.#noteTyped();
+    void this.#read();
   }
 
   #tell(text: string): void {
@@ -105,11 +145,13 @@ export class EntryView {
       if (this.#stop.signal.aborted) return;
       // The new value may be the typed one: the user has saved it, and the answer is late.
       const isTyped = entry !== null && shownValue(entry.value).text === this.#value.value;
-      if (this.unsaved && !isTyped && !replace) {
+      if (this.#edited && !isTyped && !replace) {
         if ((entry?.modRevision ?? 0n) !== this.#base.revision) this.#tellConflict();
         return;
       }
+      if (this.#edited && !isTyped) this.#mine.value += `${this.#mine.value && "\n\n"}${this.#value.value}`;
       this.#show(entry);
+      this.#noteTyped();
       await this.#readVersions(key);
     } catch (error) {
       this.#tell((error as Error).message);
@@ -117,20 +159,21 @@ export class EntryView {
   }
 
   #show(entry: Entry<Uint8Array> | null): void {
+    this.#wasRead = true;
     this.#tell("");
     set(this.#theirs, "hidden", true);
     set(this.#delete, "hidden", entry === null);
     this.#base = { revision: entry?.modRevision ?? 0n, lease: null };
     const shown = shownValue(entry?.value ?? new Uint8Array());
-    const complete = shown.form === "text" || shown.complete;
+    const complete = shown.form !== "hex" || shown.complete;
     this.#form = shown.form;
     this.#read0 = shown.text;
     this.#value.value = shown.text;
     this.#value.readOnly = !complete;
     set(this.#save, "disabled", !complete);
-    write(this.#label, shown.form === "text" ? "Value" : "Value, as hexadecimal bytes");
-    set(this.#field, "class", shown.form === "text" ? "value" : "value bytes");
-    set(this.#characters, "hidden", shown.form === "text");
+    write(this.#label, LABELS[shown.form]);
+    set(this.#field, "class", shown.form === "hex" ? "value bytes" : "value");
+    set(this.#characters, "hidden", shown.form !== "hex");
     write(this.#characters, shown.form === "hex" && entry ? charactersOf(entry.value) : "");
     if (!entry) {
       write(this.#about, "This key does not exist any more. Save writes it again.");
@@ -162,7 +205,11 @@ export class EntryView {
 
   /** Reads the key, and then follows its changes. A change of the key does not replace what the user has typed. */
   async #follow(key: Uint8Array): Promise<void> {
-    await this.#read({ replace: true });
+    await this.#read();
+    while (!this.#wasRead && !this.#stop.signal.aborted) {
+      await new Promise((resolve) => setTimeout(resolve, READ_AGAIN_MS));
+      await this.#read();
+    }
     try {
       let begun = false;
       for await (const change of this.#kv.watch({ key, keysOnly: true, progress: true, signal: this.#stop.signal })) {
@@ -188,18 +235,18 @@ export class EntryView {
       this.#tell("This is not a list of hexadecimal bytes, such as 0a ff 10.");
       return;
     }
-    const key = this.#key ?? new TextEncoder().encode(this.#name.value);
+    const name = this.#name.value;
+    const key = this.#key ?? new TextEncoder().encode(name);
     const { revision, lease } = this.#base;
     await this.#do(async () => {
       const saved = await this.#kv.put(key, value, { ifRevision: revision, ...(lease === null ? {} : { lease }) });
-      if (!this.#key) {
-        location.hash = addressOf({ type: "key", key });
-        return;
-      }
-      this.#base = { revision: saved.revision, lease };
       this.#read0 = text;
+      this.#name0 = name;
+      this.#noteTyped();
+      if (!this.#key) return this.#context.created(key);
+      this.#base = { revision: saved.revision, lease };
       // The user may have typed more in the meantime.
-      if (!this.unsaved) await this.#read();
+      if (!this.#edited) await this.#read();
     });
   }
 
@@ -216,7 +263,8 @@ export class EntryView {
     this.#calm();
     await this.#do(async () => {
       await this.#kv.delete(key, { ifRevision: this.#base.revision });
-      location.hash = this.#context.list;
+      this.#base = { revision: 0n, lease: null };
+      if (this.element.isConnected) location.hash = this.#context.list;
     });
   }
 

@@ -1,6 +1,6 @@
 /** The second page: the keys of the store, as folders and keys. While a short list is on the screen, the page reads it again regularly. */
 import type { Kv } from "../../../client/browser.ts";
-import { addressOf, type Place } from "./address.ts";
+import { addressOf, type Place, placeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import { EntryView } from "./entry-view.ts";
@@ -28,6 +28,9 @@ export class KeysView {
     autocapitalize: "off",
   });
   readonly #up = make("a", { class: "up" }, "");
+  readonly #draftList = make("ul", { class: "drafts" });
+  /** The views with text that is not saved, by their addresses. They stay alive while the user looks at something else. */
+  readonly #drafts = new Map<string, EntryView>();
   readonly #list = make("ul", { class: "keys" });
   readonly #state = make("p", { class: "quiet", role: "status" }, "Reading…");
   readonly #more = button("More", () => this.#read(this.#wanted + STEP), { hidden: true });
@@ -57,6 +60,7 @@ export class KeysView {
         make("label", { for: "prefix" }, "Keys that begin with"),
         this.#field,
         make("a", { class: "to-changes", href: "#changes" }, "Watch the changes"),
+        this.#draftList,
         this.#up,
         this.#list,
         this.#state,
@@ -85,14 +89,31 @@ export class KeysView {
   hide(): void {
     clearTimeout(this.#timer);
     this.#reading++;
-    this.#open?.view.close();
+    this.#leave();
+  }
+
+  #leave(): void {
+    if (this.#open && !this.#drafts.has(this.#open.address)) this.#open.view.close();
     this.#open = null;
+    this.#right.replaceChildren();
+  }
+
+  #noteDraft(address: string, view: EntryView): void {
+    if (view.unsaved) this.#drafts.set(address, view);
+    else if (this.#drafts.get(address) === view) {
+      this.#drafts.delete(address);
+      if (this.#open?.view !== view) view.close();
+    }
+    sync(this.#draftList, [...this.#drafts.keys()], {
+      id: (each) => each,
+      create: createDraft,
+      update: () => undefined,
+    });
   }
 
   /** True if the user has typed a value that is not saved yet. */
   get unsaved(): boolean {
-    const view = this.#open?.view;
-    return view instanceof EntryView && view.unsaved;
+    return this.#drafts.size > 0;
   }
 
   #typed(): void {
@@ -102,16 +123,28 @@ export class KeysView {
   }
 
   #openRight(place: KeysPlace, address: string): void {
-    this.#open?.view.close();
+    this.#leave();
     const list = addressOf({ type: "keys", prefix: this.#prefix });
-    const context = { prefix: this.#field.value, list, changed: () => this.#read(this.#wanted) };
     const view =
       place.type === "key" || place.type === "new"
-        ? new EntryView(this.#kv, place.type === "key" ? place.key : null, context)
+        ? (this.#drafts.get(address) ?? this.#entryView(place, list))
         : new ChangesView(this.#kv, this.#prefix);
     this.#open = { address, view };
     const back = make("a", { class: "back", href: list }, "Back to the keys");
     this.#right.replaceChildren(back, view.element);
+  }
+
+  #entryView(place: Extract<Place, { type: "key" | "new" }>, list: string): EntryView {
+    const view: EntryView = new EntryView(this.#kv, place.type === "key" ? place.key : null, {
+      prefix: this.#field.value,
+      list,
+      changed: () => this.#read(this.#wanted),
+      typed: () => this.#noteDraft(addressOf(place), view),
+      created: (key) => {
+        if (this.#open?.view === view) location.hash = addressOf({ type: "key", key });
+      },
+    });
+    return view;
   }
 
   /** Marks the key that is open at the right side. */
@@ -173,6 +206,16 @@ export class KeysView {
 function addressOfItem(item: Item): string {
   return addressOf(
     item.type === "folder" ? { type: "keys", prefix: item.prefix } : { type: "key", key: item.entry.keyBytes },
+  );
+}
+
+function createDraft(address: string): HTMLElement {
+  const place = placeIn(address);
+  return make(
+    "li",
+    {},
+    "Not saved: ",
+    make("a", { href: address }, place.type === "key" ? lineOf(place.key) : "a new key"),
   );
 }
 

@@ -24,8 +24,8 @@ const DRAW_MS = 30;
 
 const byId = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
 
-function say(tone: string, headline: string, detail: string): void {
-  set(byId("summary"), "class", tone);
+function say(tone: string, headline: string, detail: string, serves = false): void {
+  set(byId("summary"), "class", serves ? `${tone} serves` : tone);
   write(byId("headline"), headline);
   write(byId("detail"), detail);
 }
@@ -49,15 +49,16 @@ function bytesOf(base64: string | null): Uint8Array | null {
 /**
  * Returns the store in which the SDK finds the views that `kv` has verified. If the SDK learns of a newer view, `kv` gets this view too.
  */
-function viewStore({ views, addresses }: ClusterAnswer, server: Server): ViewStore {
+function viewStore({ views, addresses }: ClusterAnswer, server: Server, unsaved: () => boolean): ViewStore {
   return {
     load: () => bytesOf(views),
     loadAddresses: () => bytesOf(addresses),
     async save(stored) {
       await server.saveViews(stored);
       // The browser lets the page connect only to the replicas that were members when the page was loaded. So the page must be loaded
-      // again.
-      location.reload();
+      // again, but not over typed text.
+      const reload = (): void => (unsaved() ? void setTimeout(reload, INTERVAL_MS) : location.reload());
+      reload();
     },
   };
 }
@@ -85,6 +86,8 @@ class Page {
   #report: StatusReport | null = null;
   /** How many reads this page has sent to measure the latency. */
   #reads = 0;
+  /** How many writes of this page in a row got no answer. Null before the first one. */
+  #writesFailed: number | null = null;
   /** The replicas that `kv dev` made lie. */
   readonly #liars = new Set<number>();
 
@@ -111,7 +114,6 @@ class Page {
     const place = placeIn(location.hash);
     const isKeys = place.type !== "cluster";
     set(byId("cluster-page"), "hidden", isKeys);
-    set(byId("summary"), "hidden", isKeys);
     set(byId("keys-page"), "hidden", !isKeys);
     set(byId("to-cluster"), "aria-current", isKeys ? null : "page");
     set(byId("to-keys"), "aria-current", isKeys ? "page" : null);
@@ -132,12 +134,12 @@ class Page {
 
   /** Connects to the replicas. Without a quorum, the page tries again until there is one. */
   async #connect(): Promise<void> {
-    const { cluster, keyFile } = this.#cluster;
+    const { cluster, keyFile, secure } = this.#cluster;
     const identity = identityFromKeyFile(keyFile);
-    const views = viewStore(this.#cluster, this.#server);
+    const views = viewStore(this.#cluster, this.#server, () => this.#keys?.unsaved === true);
     while (!this.#kv) {
       try {
-        this.#kv = await connect({ cluster, identity, views, codec: bytes });
+        this.#kv = await connect({ cluster, identity, views, secure, codec: bytes });
         this.#problem = null;
       } catch (error) {
         this.#problem = (error as Error).message;
@@ -162,6 +164,7 @@ class Page {
     const nowMs = Date.now();
     this.#readMs.add(readMs);
     this.#writeMs.add(writeMs);
+    this.#writesFailed = writeMs === null ? (this.#writesFailed ?? 0) + 1 : 0;
     this.#evidence.read(replies, kv.view.quorum, nowMs);
     this.#evidence.connections(kv.replicas(), nowMs);
     this.#tried = true;
@@ -205,10 +208,11 @@ class Page {
       contradictions: this.#evidence.contradictions(view.weakQuorum, nowMs),
       answering: this.#evidence.answering(nowMs),
       problem: this.#problem,
+      writesFailed: this.#writesFailed,
     });
     // If no replica answers kv ui, they may still answer this page.
     const isKnown = this.#tried || answers.some(({ status }) => status !== null);
-    if (isKnown) say(picture.tone, picture.headline, picture.detail);
+    if (isKnown) say(picture.tone, picture.headline, picture.detail, picture.serves);
     const charts = {
       writes: this.#throughput.writes.line,
       reads: this.#throughput.reads.line,

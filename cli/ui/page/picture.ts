@@ -5,6 +5,7 @@
 import { credibleMaximum } from "../../../client/quorum.ts";
 import type { View } from "../../../protocol/view.ts";
 import type { ReplicaStatus, StatusAnswer } from "../../replica-status.ts";
+import { cutOff, isVoting } from "../../serving.ts";
 import type { Condition, LocalReplica } from "../api.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
 import type { Contradiction, Kind } from "./evidence.ts";
@@ -36,6 +37,8 @@ export interface Picture {
   readonly tone: Tone;
   readonly headline: string;
   readonly detail: string;
+  /** False if the cluster does not answer, or its answers may be wrong. Then every page of the console shows the headline. */
+  readonly serves: boolean;
   readonly rows: readonly Row[];
   readonly notes: readonly Note[];
 }
@@ -49,7 +52,12 @@ export interface Known {
   readonly answering: ReadonlySet<number>;
   /** Why this page cannot connect to the replicas, or null. */
   readonly problem: string | null;
+  /** How many writes of this page in a row got no answer. Null before the first one. */
+  readonly writesFailed?: number | null;
 }
+
+/** One write may fail while the leader changes. */
+const WRITES_FAILED_MAX = 1;
 
 /** A replica that is fewer instances behind than this counts as up to date, because the reports are not from exactly the same moment. */
 const LAG_SHOWN = 100;
@@ -127,9 +135,6 @@ const STATES: Readonly<Record<string, string>> = {
   draining: "is stopping",
   halted: "has halted",
 };
-
-/** In all other states, a replica takes no part in the votes. */
-const VOTING: readonly string[] = ["voting", "ready", "synchronizing", "draining"];
 
 const CONDITIONS: Readonly<Record<Condition, string | null>> = {
   running: null,
@@ -227,22 +232,24 @@ export function pictureOf(known: Known): Picture {
     .filter(({ replica, status }) => !status && (isDown(known.local, replica) || !answering.has(replica)))
     .map(({ replica }) => replica);
   const late = rows.filter(({ tone }) => tone === "busy").map(({ replica }) => replica);
-  const idle = answers
-    .filter(({ status }) => status && !VOTING.includes(status.state ?? "voting"))
-    .map(({ replica }) => replica);
+  const idle = answers.filter(({ status }) => status && !isVoting(status)).map(({ replica }) => replica);
   const faulty = new Set([...liars, ...silent, ...idle]).size;
   const leads =
     leader === null ? "" : silent.includes(leader) ? "The others choose a new leader. " : `Replica ${leader} leads. `;
   const tolerance = toleranceText(view, faulty);
-  const say = (tone: Tone, headline: string, detail: string): Picture => {
+  const say = (tone: Tone, headline: string, detail: string, serves = true): Picture => {
     const others = notes.map((note) => (note.title === headline ? { ...note, title: null } : note));
-    return { tone, headline, detail, rows, notes: others };
+    return { tone, headline, detail, serves, rows, notes: others };
   };
-  if (view.n - silent.length - idle.length < view.quorum) {
-    const why = `${doNot(silent, "answer")}${doNot(idle, "vote")}`;
+  const apart = cutOff(answers, view);
+  const absent = silent.length + idle.length;
+  // An answered write proves more than any report.
+  if (view.n - absent - apart.length < view.quorum && known.writesFailed !== 0) {
+    const isApart = view.n - absent >= view.quorum;
+    const why = `${doNot(silent, "answer")}${doNot(idle, "vote")}${doNot(isApart ? apart : [], "reach enough others")}`;
     const what = idle.length > 0 ? "Writes" : "Reads and writes";
     const detail = `${why}${what} need ${view.quorum} of ${view.n} replicas, so they wait.`;
-    return say("bad", "The cluster has no quorum", detail);
+    return say("bad", "The cluster has no quorum", detail, false);
   }
   const liarsMax = view.mode === "cft" ? 0 : view.f;
   if (liars.length > liarsMax) {
@@ -250,7 +257,12 @@ export function pictureOf(known: Known): Picture {
     const cluster = view.mode === "cft" ? "a cluster in crash mode" : "this cluster";
     const tolerated = liarsMax === 0 ? "none" : word(liarsMax);
     const detail = `${capital(named(liars))} ${verb} the others, and ${cluster} tolerates ${tolerated}. Its answers may be wrong.`;
-    return say("bad", "More replicas lie than this cluster tolerates", detail);
+    return say("bad", "More replicas lie than this cluster tolerates", detail, false);
+  }
+  if (known.problem !== null || (known.writesFailed ?? 0) > WRITES_FAILED_MAX) {
+    const detail =
+      "The replicas report a quorum. Check the way from this browser to their ports for clients, and the rights of your key.";
+    return say("bad", "The cluster does not answer this page", detail, false);
   }
   if (liars.length > 0) {
     const verb = liars.length === 1 ? "contradicts" : "contradict";

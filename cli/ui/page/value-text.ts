@@ -10,15 +10,30 @@ const ROW = 8;
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
+const CR_SIGN = "\u240d";
+/**
+ * A text field turns every line end into a newline. So for text with carriage returns, the form says what is stored, and what stands for it
+ * in the field.
+ */
+const LINE_ENDS = { crlf: ["\r\n", "\n"], cr: ["\r", "\n"], mixed: ["\r", CR_SIGN] } as const;
+
+export const LABELS: Readonly<Record<Shown["form"], string>> = {
+  text: "Value",
+  crlf: "Value, with CRLF at the end of each line",
+  cr: "Value, with CR at the end of each line",
+  mixed: `Value, with ${CR_SIGN} for each carriage return`,
+  hex: "Value, as hexadecimal bytes",
+};
+
 export type Shown =
-  | { readonly form: "text"; readonly text: string }
+  | { readonly form: "text" | keyof typeof LINE_ENDS; readonly text: string }
   | { readonly form: "hex"; readonly text: string; readonly complete: boolean };
 
-/** True if a text field can hold the characters without changing them. */
+/** True if the text has no control characters but tabs and line ends. */
 function isPlain(text: string): boolean {
   for (const character of text) {
     const code = character.codePointAt(0) as number;
-    const isControl = (code < 0x20 && character !== "\n" && character !== "\t") || (code >= 0x7f && code < 0xa0);
+    const isControl = (code < 0x20 && !"\n\r\t".includes(character)) || (code >= 0x7f && code < 0xa0);
     if (isControl) return false;
   }
   return true;
@@ -36,7 +51,14 @@ export function textIn(bytes: Uint8Array): string | null {
 
 export function shownValue(bytes: Uint8Array): Shown {
   const text = textIn(bytes);
-  if (text !== null) return { form: "text", text };
+  if (text !== null) {
+    if (!text.includes("\r")) return { form: "text", text };
+    for (const form of ["crlf", "cr", "mixed"] as const) {
+      const [stored, shown] = LINE_ENDS[form];
+      const typed: string = text.replaceAll(stored, shown);
+      if (!typed.includes("\r") && typed.replaceAll(shown, stored) === text) return { form, text: typed };
+    }
+  }
   const rows: string[] = [];
   const end = Math.min(bytes.length, HEX_BYTES_MAX);
   for (let at = 0; at < end; at += ROW) rows.push(hexOf(bytes.subarray(at, Math.min(at + ROW, end))));
@@ -61,6 +83,7 @@ export function charactersOf(bytes: Uint8Array): string {
 /** Returns the bytes for what the user has typed. Returns null if the form is `hex` and the text is not a list of hexadecimal bytes. */
 export function bytesIn({ form, text }: Pick<Shown, "form" | "text">): Uint8Array | null {
   if (form === "text") return new TextEncoder().encode(text);
+  if (form !== "hex") return new TextEncoder().encode(text.replaceAll(LINE_ENDS[form][1], LINE_ENDS[form][0]));
   const digits = text.replace(/\s/g, "");
   if (!/^(?:[0-9a-f]{2})*$/i.test(digits)) return null;
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
@@ -70,7 +93,7 @@ export function bytesIn({ form, text }: Pick<Shown, "form" | "text">): Uint8Arra
 export function lineOf(bytes: Uint8Array, charactersMax = 200): string {
   const start = bytes.subarray(0, charactersMax * 2);
   const text = textIn(start) ?? (start.length < bytes.length ? textIn(withoutCutCharacter(start)) : null);
-  const line = text === null ? escaped(start) : text.replaceAll("\n", "⏎").replaceAll("\t", " ");
+  const line = text === null ? escaped(start) : text.replace(/\r\n?|\n/g, "⏎").replaceAll("\t", " ");
   return line.length > charactersMax || start.length < bytes.length ? `${line.slice(0, charactersMax)}…` : line;
 }
 

@@ -204,6 +204,13 @@ export const SERVICE_BUGS: readonly Mutation[] = [
     suite: "world",
   },
   {
+    name: "every-read-counts-as-local",
+    rule: "3: only a read that is marked as local is answered before the replica has heard the others",
+    changes: [{ file: "server/requests/intake.ts", find: "request.ackedBelow === LOCAL_READ && ", replace: "" }],
+    suite: "unit",
+    tests: ["test/unit/requests/intake.test.ts"],
+  },
+  {
     name: "reads-right-after-start",
     rule: "3: after a start no read is answered before every journaled instance is executed",
     changes: [

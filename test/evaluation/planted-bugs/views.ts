@@ -439,7 +439,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: CONNECTION,
-        find: '    if (verdict === "invalid") {\n      this.#punish("it sent links that prove nothing");\n      return;\n    }\n',
+        find: '    if (verdict === "invalid") {\n      this.#punish("it sent links that prove nothing (kv status shows whether cluster.json was edited)");\n      return;\n    }\n',
         replace: "",
       },
     ],

@@ -80,7 +80,7 @@ test("how much history is kept, too", async () => {
   expect(await as("bob", "retention", "set", ...limits, ...both)).toEqual({ code: 0, out: text, err: "" });
   const json = await as("bob", "retention", "set", ...limits, ...both, "-o", "json");
   expect(json.out).toBe('{"seconds":86400,"changes":5000000,"bytes":4294967296}\n');
-  const missing = await as("bob", "retention", "set", ...limits.slice(2));
+  const missing = await as("bob", "retention", "set");
   expect(missing).toMatchObject({ code: 2, err: expect.stringContaining("--seconds") });
 }, 30_000);
 

@@ -141,7 +141,7 @@ describe("kv snapshot verify", () => {
     expect(own).toMatchObject({ code: 0, out: expect.stringContaining(`(of ${folder.in("cluster.json")})`) });
     writeFileSync(folder.in("cluster.json"), clusterFileText({ ...clusterFile, maxClients: 99 }));
     const other = await kv(["snapshot", "verify", path], { env: { KV_CLUSTER: folder.in("cluster.json") } });
-    expect(other).toMatchObject({ code: 2, out: "", err: expect.stringMatching(/it is of cluster .* not of/) });
+    expect(other).toMatchObject({ code: 2, out: "", err: expect.stringMatching(/maxClients is 99 instead of 100/) });
   });
 
   test.each<[string, (parts: Contents) => void, RegExp]>([

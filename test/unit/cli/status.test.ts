@@ -135,6 +135,22 @@ describe("kv status", () => {
     expect(two.err).toBe("kv: no quorum: 2 of 4 replicas answer, 3 are needed\n");
   });
 
+  test.each([
+    ["have lost their disks", { state: "forgotten" }, "2 of 4 replicas vote"],
+    ["have full disks", { state: "disk full" }, "2 of 4 replicas vote"],
+    ["find no leader", { state: "synchronizing", votes: false }, "2 of 4 replicas vote"],
+    [
+      "are cut off",
+      { peers: [false, false, true].map((connected) => ({ connected })) },
+      "2 of 4 replicas reach enough others",
+    ],
+  ])("one replica of those that %s is fine, two are no quorum", async (_what, trouble, why) => {
+    answer = (replica) => good(replica, replica === 3 ? trouble : {});
+    expect(await status()).toMatchObject({ code: 0, err: "" });
+    answer = (replica) => good(replica, replica >= 2 ? trouble : {});
+    expect(await status()).toMatchObject({ code: 3, err: `kv: no quorum: ${why}, 3 are needed\n` });
+  });
+
   test("a replica that is not there, or answers for another one", async () => {
     servers[0]?.closeAllConnections();
     await new Promise((resolve) => servers[0]?.close(resolve));

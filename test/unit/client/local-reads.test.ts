@@ -1,7 +1,10 @@
 /** Reads that take one replica's word (docs/protocol.md section 3, "Local reads"), against fake replicas in fake time. */
+
 import { describe, expect, test } from "vitest";
 import { QuorateError } from "../../../client/errors.ts";
 import type { ConnectionOptions } from "../../../client/open.ts";
+import { encodeResult, encodeResults } from "../../../protocol/commands.ts";
+import { LOCAL_READ } from "../../../protocol/request.ts";
 import { behaviours, FakeClock, FakeCluster } from "./fake-replicas.ts";
 import { answerOf, connected, errorOf, opened } from "./fixture.ts";
 import { ordered } from "./received.ts";
@@ -39,6 +42,25 @@ describe("a local read", () => {
       expect((await answerOf(clock, kv.get("a", local), 3_000))?.value).toBe("1");
       expect(ordered(cluster)).toHaveLength(1);
     }
+  });
+
+  test("is marked as local, and no other read is", async () => {
+    const { clock, cluster, kv } = await connected();
+    const marks = () =>
+      cluster.replicas.flatMap(({ received }) => received.splice(0).map(({ request }) => request.ackedBelow));
+    marks();
+    await answerOf(clock, kv.get("a", local));
+    expect(marks()).toEqual([LOCAL_READ]);
+    await answerOf(clock, kv.get("a"));
+    expect(new Set(marks())).toEqual(new Set([0]));
+  });
+
+  test("asks the next replica for a revision that one has not reached", async () => {
+    const { clock, cluster, kv } = await connected();
+    await answerOf(clock, kv.put("a", "1"));
+    const future = encodeResults([encodeResult({ type: "refused", code: "FUTURE_REVISION", message: "" })]);
+    for (const id of [0, 1, 2]) cluster.replica(id).behaviour = behaviours.says("OK", future);
+    for (const _ of cluster.replicas) expect((await answerOf(clock, kv.get("a", local)))?.value).toBe("1");
   });
 
   test("fails when nobody answers, and says so; a quorum is not asked instead", async () => {

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { FoundingWatch } from "../../../server/health/founding-watch.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Monitor } from "../../../server/health/monitor.ts";
+import { Voters } from "../../../server/health/voters.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date", "performance"] }));
 afterEach(() => void vi.useRealTimers());
@@ -22,7 +23,17 @@ function monitored() {
   const logger = { info: () => undefined, warn: () => undefined, error: () => undefined };
   const founding = new FoundingWatch(0, () => undefined);
   const config = { dataDir: "/", diskReserveBytes: 0 };
-  return { seen, founding, monitor: new Monitor({ host, founding, config, logger }) };
+  return {
+    seen,
+    founding,
+    monitor: new Monitor({
+      host,
+      founding,
+      voters: new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "0000" } }),
+      config,
+      logger,
+    }),
+  };
 }
 
 it("looks at the disk at once and every two seconds, at the heap twice a second, and at nothing after its end", async () => {

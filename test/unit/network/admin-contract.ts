@@ -187,6 +187,14 @@ export function adminContract(implementation: "uws" | "ws"): void {
         for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(200);
       });
 
+      test("a proxy on this machine does not make its callers local", async () => {
+        await openWith({});
+        for (const name of ["forwarded", "x-forwarded-for", "x-real-ip"]) {
+          const answer = await fetch(`http://127.0.0.1:${admin.port}/status`, { headers: { [name]: "192.0.2.9" } });
+          expect(answer.status, name).toBe(403);
+        }
+      });
+
       test("from elsewhere only health checks answer everybody; the others need a known key, or the token", async () => {
         await openWith({ token: "0123456789abcdef" }, "10.0.0.9");
         for (const path of ["/livez", "/readyz", "/health"]) expect((await get(path)).status).toBe(200);

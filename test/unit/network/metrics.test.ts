@@ -49,8 +49,7 @@ describe("metrics", () => {
     metrics.countRejected({ source: "link", from: 2, code: "LINK_MAC" });
     metrics.countRejected({ source: "link", from: 2, code: "LINK_MAC" });
     metrics.countRejected({ source: "gateway", from: null, code: "TEXT_FRAME" });
-    metrics.setConnected(1, true);
-    metrics.setConnected(2, false);
+    metrics.peers = [1, 2].map((replica) => ({ replica, connected: replica === 1 }));
     metrics.setDiskBytes("journal", 1_000);
     await lines();
     const text = await lines();

@@ -6,7 +6,7 @@ import type { Cluster } from "../../../protocol/cluster.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { isRejection } from "../../../protocol/errors.ts";
 import { WAITING_PER_CLIENT_MAX } from "../../../protocol/limits.ts";
-import { decodeEnvelope, decodeRequest } from "../../../protocol/request.ts";
+import { decodeEnvelope, decodeRequest, LOCAL_READ } from "../../../protocol/request.ts";
 import type { ClientConnection } from "../../../server/network/contract.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
@@ -28,7 +28,7 @@ let leaves: boolean;
 let submitted: string[];
 let misbehaved: string[];
 
-function intakeOf(of: Cluster = cluster): { intake: Intake; authenticity: Authenticity } {
+function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake; authenticity: Authenticity } {
   const authenticity = new Authenticity({
     crypto: nodeCrypto,
     cluster: of,
@@ -47,7 +47,7 @@ function intakeOf(of: Cluster = cluster): { intake: Intake; authenticity: Authen
           executed
             ? { request, status: "OK", instance: 1, resultDigest: nodeCrypto.sha256(EMPTY), result: EMPTY }
             : null,
-        query: () => null,
+        query: () => ({ result: EMPTY, revision: 1 }),
         queryCost: 0,
         takes: () => true,
         history: null,
@@ -75,7 +75,8 @@ function intakeOf(of: Cluster = cluster): { intake: Intake; authenticity: Authen
       get draining() {
         return draining;
       },
-      answersReads: true,
+      answersReads,
+      answersLocalReads: true,
       wakeUp: { by: () => undefined },
       admits: () => permitted,
       input: ({ request }) => submitted.push(`${request.session}.${request.sequence}`),
@@ -193,6 +194,14 @@ describe("the intake", () => {
       judge(connection, client.send({ fields: { kind: "unordered" } }), "authentic");
     }
     expect([intake.counts.busy, intake.readsWaiting]).toEqual([3, WAITING_PER_CLIENT_MAX]);
+  });
+
+  test("a replica that has not heard the others answers local reads only (section 3)", () => {
+    intakeOf(cluster, false).authenticity.keysOf(client.id, client.keys);
+    for (const ackedBelow of [0, LOCAL_READ]) {
+      judge(connection, client.send({ fields: { kind: "unordered", ackedBelow } }), "authentic");
+    }
+    expect(answers(client, connection)).toEqual(["1 NOT_READY", "2 OK"]);
   });
 
   test("MACs never stand in for a signature that the cluster demands", () => {

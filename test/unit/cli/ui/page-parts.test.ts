@@ -31,11 +31,16 @@ describe("values", () => {
   test("what is shown and saved again is the same bytes", () => {
     const survives = (value: Uint8Array): void => void expect(bytesIn(shownValue(value))).toEqual(value);
     fc.assert(fc.property(anyBytes, survives));
-    fc.assert(fc.property(fc.string(), (text) => survives(utf8(text))));
+    fc.assert(fc.property(fc.string(), (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
   });
 
   test("text is text, and everything else is hexadecimal", () => {
     expect(shownValue(utf8("ä\n<b>"))).toEqual({ form: "text", text: "ä\n<b>" });
+    expect(shownValue(utf8("a\r\nb\r\n"))).toEqual({ form: "crlf", text: "a\nb\n" });
+    expect(shownValue(utf8("a\rb"))).toEqual({ form: "cr", text: "a\nb" });
+    expect(shownValue(utf8("a\r\nb\n"))).toEqual({ form: "mixed", text: "a\u240d\nb\n" });
+    const lineEnds = fc.string({ unit: fc.constantFrom("a", "\r", "\n", "\u240d") });
+    fc.assert(fc.property(lineEnds, (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
     expect(shownValue(Uint8Array.of(0, 255))).toMatchObject({ form: "hex", text: "00 ff", complete: true });
     expect(shownValue(new Uint8Array(5_000))).toMatchObject({ form: "hex", complete: false });
     expect(bytesIn({ form: "hex", text: "0" })).toBe(null);

@@ -56,6 +56,24 @@ describe("the headline", () => {
     });
   });
 
+  test("replicas that run but are cut off from each other are no quorum", () => {
+    const peers = [true, false, false].map((connected) => ({ connected }));
+    expect(pictureOf(known(everybody.map(({ replica }) => answer(replica, { peers }))))).toMatchObject({
+      serves: false,
+      detail: expect.stringContaining("Replicas 0, 1, 2 and 3 do not reach enough others."),
+    });
+  });
+
+  test("the page's own writes count more than reports", () => {
+    const nobody = everybody.map(({ replica }) => answer(replica, null));
+    expect(pictureOf(known(nobody, { writesFailed: 0 })).serves).toBe(true);
+    expect(pictureOf(known(everybody, { writesFailed: 1 })).serves).toBe(true);
+    expect(pictureOf(known(everybody, { writesFailed: 2 }))).toMatchObject({
+      serves: false,
+      headline: "The cluster does not answer this page",
+    });
+  });
+
   test("a replica that does not vote counts like one that failed", () => {
     const one = [...everybody.slice(0, 3), answer(3, { state: "recalling" })];
     expect(pictureOf(known(one))).toMatchObject({
@@ -87,7 +105,7 @@ describe("the headline", () => {
 
   test("a page that cannot connect says why", () => {
     const { headline, notes } = pictureOf(known(everybody, { problem: "this identity may not be a client" }));
-    expect(headline).toBe("All four replicas agree");
+    expect(headline).toBe("The cluster does not answer this page");
     expect(notes).toMatchObject([
       { title: "This page cannot connect to the replicas", text: "This identity may not be a client." },
     ]);

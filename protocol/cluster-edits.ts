@@ -1,0 +1,77 @@
+/** Says how a cluster file was edited, and which command makes each change. The file describes the founding, so it must never change. */
+import type { ClusterFile } from "./cluster.ts";
+
+type Member = ClusterFile["members"][number];
+
+const FOR_EVER = "only a new cluster can differ in this: kv snapshot save, kv init --from-snapshot";
+const EDITS_MAX = 8;
+const ADDRESS_OPTIONS = { host: "host", clientPort: "client-port", peerPort: "peer-port", adminPort: "admin-port" };
+
+/** Returns the edits on one line, or "" if the files mean the same. */
+export function editsOf(founded: ClusterFile, edited: ClusterFile): string {
+  const edits = [...memberEdits(founded, edited), ...settingEdits(founded, edited), ...clientEdits(founded, edited)];
+  const more = edits.length > EDITS_MAX ? [`and ${edits.length - EDITS_MAX} more`] : [];
+  return [...edits.slice(0, EDITS_MAX), ...more].join("; ");
+}
+
+function* memberEdits(founded: ClusterFile, edited: ClusterFile): Generator<string> {
+  for (const member of edited.members) {
+    const { id, signKey, boxKey } = member;
+    const before = founded.members.find((other) => other.id === id);
+    if (!before) {
+      yield `replica ${id} was added (kv init --join, then kv view add)`;
+      continue;
+    }
+    const moved = Object.entries(ADDRESS_OPTIONS)
+      .map(([name, option]) => ({ name, option, was: before[name as keyof Member], is: member[name as keyof Member] }))
+      .filter(({ was, is }) => was !== is);
+    if (moved.length > 0) {
+      const what = moved.map(({ name, was, is }) => `${name} ${is} instead of ${was}`).join(", ");
+      const options = moved.map(({ option, is }) => `--${option} ${is}`).join(" ");
+      yield `replica ${id} has ${what} (kv view set-address ${id} ${options}, or without a quorum kv view set-addresses)`;
+    }
+    if (before.signKey !== signKey || before.boxKey !== boxKey) {
+      yield `replica ${id} has other keys (kv init --rotate-key, then kv view rotate-key)`;
+    }
+  }
+  for (const { id } of founded.members) {
+    if (!edited.members.some((member) => member.id === id)) yield `replica ${id} was removed (kv view remove ${id})`;
+  }
+}
+
+function* settingEdits(founded: ClusterFile, edited: ClusterFile): Generator<string> {
+  const defaults = { administratorThreshold: 1, faultModel: "plain" };
+  const [was, is] = [
+    { ...defaults, ...founded },
+    { ...defaults, ...edited },
+  ];
+  const commands = {
+    f: `kv view set-f ${is.f}`,
+    maxClients: `kv client limit ${is.maxClients}`,
+    administratorThreshold: `kv view set-administrators --threshold ${is.administratorThreshold}`,
+    mode: FOR_EVER,
+    signedRequests: FOR_EVER,
+    faultModel: FOR_EVER,
+    rotation: FOR_EVER,
+  };
+  for (const name of Object.keys(commands) as (keyof typeof commands)[]) {
+    if (was[name] !== is[name]) {
+      yield `${name} is ${is[name] ?? "missing"} instead of ${was[name] ?? "missing"} (${commands[name]})`;
+    }
+  }
+  if (String(was.administrators) !== String(is.administrators)) {
+    yield "administrators has other keys (kv view set-administrators)";
+  }
+  if (JSON.stringify(was.origin) !== JSON.stringify(is.origin)) yield `origin differs (${FOR_EVER})`;
+}
+
+function* clientEdits({ clients: was }: ClusterFile, { clients: is }: ClusterFile): Generator<string> {
+  if (was === "open" || is === "open") {
+    if (was !== is)
+      yield `clients is ${is === "open" ? '"open" instead of a list' : 'a list instead of "open"'} (${FOR_EVER})`;
+    return;
+  }
+  const [before, after] = [new Set(was), new Set(is)];
+  for (const id of after) if (!before.has(id)) yield `client ${id.slice(0, 8)} was added (kv client grant)`;
+  for (const id of before) if (!after.has(id)) yield `client ${id.slice(0, 8)} was removed (kv client revoke ${id})`;
+}

@@ -1,0 +1,112 @@
+/**
+ * Knows which members take part in ordering (docs/operations.md, "Health and status"). A link proves too little: a replica without its
+ * journal, with a full disk or without a leader stays connected. So each replica says twice a second whether it votes (HEALTH).
+ *
+ * Only health checks use this. A liar can claim that it votes, or that it does not, but each member speaks only for itself.
+ */
+
+import { bytesOf } from "../../protocol/bytes.ts";
+import { isRejection } from "../../protocol/errors.ts";
+import { Reader } from "../../protocol/layout.ts";
+import { decodeMessage, encodeMessage } from "../../protocol/messages.ts";
+import type { ReplicaId } from "../../protocol/view.ts";
+import type { Links } from "../network/contract.ts";
+import type { Alarm } from "../ports/alarm.ts";
+import type { CoreState } from "../replica/core.ts";
+import type { HostView, Stage } from "./host-view.ts";
+import { stateOf } from "./replica-state.ts";
+
+/** Longer messages are not decoded here. */
+const HEALTH_BYTES_MAX = 32;
+/** A member that sends nothing for this many looks is frozen or cut off. Looks, unlike a clock, stand still while this process does. */
+const SILENT_LOOKS = 10;
+/** A change of the leader is normal. Ordering is stuck if it takes longer than this, and than `STUCK_TIMEOUTS` times T. */
+const STUCK_MS = 10_000;
+const STUCK_TIMEOUTS = 5;
+const OTHER_FILE = "other members were started with another version of cluster.json; kv status says what differs";
+
+export class Voters {
+  readonly #stuckMs: number;
+  readonly #genesis: number;
+  /** `differs`: the member was started with another cluster file, so its votes are for another history. */
+  readonly #said = new Map<ReplicaId, { readonly votes: boolean; readonly differs: boolean; look: number }>();
+  #alarm: Alarm | null = null;
+  #looks = 0;
+  #told = false;
+  /** Since when requests or a new leader are awaited, without a decision. */
+  #waiting: { readonly sinceMs: number; readonly decided: number; readonly regency: number } | null = null;
+  #stuck = false;
+
+  constructor({ requestTimeoutMs, cluster }: { requestTimeoutMs: number; cluster: { readonly genesis: string } }) {
+    this.#genesis = new Reader(bytesOf(cluster.genesis)).u32();
+    this.#stuckMs = Math.max(STUCK_MS, STUCK_TIMEOUTS * requestTimeoutMs);
+  }
+
+  get alarm(): Alarm | null {
+    return this.#alarm;
+  }
+
+  /** Takes each message of another replica. Returns true for a HEALTH, which nobody else needs. */
+  received(from: ReplicaId, payload: Uint8Array): boolean {
+    const said = this.#said.get(from);
+    if (said) said.look = this.#looks;
+    if (payload.length > HEALTH_BYTES_MAX) return false;
+    const message = decodeMessage(payload);
+    if (isRejection(message) || message.type !== "HEALTH") return false;
+    const differs = message.genesis !== this.#genesis;
+    this.#said.set(from, { votes: message.votes && !differs, differs, look: this.#looks });
+    return true;
+  }
+
+  /** A member of an earlier release says nothing, and counts while it is connected. */
+  votes(peer: ReplicaId, links: Links): boolean {
+    if (!links.knows(peer, "HEALTH")) return links.connected().includes(peer);
+    const said = this.#said.get(peer);
+    return said?.votes === true && this.#looks - said.look <= SILENT_LOOKS;
+  }
+
+  /** Why this replica does not vote, or null. It counts only once the others were told, so that the next one may stop then. */
+  hindrance(stage: Stage): string | null {
+    return this.#hindrance(stage) ?? (this.#told ? null : "it has only just begun");
+  }
+
+  look({ stage, views }: Pick<HostView, "stage" | "views">, nowMs: number): void {
+    this.#looks++;
+    const others = [...this.#said].filter(([, { differs, look }]) => differs && this.#looks - look <= SILENT_LOOKS);
+    const isOdd = others.length > 0 && others.length >= views.chain.newest.weakQuorum;
+    this.#alarm = isOdd ? (this.#alarm ?? { code: "CLUSTER_MISMATCH", detail: OTHER_FILE, sinceMs: Date.now() }) : null;
+    const replica = stage.type === "replica" ? stage.replica : null;
+    this.#stuck = this.#isStuck(replica?.core.state ?? null, nowMs);
+    this.#told = this.#hindrance(stage) === null;
+    if (stage.type !== "replica" && stage.type !== "transfer") return;
+    const { links } = stage;
+    const place = replica?.place() ?? { view: 0, regency: 0 };
+    const payload = encodeMessage({ type: "HEALTH", ...place, votes: this.#told, genesis: this.#genesis });
+    for (const peer of links.connected()) if (links.knows(peer, "HEALTH")) links.send(peer, payload);
+    links.flush();
+  }
+
+  /** A replica that abstains after a crash counts: one decision or one change of the leader ends that. */
+  #hindrance(stage: Stage): string | null {
+    if (stage.type === "replica") {
+      const { halted, draining, room, core } = stage.replica;
+      const { heard, forgotten } = core.state;
+      if (forgotten) return "it has lost its journal";
+      if (this.#stuck) return "no leader gets a batch decided";
+      if (heard && !halted && !draining && !room.diskFull) return null;
+    }
+    return `its state is "${stateOf(stage)}"`;
+  }
+
+  /** One request that waits proves nothing, because a client may have sent it only to this replica. */
+  #isStuck(state: CoreState | null, nowMs: number): boolean {
+    if (!state || (state.synchronized && state.pendingRequests === 0)) {
+      this.#waiting = null;
+      return false;
+    }
+    const { instance: decided } = state.lastDecided;
+    if (this.#waiting?.decided !== decided) this.#waiting = { sinceMs: nowMs, decided, regency: state.wantedRegency };
+    const { sinceMs, regency } = this.#waiting;
+    return nowMs - sinceMs >= this.#stuckMs && (!state.synchronized || state.wantedRegency > regency);
+  }
+}

@@ -1,0 +1,42 @@
+/**
+ * Keeps a copy of the cluster file in the data directory. The journal has only a digest of that file, which cannot say what was edited.
+ * The copy decides nothing: it only explains the error.
+ */
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { clusterFileText } from "../../protocol/cluster.ts";
+import { editsOf } from "../../protocol/cluster-edits.ts";
+import { QuorateError } from "../../protocol/errors.ts";
+import { clusterFileFrom } from "../../protocol/file-text.ts";
+import type { ServerConfig } from "../config.ts";
+
+const COPY = "founded-with.json";
+
+type Config = Pick<ServerConfig, "dataDir" | "clusterFile" | "clusterPath" | "replica">;
+
+/** Waits for the stores to open. @throws what `opening` throws; for an edited cluster file, with the edits in the message */
+export async function explainingEdits<T>(config: Config, opening: Promise<T>): Promise<T> {
+  const copy = join(config.dataDir, COPY);
+  const opened = await opening.catch(async (error: unknown) => {
+    const isEdit =
+      error instanceof QuorateError && error.code === "CLUSTER_MISMATCH" && error.detail.field === "genesis";
+    throw isEdit ? new QuorateError(error.code, await editedText(config, copy), error.detail, error) : error;
+  });
+  const text = clusterFileText(config.clusterFile);
+  const kept = await readFile(copy, "utf8").catch(() => null);
+  // A full disk must not keep the replica from starting.
+  if (kept !== text) await writeFile(copy, text, { mode: 0o600 }).catch(() => undefined);
+  return opened;
+}
+
+async function editedText({ clusterFile, clusterPath, replica }: Config, copy: string): Promise<string> {
+  const edits = await readFile(copy)
+    .then((bytes) => editsOf(clusterFileFrom(bytes, copy), clusterFile))
+    .catch(() => "");
+  const edited = `${clusterPath} was edited after this replica first started`;
+  if (edits === "") {
+    return `${edited}; put the first version back (kv status compares the file with that of running replicas), and change members with kv view, clients with kv client`;
+  }
+  const otherwise = `only if the other replicas run with the present file: kv recover --replica ${replica}`;
+  return `${edited}: ${edits}. Put the first version back (${copy} is a copy), start, and use these commands; ${otherwise}`;
+}

@@ -1,0 +1,40 @@
+/** An error of the system is named for what it is, and only a missing right leads to advice about owners. */
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { expect, onTestFinished, test } from "vitest";
+import { systemCause } from "../../../files/system-cause.ts";
+import { readKeyFile } from "../../../server/config.ts";
+import { listenError } from "../../../server/network/listening.ts";
+import { kv, temporaryFolder } from "../cli/streams.ts";
+
+test("the server and kv name the cause", async () => {
+  const folder = temporaryFolder();
+  onTestFinished(folder.remove);
+  symlinkSync("loop", folder.in("loop"));
+  mkdirSync(folder.in("folder"));
+  writeFileSync(folder.in("file"), "");
+  expect(() => readKeyFile(folder.in("loop"), "replica")).toThrow(/\(ELOOP\): its symbolic links form a loop$/);
+  for (const [argv, cause] of [
+    [["get", "a", "--cluster", folder.in("folder")], "it is a folder"],
+    [["client-key", folder.in("nowhere/new.key")], "there is no such file or folder"],
+    [["client-key", folder.in("file/new.key")], "a part of its path is a file"],
+    [["snapshot", "verify", folder.in("loop")], "form a loop"],
+    [["init", "--rotate-key", folder.in("folder")], "it is a folder"],
+  ] as const) {
+    expect(await kv(argv), argv.join(" ")).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
+  }
+});
+
+test("an unknown error keeps its own words", () => {
+  expect(systemCause(new Error("run again with --allow-read"))).toContain("run again with --allow-read");
+});
+
+test.each([
+  ["EACCES", 80, "low ports"],
+  ["EACCES", 7_000, "security policy"],
+  ["EAFNOSUPPORT", 7_000, "RestrictAddressFamilies"],
+  ["EMFILE", 7_000, "too many open files"],
+])("%s at port %d", (code, port, cause) => {
+  const { message } = listenError({ listen: { host: "::1", port }, setting: "clientPort", cause: { code } });
+  expect(message).toContain(`[::1]:${port}`);
+  expect(message).toContain(cause);
+});

@@ -1,0 +1,95 @@
+/** Who counts as a voter for /readyz. */
+import { expect, test } from "vitest";
+import { decodeMessage, encodeMessage } from "../../../protocol/messages.ts";
+import type { HostView } from "../../../server/health/host-view.ts";
+import { Voters } from "../../../server/health/voters.ts";
+import type { Links } from "../../../server/network/contract.ts";
+
+const GENESIS = 7;
+/** A member of an earlier release. */
+const OLD = 3;
+
+function watched() {
+  const sent: [number, unknown][] = [];
+  const links = {
+    connected: () => [1, 2, OLD],
+    knows: (peer: number) => peer === 1 || peer === 2,
+    send: (peer: number, payload: Uint8Array) => sent.push([peer, decodeMessage(payload)]),
+    flush: () => undefined,
+  } as unknown as Links;
+  const state = {
+    heard: true,
+    forgotten: false,
+    synchronized: true,
+    pendingRequests: 0,
+    wantedRegency: 0,
+    lastDecided: { instance: 5 },
+  };
+  const replica = { core: { state }, room: { diskFull: false }, place: () => ({ view: 0, regency: 0 }) };
+  const host = {
+    stage: { type: "replica", replica, links },
+    views: { chain: { newest: { weakQuorum: 2 } } },
+  } as unknown as HostView;
+  const voters = new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "\0\0\0\x07" } });
+  let nowMs = 0;
+  const pass = (seconds: number): string | null => {
+    for (let look = 0; look < 2 * seconds; look++, nowMs += 500) voters.look(host, nowMs);
+    return voters.hindrance(host.stage);
+  };
+  const hear = (from: number, votes: boolean, genesis = GENESIS): boolean =>
+    voters.received(from, encodeMessage({ type: "HEALTH", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, votes, genesis }));
+  const voting = (): number[] => [1, 2, OLD, 4].filter((peer) => voters.votes(peer, links));
+  return { voters, state, replica, sent, pass, hear, voting };
+}
+
+test("a replica votes once it has told the others, and tells them when it cannot", () => {
+  const { state, replica, sent, pass } = watched();
+  expect(pass(0)).not.toBeNull();
+  expect(pass(0.5)).toBeNull();
+  expect(sent).toMatchObject([1, 2].map((peer) => [peer, { votes: true, genesis: GENESIS }]));
+  replica.room.diskFull = true;
+  expect(pass(0.5)).toContain("disk full");
+  expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
+  state.forgotten = true;
+  expect(pass(0)).toContain("lost its journal");
+});
+
+test("a member counts while it says so and is not silent; one of an earlier release while it is connected", () => {
+  const { voters, pass, hear, voting } = watched();
+  expect(voting()).toEqual([OLD]);
+  expect([hear(1, true), hear(2, false)]).toEqual([true, true]);
+  expect(voting()).toEqual([1, OLD]);
+  pass(4);
+  expect(voters.received(1, encodeMessage({ type: "ASK", view: 0, regency: 0 }))).toBe(false);
+  pass(4);
+  expect(voting()).toEqual([1, OLD]);
+  pass(2);
+  expect(voting()).toEqual([OLD]);
+});
+
+test("a change of the leader, or one request that waits, is no outage; leaders that decide nothing are", () => {
+  const { state, pass } = watched();
+  state.synchronized = false;
+  expect(pass(5)).toBeNull();
+  expect(pass(6)).toContain("no leader");
+  state.synchronized = true;
+  expect(pass(1)).toBeNull();
+  state.pendingRequests = 1;
+  expect(pass(60)).toBeNull();
+  state.wantedRegency++;
+  expect(pass(1)).toContain("no leader");
+  state.lastDecided.instance++;
+  expect(pass(1)).toBeNull();
+});
+
+test("members with another cluster file do not count, and it takes a correct one for the alarm", () => {
+  const { voters, pass, hear, voting } = watched();
+  hear(1, true, 2 ** 32 - 1);
+  pass(1);
+  expect([voting(), voters.alarm]).toEqual([[OLD], null]);
+  hear(2, true, 8);
+  pass(1);
+  expect(voters.alarm?.code).toBe("CLUSTER_MISMATCH");
+  pass(10);
+  expect(voters.alarm).toBeNull();
+});
