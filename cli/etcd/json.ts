@@ -107,6 +107,8 @@ export class JsonServer {
 
   readonly request = async (request: Request, given: ServerResponse | Http2ServerResponse): Promise<void> => {
     const response: Response = given;
+    // Before the first `await`, because the client may have left by then.
+    const call = this.#callOf(request, response);
     try {
       const { path, query } = targetOf(request);
       const page = await this.#monitoring.page(path, query);
@@ -114,7 +116,6 @@ export class JsonServer {
       const route = this.#routeOf(path);
       if (request.method !== "POST")
         return end(response, { code: 405, body: { error: "use POST", message: "use POST" } });
-      const call = this.#callOf(request, response);
       const body = request.iterator({ destroyOnReturn: false });
       // One answer is sent with its length, which simple clients need.
       const send = route.handler.streams ? call.send : async (json: object) => end(response, { code: 200, body: json });

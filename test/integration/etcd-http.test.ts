@@ -1,15 +1,17 @@
 /** `kv etcd` over HTTP/1.1, HTTP/2, WebSocket and TLS (docs/etcd-api.md). */
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { connect as connectHttp2, type SecureClientSessionOptions } from "node:http2";
+import { connect as connectHttp2, constants, type SecureClientSessionOptions } from "node:http2";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { Etcd3 } from "etcd3";
 import { expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
+import { loadDefinitions } from "../../cli/etcd/definitions/load.ts";
+import { frameOf } from "../../cli/etcd/grpc-frames.ts";
 import { TestCluster, temporaryFolder } from "./cluster.ts";
-import { issueCertificate, startApiServer } from "./etcd-api-server.ts";
+import { connectEtcd3, issueCertificate, startApiServer } from "./etcd-api-server.ts";
 
 const key = Buffer.from("a").toString("base64");
 
@@ -72,6 +74,57 @@ test("JSON in all its forms, but not for web pages", async () => {
   await Promise.all([cluster.kill(0, "SIGKILL"), cluster.kill(1, "SIGKILL")]);
   await once(open, "end");
   expect(lines.at(-1)).toMatchObject({ error: { message: "etcdserver: no leader", code: 14, grpc_code: 14 } });
+});
+
+test("large requests and answers pass, and clients that leave in the middle of a call leave nothing behind", async () => {
+  const apiServer = await startApiServer(await TestCluster.start());
+  const { kv } = connectEtcd3(apiServer, { grpcOptions: { "grpc.max_receive_message_length": -1 } });
+  const keys = Array.from({ length: 128 }, (_, at) => Buffer.from(`k/${at}`));
+  const all = { key: Buffer.from("k/"), range_end: Buffer.from("k0") };
+  for (const half of [keys.slice(0, 64), keys.slice(64)]) {
+    await kv.txn({ success: half.map((each) => ({ request_put: { key: each, value: Buffer.alloc(20_000) } })) });
+  }
+  await kv.put({ key: Buffer.from("large"), value: Buffer.alloc(1_572_000) });
+  await expect(kv.put({ key: all.key, value: Buffer.alloc(1_600_000) })).rejects.toThrow("request is too large");
+  const reads = await kv.txn({ success: Array(9).fill({ request_range: all }) });
+  expect(reads.responses.map(({ response_range }) => response_range.kvs.length)).toEqual(Array(9).fill(128));
+
+  const url = `http://${apiServer.address}`;
+  const frame = (name: string, message: object) => frameOf(loadDefinitions().lookupType(name).encode(message).finish());
+  const everything = JSON.stringify({ key: "AA==", range_end: "AA==" });
+  for (const [path, type, body] of [
+    ["/etcdserverpb.KV/Range", "grpc", frame("RangeRequest", all)],
+    ["/etcdserverpb.KV/RangeStream", "grpc", frame("RangeRequest", all)],
+    ["/etcdserverpb.Watch/Watch", "grpc", frame("WatchRequest", { create_request: { ...all, start_revision: 1 } })],
+    ["/etcdserverpb.Lease/LeaseKeepAlive", "grpc", frame("LeaseKeepAliveRequest", { ID: 1 })],
+    ["/v3/kv/range", "json", Buffer.from(everything)],
+    ["/v3/watch", "json", Buffer.from(`{"create_request":${everything}}`)],
+  ] as const) {
+    for (const moment of ["in the request", "after the request", "in the answer"]) {
+      const session = sessionWith(url);
+      const call = session.request({ ":method": "POST", ":path": path, "content-type": `application/${type}` });
+      call.on("error", () => undefined);
+      await new Promise((resolve) => call.write(moment === "in the request" ? body.subarray(0, 6) : body, resolve));
+      if (moment === "in the answer") await once(call, "response");
+      if (moment === "after the request") call.close(constants.NGHTTP2_CANCEL);
+      else session.destroy();
+    }
+  }
+  const running = async (): Promise<string[]> => {
+    const metrics = await (await fetch(`${url}/metrics`)).text();
+    const calls = new Map<string, number>();
+    for (const [, kind, name = "", count] of metrics.matchAll(/^grpc_server_(\w+)_total.*method="(\w+)\S+ (\d+)/gm)) {
+      calls.set(name, (calls.get(name) ?? 0) + (kind === "started" ? 1 : -1) * Number(count));
+    }
+    return [...calls].filter(([, count]) => count !== 0).map(([name]) => name);
+  };
+  await expect.poll(running).toEqual([]);
+  const deletions = await kv.txn({
+    success: keys.map((each) => ({ request_delete_range: { key: each, prev_kv: true } })),
+  });
+  expect(deletions.responses.flatMap(({ response_delete_range }) => response_delete_range.prev_kvs)).toHaveLength(128);
+  await expect(kv.put({ key: all.key, value: Buffer.alloc(3_000_000) })).rejects.toThrow("larger than max");
+  expect(apiServer.program.stderr).toBe("");
 });
 
 test("other machines can connect only if the user allows it; TLS can demand a certificate, and follows its files", async () => {
