@@ -170,7 +170,8 @@ describe("machines", () => {
     const reached = (instance: number) => (machine: Machine) => (machine.replica?.executedInstance ?? 0) >= instance;
     await world.run({ untilUs: 2 * SECOND_US, done: () => world.machines.every(reached(2)) });
     const copies = others.map((machine) => machine.disk.copy());
-    await world.run({ untilUs: 4 * SECOND_US, done: () => reached(9)(alone) });
+    const copied = Math.max(...others.map(({ replica }) => replica?.executedInstance ?? 0));
+    await world.run({ untilUs: 4 * SECOND_US, done: () => reached(copied + 4)(alone) });
     for (const machine of world.machines) machine.crash({ keep: "all", linger: false });
     for (const [index, machine] of others.entries()) {
       machine.disk.restore(copies[index] as DiskCopy);
