@@ -150,7 +150,7 @@ export class Replica implements AsyncDisposable {
  * Resolves with the exit code:
  * - 0 after a clean stop. This includes a replica that was removed from the cluster; its secret keys are erased then.
  * - 1 when the replica could no longer keep its guarantees.
- * - 2 when the cluster is at a level that this release does not know.
+ * - 2 when the cluster is at a level that this release does not know, or began with another version of the cluster file.
  * @throws QuorateError as `Replica.start`
  * @example
  * ```ts
@@ -184,7 +184,7 @@ async function run(options: ReplicaOptions): Promise<number> {
     const { error } = ended;
     const code = error instanceof QuorateError ? { code: error.code } : {};
     logger.error({ ...code, error: String(error) }, "halted: this replica can no longer keep its promises");
-    return isLevelUnknown(error) ? EXIT_NEEDS_OPERATOR : EXIT_FAILED;
+    return isLevelUnknown(error) || code.code === "CLUSTER_MISMATCH" ? EXIT_NEEDS_OPERATOR : EXIT_FAILED;
   }
   logger.info({ signal: typeof ended === "string" ? ended : "retired" }, "stopping");
   await replica.stop();

@@ -50,7 +50,8 @@ export class LastingAlarms {
    */
   differing(found: OtherHistory | null): readonly Alarm[] {
     this.#differingSinceMs = found && (this.#differingSinceMs ?? this.#wallMs());
-    if (!found || this.#differingSinceMs === null) return [];
+    // Another h(0) has an alarm of its own (voters.ts).
+    if (!found || found.instance === 0 || this.#differingSinceMs === null) return [];
     const detail = `${otherHistoryText(found)}. It cannot tell who is right, and goes no further: stop all replicas and copy their data directories before anything else; ${MANUAL}`;
     return [{ code: "OTHER_HISTORY", detail, sinceMs: this.#differingSinceMs }];
   }
@@ -82,5 +83,9 @@ function keptText({ detail, stores }: KeptHistory): string {
 
 export function otherHistoryText({ instance, replicas }: OtherHistory): string {
   const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;
+  // h(0) is the digest of the cluster file.
+  if (instance === 0) {
+    return `${who} began with another version of cluster.json: kv status with this replica's file says what differs; put the first version back, and run kv recover on the replica whose file was edited`;
+  }
   return `${who} executed another history than this one up to instance ${instance}: more than f replicas lied, or disks went back`;
 }

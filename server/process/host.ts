@@ -337,7 +337,8 @@ export class Host implements HostView {
       case "repair":
         return this.#repairs.differs(storage, why);
       case "otherHistory":
-        return this.#repairs.setHistoryAside(storage, otherHistoryText(why.found));
+        if (why.found.instance > 0) return this.#repairs.setHistoryAside(storage, otherHistoryText(why.found));
+        return this.#closeAfter(new QuorateError("CLUSTER_MISMATCH", otherHistoryText(why.found)), storage);
       case "failed":
         return this.#closeAfter(why.error, storage);
       default:

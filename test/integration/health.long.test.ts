@@ -1,7 +1,9 @@
 /** /readyz, the metrics and `kv status` of real replicas say whether the cluster serves, and a lone survivor gives its data away. */
-import { readdirSync, rmSync } from "node:fs";
+
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { clusterFileText } from "../../protocol/cluster.ts";
 import { TestCluster } from "./cluster.ts";
 import { change } from "./joining.ts";
 
@@ -93,4 +95,21 @@ test("a removed member leaves the metrics", async () => {
     .poll(async () => (await cluster.http(0, "/metrics")).text, SOON)
     .not.toContain("quorate_replica_connected{");
   await allReady(cluster, [0]);
+});
+
+test("a new machine with an edited cluster file blames the file, not the others, and its advice works", async () => {
+  const cluster = await TestCluster.start();
+  await allReady(cluster);
+  await loseDisk(cluster, 3);
+  const first = readFileSync(cluster.clusterPath);
+  writeFileSync(cluster.clusterPath, clusterFileText({ ...cluster.file, maxClients: 77 }));
+  const server = cluster.launch(3);
+  expect((await server.exited).code).toBe(2);
+  expect(server.stderr).toContain("began with another version of cluster.json");
+  expect((await cluster.kv(["status"])).stderr).toContain("(kv client limit 77)");
+  writeFileSync(cluster.clusterPath, first);
+  expect(await cluster.kv(["recover", "--replica", "3", "--yes"])).toMatchObject({ code: 0 });
+  await cluster.startOne(3);
+  await allReady(cluster);
+  expect((await cluster.status(3)).alarms.map(({ code }) => code)).toEqual(["REPAIRED"]);
 });
