@@ -179,7 +179,7 @@ const built = await Promise.all([
     ],
     ON_NODE,
   ),
-  bundle(["cli/bench/echo-server.ts"], { ...ON_NODE, splitting: false }),
+  bundle(["cli/bench/echo-server.ts", "cli/running/guard.ts"], { ...ON_NODE, splitting: false }),
   scripts(["cli/main.ts", "server/main.ts", "cli/etcd/api-server.ts"]),
   bundle(["client/browser.ts"], IN_BROWSERS),
   bundle(["cli/ui/page/main.ts", "cli/ui/page/style.css"], AS_PAGE),

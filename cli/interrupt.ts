@@ -1,37 +1,55 @@
-/** Handles signals to this process, such as Ctrl-C, so that commands can clean up and choose their exit code. */
+/**
+ * The signals of commands that run for long. They are those of `kv-server` (server/process/stop-request.ts): SIGINT and SIGTERM ask the
+ * command to end, and a second one ends the process at once. SIGHUP ends it only if its terminal was closed. SIGUSR1 and SIGUSR2 do nothing.
+ */
+import { onAbort } from "../client/cancelling.ts";
 import { QuorateError } from "../protocol/errors.ts";
+import { EXIT_AT_ONCE, terminalWatch } from "../server/process/stop-request.ts";
 
-/** The signals that ask a process to end. */
-export const ENDING_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
 
-/** Runs `use`. While `use` runs, the named signals do not end this process. They only call `handle`. */
-export async function withSignals<T>(
-  names: readonly NodeJS.Signals[],
-  handle: (name: NodeJS.Signals) => void,
-  use: () => Promise<T>,
-): Promise<T> {
-  for (const name of names) process.on(name, handle);
-  try {
-    return await use();
-  } finally {
-    for (const name of names) process.off(name, handle);
-  }
+export interface Signals {
+  /** Its reason is the name of the signal that has asked the command to end. */
+  readonly asked: AbortSignal;
+  /** While this is set, it gets all signals instead. */
+  diverted: ((signal: NodeJS.Signals) => void) | null;
 }
 
-/**
- * Runs `use` with an `AbortSignal`. A signal that asks this process to end aborts the `AbortSignal`. Returns the result of `use`, or null
- * if `use` then threw ABORTED.
- */
-export async function interruptible<T>(use: (asked: AbortSignal) => Promise<T>): Promise<T | null> {
+let interrupted = false;
+
+export function wasInterrupted(): boolean {
+  return interrupted;
+}
+
+/** Returns the result of `use`, or null if `use` was asked to end and threw ABORTED. */
+export async function interruptible<T>(use: (signals: Signals) => Promise<T>): Promise<T | null> {
   const stop = new AbortController();
+  const signals: Signals = { asked: stop.signal, diverted: null };
+  const terminalClosed = terminalWatch();
+  const handlers = SIGNALS.map((signal) => {
+    const handle = (): void => {
+      const isPlea = signal === "SIGINT" || signal === "SIGTERM";
+      const ends = isPlea || (signal === "SIGHUP" && terminalClosed());
+      if (signals.diverted) signals.diverted(signal);
+      else if (isPlea && stop.signal.aborted) process.exit(EXIT_AT_ONCE);
+      else if (ends) {
+        interrupted = true;
+        stop.abort(signal);
+      }
+    };
+    process.on(signal, handle);
+    return () => process.off(signal, handle);
+  });
   try {
-    return await withSignals(
-      ENDING_SIGNALS,
-      () => stop.abort(),
-      () => use(stop.signal),
-    );
+    return await use(signals);
   } catch (error) {
     if (stop.signal.aborted && error instanceof QuorateError && error.code === "ABORTED") return null;
     throw error;
+  } finally {
+    for (const remove of handlers) remove();
   }
+}
+
+export function whenAsked(asked: AbortSignal): Promise<void> {
+  return new Promise((resolve) => void onAbort(asked, resolve));
 }

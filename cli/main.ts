@@ -8,6 +8,7 @@ import { systemCause } from "../files/system-cause.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/dialling.ts";
 import { exactArguments } from "./exact-arguments.ts";
 import { EXIT } from "./exit.ts";
+import { wasInterrupted } from "./interrupt.ts";
 import { run } from "./program.ts";
 import { isPartlyRead } from "./shared-input.ts";
 
@@ -21,7 +22,11 @@ process.stderr.on("error", () => {});
 setDefaultAutoSelectFamilyAttemptTimeout(DIAL_EACH_ADDRESS.autoSelectFamilyAttemptTimeout);
 const { stdin, stdout, stderr, env } = process;
 void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRead, stdout, stderr, env }).then(
-  (exitCode) => stdout.write("", () => process.exit(exitCode)),
+  (exitCode) => {
+    stdout.write("", () => process.exit(exitCode));
+    // A reader that reads nothing must not keep a process that was asked to end.
+    if (wasInterrupted()) setTimeout(() => process.exit(exitCode), 1_000);
+  },
 );
 
 export { hasConnected as isTypical } from "./session.ts";

@@ -4,13 +4,15 @@
  * - COMMAND gets keys and other data from the store only in its environment and its standard input.
  * - If COMMAND calls `kv`, that `kv` uses the same cluster and client key as this process.
  */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { constants } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { textOf } from "../protocol/bytes.ts";
 import { clusterPathOf, type Globals } from "./globals.ts";
 import type { Io } from "./io.ts";
+import type { Tree } from "./running/process-tree.ts";
 import { printable } from "./text.ts";
 
 /**
@@ -74,13 +76,32 @@ export interface Running {
   readonly ended: Promise<number>;
 }
 
-/** Starts COMMAND. If that fails, the reason goes to stderr. */
+/**
+ * In a terminal, COMMAND stays in the job of `kv`, so that it can use the terminal. Otherwise it gets its own process group: nothing can
+ * leave that by accident, and the SIGHUP at a logout does not reach it.
+ */
+export function getsOwnGroup({ stdin, stdout, stderr }: Io): boolean {
+  return process.platform !== "win32" && !(stdin.isTTY || stdout.isTTY || stderr.isTTY);
+}
+
+/** The processes of a COMMAND that `startCommand` is to start. */
+export function newTree(): { -readonly [K in keyof Tree]: Tree[K] } {
+  return { root: null, group: null, mark: `KV_RUN_${randomBytes(8).toString("hex")}` };
+}
+
+/** Starts COMMAND, and keeps `tree` up to date. If the start fails, the reason goes to stderr. */
 export function startCommand(
   [file = "", ...args]: readonly string[],
   io: Io,
-  options: Parameters<typeof spawn>[2],
+  { tree, env, stdio }: { tree: ReturnType<typeof newTree>; env: NodeJS.ProcessEnv; stdio: StdioOptions },
 ): Running {
-  const child = spawn(file, args, options);
+  const detached = getsOwnGroup(io);
+  const child = spawn(file, args, { env: { ...env, [tree.mark]: "1" }, stdio, detached });
+  tree.root = child.pid ?? null;
+  if (detached) tree.group = tree.root;
+  child.on("exit", () => {
+    tree.root = null;
+  });
   const ended = new Promise<number>((end) => {
     child.on("error", (error: NodeJS.ErrnoException) => {
       // If an error comes after the start, for example because a signal could not be sent, the child is still running.

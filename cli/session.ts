@@ -61,6 +61,7 @@ export interface SessionOptions {
   readonly timeoutMs?: number;
   readonly orderedReads?: boolean;
   readonly consistency?: Consistency;
+  readonly signal?: AbortSignal;
 }
 
 let connected = false;
@@ -84,6 +85,7 @@ export async function openKv(globals: Globals, io: Io, options: SessionOptions =
     timeoutMs: globals.timeout ?? options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
     orderedReads: options.orderedReads ?? false,
     consistency: options.consistency,
+    signal: options.signal,
   });
   connected = true;
   return kv;

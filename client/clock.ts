@@ -25,14 +25,22 @@ function messageTurns(): (run: () => void) => void {
 }
 
 export function systemClock(): Clock {
+  const turnEnd = immediate ?? messageTurns();
   return {
     monotonicMs: () => performance.now(),
     wallMs: () => Date.now(),
     after(delayMs, run) {
-      const timer = setTimeout(run, Math.min(delayMs, DELAY_MS_MAX));
-      return { cancel: () => clearTimeout(timer) };
+      let cancelled = false;
+      // After a blocked event loop, timers come before the sockets are read. But an answer that has arrived must count.
+      const timer = setTimeout(() => turnEnd(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
+      return {
+        cancel() {
+          cancelled = true;
+          clearTimeout(timer);
+        },
+      };
     },
-    turnEnd: immediate ?? messageTurns(),
+    turnEnd,
     random: () => Math.random(),
   };
 }

@@ -1,5 +1,7 @@
 /** Sends the commands of the key-value service, and reads their results. All `Kv` objects of one connection share one `Commands` object. */
+import { QuorateError } from "../protocol/errors.ts";
 import { encodeStoreCommand, type StoreCommand, type StoreResult } from "../protocol/store-commands.ts";
+import type { RequestId } from "./errors.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./kv-types.ts";
 import type { Clock } from "./ports.ts";
 import { atLevel, crowdedOut, readResult } from "./results.ts";
@@ -10,6 +12,8 @@ import type { ServiceProxy } from "./service-proxy.ts";
  * again, at most this many times. Each time the request contains fewer other commands, because some of them have got their results.
  */
 const CROWDED_OUT_MAX = 8;
+/** How long a refusal is held back to find out the outcome. A cluster with full disks cannot answer. */
+const OUTCOME_MS = 1_000;
 
 const isFuture = (result: StoreResult): boolean => result.type === "refused" && result.code === "FUTURE_REVISION";
 
@@ -44,13 +48,25 @@ export class Commands {
     const made = command();
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
-    let result = await this.service.invokeOrderedHashed(bytes, { timeoutMs, deadlineMs, signal });
+    let result = await this.#ordered(bytes, { timeoutMs, deadlineMs, signal });
     // If earlier results of the same request filled the reply, the replicas have not executed this write. So the client can send it again.
     for (let again = 0; again < CROWDED_OUT_MAX && crowdedOut(result); again++) {
       const leftMs = timeoutMs === undefined ? undefined : begunAt + timeoutMs - this.clock.monotonicMs();
-      result = await this.service.invokeOrderedHashed(bytes, { timeoutMs: leftMs, deadlineMs, signal });
+      result = await this.#ordered(bytes, { timeoutMs: leftMs, deadlineMs, signal });
     }
     return decode(atLevel(made, readResult(result)), made);
+  }
+
+  /** A write that a quorum has refused may still be executed (docs/errors.md). The cluster can say which it is, so it is asked. */
+  #ordered(bytes: Uint8Array, options: WriteOptions): Promise<Uint8Array> {
+    return this.service.invokeOrderedHashed(bytes, options).catch(async (error: unknown) => {
+      if (!(error instanceof QuorateError) || error.detail.reason === undefined || !error.detail.requestId) throw error;
+      const asked = { signal: options.signal, timeoutMs: Math.min(options.timeoutMs ?? OUTCOME_MS, OUTCOME_MS) };
+      const outcome = await this.service.outcome(error.detail.requestId as RequestId, asked).catch(() => null);
+      if (outcome?.type === "replied") return outcome.bytes;
+      if (outcome?.type !== "cancelled") throw error;
+      throw new QuorateError(error.code, error.message, { ...error.detail, outcome: "not-executed" });
+    });
   }
 
   async read<C extends StoreCommand, R>(

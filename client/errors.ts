@@ -40,7 +40,7 @@ export class UnknownOutcomeError extends QuorateError {
   override name = "UnknownOutcomeError";
   /** Identifies the write: give it to `outcome()`. */
   readonly requestId: RequestId;
-  /** "executed": the write was executed, but no replica has its result any more. */
+  /** "executed": the write was executed, but its result did not come from a quorum. */
   readonly outcome: "unknown" | "executed";
 
   constructor(

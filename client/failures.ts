@@ -1,5 +1,6 @@
 /** Creates the errors with which calls reject. All functions here are pure. */
 import { type ErrorCode, QuorateError } from "../protocol/errors.ts";
+import { blockedText } from "./blocked.ts";
 import type { Call } from "./call.ts";
 import { ASK_OUTCOME, type RequestId, UnknownOutcomeError } from "./errors.ts";
 import type { EndStatus } from "./verdict.ts";
@@ -24,15 +25,16 @@ function sentWrite(call: Call): RequestId | null {
   return call.lane === "write" ? requestIdOf(call) : null;
 }
 
-export function timedOut(call: Call, reach: Reach): QuorateError {
+/** `blockedMs`: how long this program was blocked during the call. */
+export function timedOut(call: Call, reach: Reach, blockedMs = 0): QuorateError {
   const { have, need, missing } = reach;
+  const timedOut = blockedMs > 0 ? `timed out after ${blockedText(blockedMs)}` : "timed out";
   if (call.lane === "local") {
-    const message = `timed out: none of the ${have} replicas connected answered a local read${missing}; try again`;
+    const message = `${timedOut}: none of the ${have} replicas connected answered a local read${missing}; try again`;
     return new QuorateError("TIMEOUT", message, { have });
   }
   if (call.lane === "administer" && call.entry !== null) {
-    const message =
-      "timed out: no quorum answered; the change may still be made; check that before you sign another one";
+    const message = `${timedOut}: no quorum answered; the change may still be made; check that before you sign another one`;
     return new QuorateError("UNKNOWN_OUTCOME", message, { have, need, outcome: "unknown" });
   }
   const short = have < need;
@@ -40,10 +42,10 @@ export function timedOut(call: Call, reach: Reach): QuorateError {
   const requestId = sentWrite(call);
   if (requestId !== null) {
     const code = short ? "QUORUM_UNAVAILABLE" : "UNKNOWN_OUTCOME";
-    return new UnknownOutcomeError(code, `timed out: ${why}; ${ASK_OUTCOME}`, { requestId, detail: { have, need } });
+    return new UnknownOutcomeError(code, `${timedOut}: ${why}; ${ASK_OUTCOME}`, { requestId, detail: { have, need } });
   }
   const detail = call.lane === "write" ? { have, need, outcome: "not-sent" } : { have, need };
-  return new QuorateError(short ? "QUORUM_UNAVAILABLE" : "TIMEOUT", `timed out: ${why}; try again`, detail);
+  return new QuorateError(short ? "QUORUM_UNAVAILABLE" : "TIMEOUT", `${timedOut}: ${why}; try again`, detail);
 }
 
 /** Returns the error for a call that ended because the caller's signal aborted or the connection was closed. */
@@ -54,11 +56,21 @@ export function interrupted(call: Call, code: "ABORTED" | "CLOSED", cause: unkno
   return new QuorateError(code, what, call.lane === "write" ? { outcome: "not-sent" } : {}, cause);
 }
 
+/** The same error for a write of which it is proven that it was executed, although no quorum has given its result. */
+export function asExecuted(error: unknown): unknown {
+  if (!(error instanceof UnknownOutcomeError)) return error;
+  const { code, message, requestId, detail, cause } = error;
+  const text = `${message.replace(`; ${ASK_OUTCOME}`, "").replace(`; ${UNKNOWN}`, "")}; the write was executed, but its result is not confirmed`;
+  return new UnknownOutcomeError(code, text, { requestId, outcome: "executed", detail, cause });
+}
+
+const UNKNOWN = "whether the write was executed before is unknown";
+
 /** `ending` says why no replica will answer this client any more. */
 export function cutOff(call: Call, ending: QuorateError): QuorateError {
   const requestId = sentWrite(call);
   if (requestId === null) return ending;
-  const message = `${ending.message}; whether the write was executed before is unknown`;
+  const message = `${ending.message}; ${UNKNOWN}`;
   return new UnknownOutcomeError(ending.code, message, { requestId, detail: ending.detail });
 }
 

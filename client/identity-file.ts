@@ -4,6 +4,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { refuseReadable } from "../files/key-file-access.ts";
+import { systemCause } from "../files/system-cause.ts";
 import type { ClusterFile } from "../protocol/cluster.ts";
 import { keysFrom } from "../protocol/crypto/node-keys.ts";
 import { QuorateError } from "../protocol/errors.ts";
@@ -19,7 +20,7 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
     const missing = (cause as NodeJS.ErrnoException).code === "ENOENT";
     const message = missing
       ? `there is no cluster file ${path}; create a cluster with: kv init, or name its cluster.json`
-      : `cannot read the cluster file ${path}`;
+      : `cannot read the cluster file ${path} ${systemCause(cause)}`;
     throw new QuorateError(missing ? "CONFIG_MISSING" : "CONFIG_INVALID", message, { path }, cause);
   }
   return clusterFileFrom(bytes, path);
@@ -40,7 +41,7 @@ export async function readIdentityFile(path: string): Promise<Identity> {
     const message =
       code === "ENOENT"
         ? `the key file ${path} does not exist; kv init and kv client-key write key files`
-        : `cannot read the key file ${path} (${code ?? "unknown error"}); run as the user that owns it, or give it to this one with chown`;
+        : `cannot read the key file ${path} ${systemCause(cause)}`;
     throw new QuorateError("KEY_FILE_UNREADABLE", message, { path }, cause);
   }
   const { role, identity } = keysFrom(bytes, path);

@@ -27,7 +27,7 @@ const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true } as const;
 const PAGE: Known<PageOptions> = { ...RANGE, continuation: true };
 const SCAN: Known<ScanOptions> = { ...RANGE, pageSize: true };
 const HISTORY: Known<HistoryOptions> = { ...READ, limit: true, before: true, keysOnly: true };
-const LOCK: Known<LockOptions> = { signal: true, lease: true };
+const LOCK: Known<LockOptions> = { signal: true, lease: true, onQuorum: true };
 
 const WATCH: Known<WatchOptions> = {
   key: true,
@@ -62,6 +62,7 @@ const OPTIONS = {
   renewLease: CALL,
   revokeLease: { owner: true, ...WRITE },
   lock: LOCK,
+  tryLock: LOCK,
   elect: LOCK,
   leader: READ,
   compact: WRITE,

@@ -3,13 +3,15 @@ import type { Codec } from "./codecs.ts";
 import { Commands, type CommandsOptions } from "./commands.ts";
 import type { Consistency } from "./kv-types.ts";
 import { Leases } from "./leases.ts";
+import { Locks } from "./locking/locks.ts";
 import { Scope } from "./scope.ts";
 import type { ServiceProxy } from "./service-proxy.ts";
 
-/** The parts of a `Kv`. All `Kv` objects of one connection share `commands` and `leases`, but each may have its own `scope`. */
+/** The parts of a `Kv`. All `Kv` objects of one connection share them, except `scope`. */
 export interface KvParts<T> {
   readonly commands: Commands;
   readonly leases: Leases;
+  readonly locks: Locks;
   readonly scope: Scope<T>;
 }
 
@@ -27,5 +29,6 @@ export function partsOf<T>(
   options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
 ): KvParts<T> {
   const commands = new Commands(service, options);
-  return { commands, leases: new Leases(commands, options.random), scope: new Scope(codec) };
+  const leases = new Leases(commands, options.random);
+  return { commands, leases, locks: new Locks(commands, leases), scope: new Scope(codec) };
 }

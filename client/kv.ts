@@ -35,7 +35,7 @@ import type {
   Written,
 } from "./kv-types.ts";
 import type { Lease } from "./leases.ts";
-import { elect, type Leadership, type Lock, type LockOptions, leaderOf, lock } from "./lock.ts";
+import { Leadership, Lock, type LockOptions, leaderOf, tryLock, waitFor } from "./lock.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "./ranges.ts";
 import type { ReplicaState } from "./replicas.ts";
 import { deletedOf, swapOf, writtenOf } from "./results.ts";
@@ -404,7 +404,9 @@ export class Kv<T> implements AsyncDisposable {
   /**
    * Waits until this client has the lock. Clients get the lock in the order in which they asked for it. Each client that has the lock or
    * waits for the lock has a key below `name/`, so do not delete keys there. To take the lock away from a client, revoke its lease.
-   * @throws QuorateError ABORTED (`signal` aborted, or the lease was lost), LEVEL_TOO_LOW, and the errors of `lease` and `watch`
+   * The call also waits through an outage, and tells `onQuorum`. With the option `lease` it waits only as long as that lease is not lost.
+   * @throws QuorateError ABORTED, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH,
+   *   KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
    * @example
    * ```ts
    * await using lock = await kv.lock("reports", { signal: AbortSignal.timeout(5_000) });
@@ -413,7 +415,21 @@ export class Kv<T> implements AsyncDisposable {
    */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkCall("lock", options);
-    return lock(this.#parts, name, options);
+    return new Lock(await waitFor(this.#parts, name, options));
+  }
+
+  /**
+   * Takes the lock if no other client has it or waits for it. Otherwise returns null.
+   * @throws the errors of `lock` and `put`
+   * @example
+   * ```ts
+   * await using lock = await kv.tryLock("reports");
+   * if (!lock) console.log("somebody else makes the reports");
+   * ```
+   */
+  async tryLock(name: Key, options: LockOptions = {}): Promise<Lock | null> {
+    checkCall("tryLock", options);
+    return tryLock(this.#parts, name, options);
   }
 
   /**
@@ -429,7 +445,7 @@ export class Kv<T> implements AsyncDisposable {
    */
   async elect(name: Key, value: T, options: LockOptions = {}): Promise<Leadership> {
     checkCall("elect", options);
-    return elect(this.#parts, name, value, options);
+    return new Leadership(await waitFor(this.#parts, name, { ...options, value: this.#parts.scope.value(value) }));
   }
 
   /**
@@ -557,7 +573,9 @@ export class Kv<T> implements AsyncDisposable {
 
   /** Rejects all pending calls with CLOSED and closes every connection. Await your calls first. `await using` calls this, too. */
   async close(): Promise<void> {
+    const leaving = this.#parts.locks.close();
     this.#parts.leases.close();
+    if (leaving) await leaving;
     await this.service.close();
   }
 

@@ -10,6 +10,7 @@
 import { fromHex, hex } from "../protocol/bytes.ts";
 import { QuorateError } from "../protocol/errors.ts";
 import type { StoreResult } from "../protocol/store-commands.ts";
+import { blockedText, graceMs } from "./blocked.ts";
 import type { Commands } from "./commands.ts";
 import type { Scheduled } from "./ports.ts";
 import { refusal } from "./results.ts";
@@ -37,6 +38,11 @@ export function safeMsOf(seconds: number): number {
   return 1_000 * Math.max(seconds - UNUSED_SECONDS, (2 / 3) * seconds);
 }
 
+/** The time between a renewal and the loss of the lease if it fails. */
+export function renewalMsMaxOf(seconds: number): number {
+  return safeMsOf(seconds) - (1_000 * seconds) / RENEWALS;
+}
+
 export interface KeptLease {
   readonly id: LeaseId;
   readonly seconds: number;
@@ -54,6 +60,8 @@ export class LeaseGroup {
   readonly #firstPeriod: number;
   #renewAt = Number.POSITIVE_INFINITY;
   #ownersChecked = 0;
+  /** Why the last renewal failed. */
+  #failure: QuorateError | undefined;
   #timer: Scheduled | null = null;
   /** The time for which the timer is set. */
   #wakeAt = Number.POSITIVE_INFINITY;
@@ -72,14 +80,16 @@ export class LeaseGroup {
   add(lease: KeptLease, sentAt: number): void {
     const part = this.#leases.size === 0 ? this.#firstPeriod : 1;
     this.#leases.set(lease.id, lease);
-    this.#commands.service.noticeWithin(safeMsOf(lease.seconds) - periodMsOf(lease));
+    this.#commands.service.noticeWithin(renewalMsMaxOf(lease.seconds));
     this.#renewBy(sentAt + part * periodMsOf(lease));
     this.#wakeBy(lease.safeUntil);
   }
 
   /** Stops renewing a lease, and aborts its signal with this reason. */
-  end(lease: KeptLease, reason: QuorateError): void {
-    if (!this.#leases.delete(lease.id)) return;
+  end(id: LeaseId, reason: QuorateError): void {
+    const lease = this.#leases.get(id);
+    if (!lease) return;
+    this.#leases.delete(id);
     if (this.#leases.size === 0) {
       this.#renewAt = Number.POSITIVE_INFINITY;
       this.#stopTimer();
@@ -90,7 +100,7 @@ export class LeaseGroup {
   /** Gives up all leases, because the `Kv` object is closed. */
   close(): void {
     const reason = new QuorateError("CLOSED", "the connection was closed, and does not renew the lease any more");
-    for (const lease of [...this.#leases.values()]) this.end(lease, reason);
+    for (const lease of [...this.#leases.values()]) this.end(lease.id, reason);
   }
 
   get #now(): number {
@@ -106,7 +116,7 @@ export class LeaseGroup {
   #wakeBy(time: number): void {
     if (time >= this.#wakeAt) return;
     this.#stopTimer();
-    this.#wakeAt = time;
+    this.#wakeAt = Math.max(time, this.#now);
     this.#timer = this.#commands.clock.after(Math.max(0, time - this.#now), () => this.#tick());
   }
 
@@ -121,12 +131,11 @@ export class LeaseGroup {
    * sent.
    */
   #tick(): void {
-    this.#stopTimer();
     const now = this.#now;
+    const lateMs = now - this.#wakeAt;
+    this.#stopTimer();
     for (const lease of [...this.#leases.values()]) {
-      if (lease.safeUntil > now) continue;
-      const message = `no renewal of the lease succeeded in time, so it may be over; it has ${lease.seconds} s`;
-      this.end(lease, new QuorateError("LEASE_NOT_FOUND", message));
+      if (lease.safeUntil <= now) this.end(lease.id, this.#unrenewed(lease, lateMs));
     }
     const leases = [...this.#leases.values()];
     if (leases.length === 0) return;
@@ -137,6 +146,15 @@ export class LeaseGroup {
       void this.#renew(leases, now);
     }
     this.#wakeBy(leases.reduce((next, { safeUntil }) => Math.min(next, safeUntil), this.#renewAt));
+  }
+
+  #unrenewed({ seconds }: KeptLease, lateMs: number): QuorateError {
+    let why = this.#failure?.message ?? "no quorum answered";
+    const isRefused = this.#failure !== undefined && this.#failure.detail.have === undefined;
+    if (!isRefused) this.#commands.service.onQuorum((_, lost) => (why = lost))();
+    if (graceMs(lateMs) > 0) why = blockedText(lateMs);
+    const message = `no renewal of the lease of ${seconds} s succeeded in time, so it may be over: ${why}`;
+    return new QuorateError("LEASE_NOT_FOUND", message, { unrenewed: true }, this.#failure);
   }
 
   async #renew(leases: readonly KeptLease[], sentAt: number): Promise<void> {
@@ -152,12 +170,14 @@ export class LeaseGroup {
     }
     try {
       const kept = await this.#commands.repeat({ timeoutMs }, command, keptOf);
+      this.#failure = undefined;
       for (const [index, lease] of leases.entries()) {
         const seconds = kept[index] ?? 0;
         if (seconds > 0) lease.safeUntil = Math.max(lease.safeUntil, sentAt + safeMsOf(seconds));
-        else this.end(lease, new QuorateError("LEASE_NOT_FOUND", "the lease is over, and its keys are deleted"));
+        else this.end(lease.id, new QuorateError("LEASE_NOT_FOUND", "the lease is over, and its keys are deleted"));
       }
     } catch (error) {
+      if (error instanceof QuorateError) this.#failure = error;
       if (error instanceof QuorateError && error.code === "CLOSED") this.close();
       else if (this.#leases.size > 0) this.#renewBy(this.#now + shortestPeriodMs([...this.#leases.values()]) / SOONER);
     }
@@ -170,7 +190,7 @@ export class LeaseGroup {
         ? hex(result.lease.owner) !== this.#commands.service.clientId
         : result.type === "refused" && result.code === "NOT_PERMITTED";
     if (!(await this.#commands.repeat({ timeoutMs }, command, isForeign).catch(() => false))) return;
-    this.end(lease, new QuorateError("LEASE_NOT_FOUND", "the lease is over, and another client has taken its id"));
+    this.end(lease.id, new QuorateError("LEASE_NOT_FOUND", "the lease is over, and another client has taken its id"));
   }
 }
 

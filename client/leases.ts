@@ -6,7 +6,7 @@ import { leaseIdOf } from "./arguments.ts";
 import type { Commands } from "./commands.ts";
 import type { CallOptions, ReadOptions, WriteOptions } from "./kv-types.ts";
 import { LeaseGranting } from "./lease-granting.ts";
-import { type KeptLease, keptOf, LeaseGroup, safeMsOf } from "./lease-group.ts";
+import { type KeptLease, keptOf, LeaseGroup, renewalMsMaxOf, safeMsOf } from "./lease-group.ts";
 import { refusal } from "./results.ts";
 import type { DeletedRange, LeaseId, LeaseState, RevokeOptions } from "./store-types.ts";
 
@@ -29,14 +29,22 @@ export class Lease implements AsyncDisposable {
    * suspended program learns this only after it continues, so protect writes with a condition: see `Lock.held`.
    */
   readonly signal: AbortSignal;
+  readonly #kept: KeptLease;
   readonly #release: () => Promise<void>;
 
   /** @internal Use `kv.lease()`. */
-  constructor({ id, seconds, over }: KeptLease, release: () => Promise<void>) {
+  constructor(kept: KeptLease, release: () => Promise<void>) {
+    const { id, seconds, over } = kept;
+    this.#kept = kept;
     this.id = id;
     this.seconds = seconds;
     this.signal = over.signal;
     this.#release = release;
+  }
+
+  /** @internal @see KeptLease.safeUntil */
+  get safeUntil(): number {
+    return this.#kept.safeUntil;
   }
 
   /**
@@ -82,20 +90,45 @@ export class Leases {
       if (endsAt !== undefined) timeoutMs = Math.max(1, endsAt - this.#commands.clock.monotonicMs());
       return result;
     });
-    const safeUntil = sentAt + safeMsOf(granted.seconds);
-    const exposed = this.#granting.choosesIds;
-    const lease = { id: hex(granted.id), seconds: granted.seconds, safeUntil, exposed, over: new AbortController() };
-    const group = this.#groupWithRoom();
-    group.add(lease, sentAt);
+    return this.#keep(hex(granted.id), granted.seconds, sentAt);
+  }
+
+  /** Renews a lease from now on. Its time has begun after `sentAt`. */
+  #keep(id: LeaseId, seconds: number, sentAt: number): Lease {
+    const safeUntil = sentAt + safeMsOf(seconds);
+    const kept = { id, seconds, safeUntil, exposed: this.#granting.choosesIds, over: new AbortController() };
+    this.#groupWithRoom().add(kept, sentAt);
     if (this.#closed) this.close();
-    return new Lease(lease, () => this.#release(lease, group));
+    const lease: Lease = new Lease(kept, () => this.release(lease, {}));
+    return lease;
+  }
+
+  /** Waits for the cluster, and takes up a lease that was given up for lack of renewals. Returns null if it has ended. */
+  async resume(lease: Lease, signal: AbortSignal): Promise<Lease | null> {
+    const { clock } = this.#commands;
+    for (;;) {
+      const sentAt = clock.monotonicMs();
+      const command = () => ({ type: "keepLeases" as const, ids: [leaseIdOf(lease)] });
+      const [seconds] = await this.#commands.repeat({ signal, timeoutMs: Number.POSITIVE_INFINITY }, command, keptOf);
+      if (!seconds) return null;
+      // A renewal that has waited long proves too little.
+      if (clock.monotonicMs() < sentAt + safeMsOf(seconds) / 2) return this.#keep(lease.id, seconds, sentAt);
+    }
+  }
+
+  /** Stops renewing a lease, and aborts its signal with this reason. */
+  abandon({ id }: Lease, reason: QuorateError): void {
+    for (const group of this.#groups) group.end(id, reason);
   }
 
   /** Renews any lease of this client once. Returns its duration in seconds. @throws QuorateError LEASE_NOT_FOUND */
   async renew(lease: LeaseId | Lease, options: CallOptions): Promise<number> {
     const command = () => ({ type: "keepLeases" as const, ids: [leaseIdOf(lease)] });
     const [seconds] = await this.#commands.repeat(options, command, keptOf);
-    if (seconds) return seconds;
+    if (seconds) {
+      this.#commands.service.noticeWithin(renewalMsMaxOf(seconds));
+      return seconds;
+    }
     const id = typeof lease === "string" ? lease : lease.id;
     throw new QuorateError("LEASE_NOT_FOUND", `there is no lease ${id}; if there was one, it is over`);
   }
@@ -140,10 +173,10 @@ export class Leases {
     return group;
   }
 
-  async #release(lease: KeptLease, group: LeaseGroup): Promise<void> {
-    group.end(lease, new QuorateError("LEASE_NOT_FOUND", "the lease was released"));
+  async release(lease: Lease, options: CallOptions): Promise<void> {
+    this.abandon(lease, new QuorateError("LEASE_NOT_FOUND", "the lease was released"));
     try {
-      await this.revoke(lease.id, {});
+      await this.revoke(lease.id, options);
     } catch (error) {
       if (!(error instanceof QuorateError && error.code === "LEASE_NOT_FOUND")) throw error;
     }
@@ -159,6 +192,6 @@ function ownerOf(owner: string): Uint8Array {
 /** @throws QuorateError INVALID_ARGUMENT */
 function secondsOf(seconds: number): number {
   if (Number.isSafeInteger(seconds) && seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
-  const message = `a lease has a whole number of seconds from ${LEASE_SECONDS_MIN} on, not ${seconds}`;
+  const message = `a lease has a whole number of seconds from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX}, not ${seconds}`;
   throw new QuorateError("INVALID_ARGUMENT", message);
 }

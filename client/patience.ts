@@ -1,9 +1,12 @@
 /**
  * Decides when a call times out. A call with its own `timeoutMs` ends after exactly that time. For other calls the connection's `timeoutMs`
  * applies, which does not count the time in which the cluster answers earlier calls. So a client can issue any number of calls at the same
- * time. A call still times out if the cluster answers nothing for `timeoutMs`.
+ * time. A call still times out if the cluster answers nothing for `timeoutMs`. No call times out right after this program was blocked.
  */
+import { graceMs } from "./blocked.ts";
 import { type Call, type InFlight, isUnordered } from "./call.ts";
+
+const RECENT_MS = 200;
 
 export class Patience {
   /**
@@ -15,6 +18,7 @@ export class Patience {
   /** The oldest unfinished ordered request. `#oldestSince` is the time at which it became the oldest. */
   #oldest: InFlight | undefined;
   #oldestSince = Number.NEGATIVE_INFINITY;
+  #blocked = { from: 0, graceUntil: Number.NEGATIVE_INFINITY, lateMs: 0 };
 
   /**
    * Call this when an ordered request is sent while no other ordered request is unfinished. Time-outs count from this moment. So they do
@@ -22,6 +26,17 @@ export class Patience {
    */
   begin(now: number): void {
     this.#ordered = now;
+  }
+
+  /** Something that was planned at `plannedAt` runs now, `lateMs` too late. Calls whose time had not ended then get a grace. */
+  late(plannedAt: number, now: number, lateMs: number): void {
+    const moreMs = graceMs(lateMs);
+    if (moreMs > 0) this.#blocked = { from: plannedAt, graceUntil: now + moreMs, lateMs };
+  }
+
+  /** For how long this program was blocked just before a call timed out, or 0. */
+  blockedMs(now: number): number {
+    return now < this.#blocked.graceUntil + RECENT_MS ? this.#blocked.lateMs : 0;
   }
 
   /** Call this when a request got its result. */
@@ -45,8 +60,8 @@ export class Patience {
 
   /** Returns the time at which the call times out if the cluster answers no other request before that time. */
   endOf({ timeoutAt, patienceMs, entry, lane }: Call): number {
-    if (patienceMs === 0) return timeoutAt;
-    return Math.max(timeoutAt, this.#countedFrom(entry, lane) + patienceMs);
+    const end = patienceMs === 0 ? timeoutAt : Math.max(timeoutAt, this.#countedFrom(entry, lane) + patienceMs);
+    return end > this.#blocked.from ? Math.max(end, this.#blocked.graceUntil) : end;
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Waits between two tries. */
+import { onAbort } from "./cancelling.ts";
 import type { Clock } from "./ports.ts";
 
 /**
@@ -7,13 +8,13 @@ import type { Clock } from "./ports.ts";
  */
 export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
-    const end = (): void => {
-      timer.cancel();
-      signal?.removeEventListener("abort", end);
+    const timer = clock.after(ms, () => {
+      forget();
       resolve();
-    };
-    const timer = clock.after(ms, end);
-    signal?.addEventListener("abort", end);
-    if (signal?.aborted) end();
+    });
+    const forget = onAbort(signal, () => {
+      timer.cancel();
+      resolve();
+    });
   });
 }

@@ -10,6 +10,7 @@ import { type ErrorCode, QuorateError } from "../protocol/errors.ts";
 import { hostPort } from "../protocol/host-name.ts";
 import { CLIENT_LOOK_MS } from "../protocol/limits.ts";
 import type { Member, ReplicaId, View } from "../protocol/view.ts";
+import { afterAwake } from "./blocked.ts";
 import { NOBODY } from "./call.ts";
 import { clockCorrectionMs } from "./cluster-time.ts";
 import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN } from "./connection.ts";
@@ -292,7 +293,7 @@ export class Replicas {
           if (code) end(this.#unavailable(code, need()));
         }
       };
-      const timer = this.#clock.after(timeoutMs, () => end(this.#unavailable("QUORUM_UNAVAILABLE", need())));
+      const timer = afterAwake(this.#clock, timeoutMs, () => end(this.#unavailable("QUORUM_UNAVAILABLE", need())));
       this.#waiters.add(check);
       signal?.addEventListener("abort", onAbort, { once: true });
       if (signal?.aborted) onAbort();

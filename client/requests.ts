@@ -21,7 +21,7 @@ import type { ReplicaId } from "../protocol/view.ts";
 import { ByteWindow, IN_FLIGHT_BYTES_MAX } from "./byte-window.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
 import type { Collector } from "./collector.ts";
-import { cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
+import { asExecuted, cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
 import { LaneQueue } from "./lane-queue.ts";
 import { Outcomes } from "./outcomes.ts";
 import { Patience } from "./patience.ts";
@@ -80,7 +80,9 @@ export class Requests {
   readonly #outcomes = new Outcomes();
   /** When a quorum first said that this session has expired. */
   #expiredAt: number | null = null;
-  #flushScheduled = false;
+  /** When the next flush was asked for. */
+  #flushAskedAt: number | null = null;
+  #armedAt = 0;
   #timer: Scheduled | null = null;
   /** The time at which `#timer` ends, or Infinity if there is no timer. */
   #tickAt = Number.POSITIVE_INFINITY;
@@ -104,15 +106,17 @@ export class Requests {
   }
 
   #scheduleFlush(): void {
-    if (this.#flushScheduled) return;
-    this.#flushScheduled = true;
+    if (this.#flushAskedAt !== null) return;
+    this.#flushAskedAt = this.#clock.monotonicMs();
     this.#clock.turnEnd(this.#flush);
   }
 
   readonly #flush = (): void => {
-    this.#flushScheduled = false;
+    const askedAt = this.#flushAskedAt as number;
+    this.#flushAskedAt = null;
     if (this.#closed) return;
     const now = this.#clock.monotonicMs();
+    this.patience.late(askedAt, now, now - askedAt);
     if (!this.#retry.paused(now)) this.#sendWaiting(now);
     this.arm(now);
   };
@@ -263,7 +267,9 @@ export class Requests {
   /** Rejects a call because its caller does not wait any more. If other callers wait for the same request, the request continues. */
   giveUp(call: Call, error: unknown): void {
     const { entry } = call;
-    this.#calls.reject(call, error);
+    // One of W replicas is correct.
+    const executed = entry?.lane === "write" && entry.votes.countStatus("OK") >= this.#replicas.view.weakQuorum;
+    this.#calls.reject(call, executed ? asExecuted(error) : error);
     if (!entry || entry.open > 0 || entry.abandoned) return;
     if (entry.askedAlone >= 0) this.#collector.failed(entry.askedAlone, this.#clock.monotonicMs() - entry.sentAt);
     if (entry.spared.length > 0) this.#readQuorum.failed(entry, this.#clock.monotonicMs());
@@ -475,6 +481,7 @@ export class Requests {
     const delayMs = TICK_MS * Math.max(1, Math.ceil((dueAt - now) / TICK_MS));
     if (this.#tickAt <= now + delayMs) return;
     this.#timer?.cancel();
+    this.#armedAt = now;
     this.#tickAt = now + delayMs;
     this.#timer = this.#clock.after(delayMs, this.#tick);
   }
@@ -487,9 +494,10 @@ export class Requests {
 
   /** Handles time-outs and resends. It runs only while a caller waits. */
   readonly #tick = (): void => {
+    const now = this.#clock.monotonicMs();
+    this.patience.late(this.#armedAt, now, now - this.#tickAt);
     this.#timer = null;
     this.#tickAt = Number.POSITIVE_INFINITY;
-    const now = this.#clock.monotonicMs();
     let repeats = Math.ceil(this.#retry.window);
     this.patience.look(this.#table.ordered.values(), now);
     for (const entry of this.#table.ordered.values()) {
@@ -512,13 +520,17 @@ export class Requests {
     for (const queue of this.#allQueues) {
       if (queue.empty) continue;
       for (const call of queue.expired(now, this.patience)) {
-        this.#calls.reject(call, timedOut(call, this.#replicas.reach));
+        this.#calls.reject(call, this.#timedOut(call, now));
       }
       waiting ||= !queue.empty;
     }
     if (waiting || this.#windowNarrows) this.#scheduleFlush();
     this.arm(now);
   };
+
+  #timedOut(call: Call, now: number): QuorateError {
+    return timedOut(call, this.#replicas.reach, this.patience.blockedMs(now));
+  }
 
   #repeat(entry: InFlight, now: number): void {
     if (entry.askedAlone >= 0) this.#collector.late(entry.askedAlone, now - entry.sentAt);
@@ -530,8 +542,8 @@ export class Requests {
 
   #expire(entry: InFlight, now: number): void {
     for (const waiter of entry.waiters) {
-      if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, timedOut(waiter, this.#replicas.reach));
+      if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, this.#timedOut(waiter, now));
     }
-    for (const call of this.patience.overdue(entry, now)) this.giveUp(call, timedOut(call, this.#replicas.reach));
+    for (const call of this.patience.overdue(entry, now)) this.giveUp(call, this.#timedOut(call, now));
   }
 }

@@ -4,8 +4,9 @@
  */
 import { concat, EMPTY, prefixEndBytes } from "../protocol/bytes.ts";
 import { QuorateError } from "../protocol/errors.ts";
+import { KEY_BYTES_MAX } from "../protocol/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../protocol/store-commands.ts";
-import { boundOf, conditionOf, keyBytesOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "./arguments.ts";
+import { boundOf, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "./arguments.ts";
 import type { Codec } from "./codecs.ts";
 import { StoredEntry, StoredKey } from "./entries.ts";
 import type { Bounds, Entry, Key, KeyEntry, PutOptions } from "./kv-types.ts";
@@ -50,7 +51,14 @@ export class Scope<T> {
   /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT */
   key(key: Key): Uint8Array {
     const bytes = keyOf(key);
-    return this.prefix.length === 0 ? bytes : keyBytesOf(concat([this.prefix, bytes]));
+    const { prefix } = this;
+    if (prefix.length === 0) return bytes;
+    if (prefix.length + bytes.length <= KEY_BYTES_MAX) return concat([prefix, bytes]);
+    const room = `behind the prefix of its namespace, at most ${KEY_BYTES_MAX - prefix.length} are possible`;
+    throw new QuorateError("KEY_TOO_LARGE", `the key has ${bytes.length} bytes; ${room}`, {
+      bytes: prefix.length + bytes.length,
+      max: KEY_BYTES_MAX,
+    });
   }
 
   /**

@@ -9,7 +9,7 @@ import { decodeResults } from "../protocol/commands.ts";
 import { decoded, isRejection, QuorateError } from "../protocol/errors.ts";
 import type { View } from "../protocol/view.ts";
 import { deadlineOf, timeoutOf } from "./arguments.ts";
-import { type RequestId, UnknownOutcomeError } from "./errors.ts";
+import type { RequestId } from "./errors.ts";
 import type { CallOptions, Consistency, WriteOptions } from "./kv-types.ts";
 import type { QuorumListener } from "./quorum-news.ts";
 import type { ReplicaReply } from "./replica-reply.ts";
@@ -279,8 +279,10 @@ export class ServiceProxy implements AsyncDisposable {
       return { type: "replied", status: "OK", bytes: await result };
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      if (error instanceof UnknownOutcomeError && error.outcome === "executed") return { type: "executed" };
       const { outcome, requestId } = error.detail as { outcome?: string; requestId?: RequestId };
+      // The result of a call that ended early may still come.
+      if (outcome === "executed" && error.code === "UNKNOWN_OUTCOME" && error.detail.have === undefined)
+        return { type: "executed" };
       if (requestId) return this.outcome(requestId, options);
       if (outcome === "not-sent" || outcome === "not-executed") return { type: "cancelled" };
       throw error;

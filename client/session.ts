@@ -152,7 +152,8 @@ export class Session {
     };
     this.#requests = new Requests(parts);
     const replies = new Replies({ ...parts, crypto, requests: this.#requests });
-    this.#watches = new Watches({ ...parts, crypto, requests: this.#requests });
+    const read = (command: Uint8Array) => this.submit(command, { lane: "query", timeoutMs: Number.POSITIVE_INFINITY });
+    this.#watches = new Watches({ ...parts, crypto, requests: this.#requests, read });
     this.#replicas.open(opening.number);
   }
 
@@ -202,7 +203,7 @@ export class Session {
       const call = this.#newCall(command, options, { settle, reject });
       if (call === null) return;
       if (command.length > COMMAND_BYTES_MAX) {
-        const message = `the command has ${command.length} bytes; at most ${COMMAND_BYTES_MAX} are possible`;
+        const message = `this call has ${command.length} bytes in all; at most ${COMMAND_BYTES_MAX} are possible, so split it`;
         this.#calls.reject(call, new QuorateError("REQUEST_TOO_LARGE", message));
         return;
       }

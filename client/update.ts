@@ -26,11 +26,12 @@ export async function update<T>(
   const endsAt = clock.monotonicMs() + timeoutMs;
   for (let lost = 0; ; lost++) {
     const begunAt = clock.monotonicMs();
-    if (begunAt >= endsAt) {
+    if (lost > 0 && begunAt >= endsAt) {
       const message = `others wrote the key at each of ${lost} tries within ${timeoutMs} ms; nothing was written`;
       throw new QuorateError("TIMEOUT", message, { outcome: "not-executed" });
     }
-    const call = timeoutMs === Number.POSITIVE_INFINITY ? { signal } : { signal, timeoutMs: endsAt - begunAt };
+    const call =
+      timeoutMs === Number.POSITIVE_INFINITY ? { signal } : { signal, timeoutMs: Math.max(0, endsAt - begunAt) };
     const entry = await kv.get(key, call);
     const value = await change(entry === null ? null : entry.value);
     const { swapped, revision } = await kv.cas(key, { ...call, expect: entry?.modRevision ?? "absent", value });

@@ -19,8 +19,10 @@ const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x01021994, 0x858458f6
  * @throws QuorateError KEY_FILE_PERMISSIONS with the command that corrects the mode; a system error if the mode cannot be read
  */
 export function refuseReadable(file: string): void {
-  const uid = process.getuid?.();
   const stat = statSync(file);
+  // Deno tells the user id only with a further right, which most files do not need. Reading a folder fails by itself.
+  if ((stat.mode & OTHERS) === 0 || stat.isDirectory()) return;
+  const uid = process.getuid?.();
   // On systems without user ids, the mode does not say who can read the file.
   if (uid === undefined || isPrivate(stat, uid) || isMountedSecret(file)) return;
   const mode = (stat.mode & 0o777).toString(8).padStart(3, "0");

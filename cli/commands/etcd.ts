@@ -12,9 +12,10 @@ import type { ReplicaReport } from "../etcd/reports.ts";
 import { usageError } from "../exit.ts";
 import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
 import { parseHost } from "../hosts.ts";
-import { ENDING_SIGNALS, withSignals } from "../interrupt.ts";
+import { whenAsked } from "../interrupt.ts";
 import { type Io, writeOut } from "../io.ts";
-import { type BytesKv, newestFile, openKv, withKv } from "../session.ts";
+import { withLastingKv } from "../lasting.ts";
+import { type BytesKv, newestFile, openKv } from "../session.ts";
 
 /** The default time limit for a request to the cluster. The option `--timeout` changes it. */
 const TIMEOUT_MS = 10_000;
@@ -68,7 +69,12 @@ export function etcdCommand(io: Io): Command {
       const connect = () => openKv(globals, io, session);
       const ask = () => reportsOf(globals);
       const warn = (text: string): void => void io.stderr.write(`kv: ${text}\n`);
-      await withKv(globals, io, (kv) => serve(kv, { ...wanted, connect, ask, warn }, io), session);
+      await withLastingKv(
+        globals,
+        io,
+        (kv, { asked }) => serve(kv, { ...wanted, connect, ask, warn }, io, asked),
+        session,
+      );
     });
 }
 
@@ -108,25 +114,19 @@ async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
 }
 
 /** Runs the API server until this process gets a signal. @throws QuorateError LEVEL_TOO_LOW, PORT_IN_USE */
-async function serve(kv: BytesKv, options: ApiServerOptions, io: Io): Promise<void> {
+async function serve(kv: BytesKv, options: ApiServerOptions, io: Io, asked: AbortSignal): Promise<void> {
   const level = await kv.level();
   if (level < STORE_LEVEL) {
     const message = `the cluster is below level ${STORE_LEVEL}, which etcd's API needs; raise it with kv view upgrade`;
     throw new QuorateError("LEVEL_TOO_LOW", message, { needed: STORE_LEVEL });
   }
   const { serveEtcd } = await loadEtcd();
-  let stop = (): void => undefined;
-  const asked = new Promise<void>((resolve) => {
-    stop = resolve;
+  const apiServer = await serveEtcd(kv, options).catch((error: unknown) => {
+    throw listenError(error, options);
   });
-  await withSignals(ENDING_SIGNALS, stop, async () => {
-    const apiServer = await serveEtcd(kv, options).catch((error: unknown) => {
-      throw listenError(error, options);
-    });
-    await writeOut(io, `ready ${apiServer.url}\n`);
-    await asked;
-    await apiServer.close();
-  });
+  await writeOut(io, `ready ${apiServer.url}\n`);
+  await whenAsked(asked);
+  await apiServer.close();
 }
 
 function listenError(error: unknown, { host, port }: Address): unknown {

@@ -6,14 +6,13 @@ import { Argument, Command } from "commander";
 import { refusal } from "../../client/results.ts";
 import type { LeaseId, LeaseState } from "../../client/store-types.ts";
 import { hex } from "../../protocol/bytes.ts";
-import { type ErrorCode, QuorateError } from "../../protocol/errors.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/limits.ts";
 import type { StoreResult, StoreResultOf } from "../../protocol/store-commands.ts";
 import { type Format, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { interruptible } from "../interrupt.ts";
 import { type Io, writeOut } from "../io.ts";
+import { isNoAnswer, withLastingKv } from "../lasting.ts";
 import { integerIn, parseLease } from "../numbers.ts";
-import { withKv } from "../session.ts";
+import { type BytesKv, withKv } from "../session.ts";
 import { settledWrite } from "../settled-write.ts";
 import { tableText } from "../text.ts";
 import { deletedRangeText } from "./get.ts";
@@ -89,12 +88,17 @@ function keepCommand(io: Io): Command {
     )
     .action(async (id: LeaseId, options: { once?: true }, command: Command) => {
       const globals = globalsOf(command);
-      await withKv(globals, io, async (kv) => {
-        const renew = () => kv.renewLease(id);
-        const seconds = await renew();
+      const renewed = async (kv: BytesKv, signal?: AbortSignal): Promise<number> => {
+        const seconds = await kv.renewLease(id, { signal });
         await writeOut(io, leaseText(globals.output, { id, seconds }));
-        if (!options.once) await interruptible((asked) => keepOn(renew, seconds, asked));
-      });
+        return seconds;
+      };
+      if (options.once) await withKv(globals, io, renewed);
+      else {
+        await withLastingKv(globals, io, async (kv, { asked }) =>
+          keepOn(() => kv.renewLease(id, { signal: asked }), await renewed(kv, asked), asked),
+        );
+      }
     });
 }
 
@@ -103,7 +107,6 @@ const RENEWALS = 3;
 const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
 /** If a renewal gets no answer, `kv` waits this long before it tries again. */
 const RETRY_MS = 1_000;
-const NO_ANSWER: ReadonlySet<ErrorCode> = new Set(["TIMEOUT", "QUORUM_UNAVAILABLE", "UNKNOWN_OUTCOME", "BUSY"]);
 
 /**
  * Renews a lease until the signal aborts.
@@ -122,7 +125,7 @@ export async function keepOn(renew: () => Promise<number>, seconds: number, aske
       await until(periodMs);
     } catch (error) {
       const isLate = performance.now() - renewedAt > 1_000 * seconds;
-      if (isLate || !(error instanceof QuorateError && NO_ANSWER.has(error.code))) throw error;
+      if (isLate || !isNoAnswer(error)) throw error;
       await until(RETRY_MS);
     }
   }

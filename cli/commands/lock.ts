@@ -2,36 +2,35 @@
  * `kv lock`: runs a command while this client holds a lock. Guarantees:
  * - The command starts only when this client has the lock.
  * - If the lock may be lost, this process ends the command before another client can get the lock.
- * - When the command has ended for any reason, this process releases the lock.
+ * - When the command has ended, this process ends what the command has left running, and then releases the lock.
+ * - If this process is killed or stopped, its guard ends the command.
  */
 import { Command, Option } from "commander";
+import { onAbort } from "../../client/cancelling.ts";
 import type { Lock } from "../../client/lock.ts";
 import { textOf, utf8 } from "../../protocol/bytes.ts";
 import { QuorateError } from "../../protocol/errors.ts";
 import { formatDurationMs, parseDurationMs } from "../duration.ts";
 import { CommandExit, EXIT, usageError } from "../exit.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { ENDING_SIGNALS, interruptible, withSignals } from "../interrupt.ts";
+import type { Signals } from "../interrupt.ts";
 import type { Io } from "../io.ts";
 import { checkKey } from "../keys.ts";
-import { codeOfSignal, environmentOf, startCommand, wordsOf } from "../run-command.ts";
-import { type BytesKv, withKv } from "../session.ts";
+import { isNoAnswer, withLastingKv } from "../lasting.ts";
+import { codeOfSignal, environmentOf, getsOwnGroup, newTree, startCommand, wordsOf } from "../run-command.ts";
+import { startGuard } from "../running/guarding.ts";
+import { passingTo } from "../running/passing-signals.ts";
+import { endTree } from "../running/process-tree.ts";
+import type { BytesKv } from "../session.ts";
 import { printableText } from "../text.ts";
-
-/**
- * The duration of the lock's lease. If this process crashes, other clients wait this long for the lock. 10 s before the lease can end, the
- * SDK reports that the lock may be lost.
- */
-const LEASE_SECONDS = 30;
-/** If the lock may be lost, the command gets this much time to end by itself. */
-const GRACE_MS = 5_000;
 
 export interface LockTask {
   readonly name: string;
   readonly words: readonly string[];
   readonly globals: Pick<Globals, "cluster" | "identity">;
-  /** The longest time to wait for the lock. By default there is no limit. */
-  readonly waitMs?: number | undefined;
+  /** How long to wait for the lock, and when that time ends. By default there is no limit. */
+  readonly wait?: { readonly ms: number; readonly until: number } | undefined;
+  readonly signals: Signals;
 }
 
 export function lockCommand(io: Io, end: (code: number) => void): Command {
@@ -41,16 +40,17 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
     .argument("<name>", "the name of the lock; its keys are NAME/...")
     .argument("[command...]", "after --: the command to run")
     .addOption(
-      new Option("--wait <duration>", "how long to wait until the lock is free (default: forever)").argParser(
-        parseDurationMs,
-      ),
+      new Option(
+        "--wait <duration>",
+        "how long to wait until the lock is free; 0 only tries (default: forever)",
+      ).argParser((text) => (/^0+(ms|s|m|h)?$/.test(text) ? 0 : parseDurationMs(text))),
     )
     .addHelpText(
       "after",
       helpTail({
         notes:
-          "Clients get the lock in the order in which they asked. The exit code is that of COMMAND. If the lock may be lost, because the\n" +
-          "cluster cannot be reached, COMMAND gets SIGTERM, and 5 s later SIGKILL; the exit code is then 4.\n" +
+          "Clients get the lock in the order in which they asked. The exit code is that of COMMAND, or 3 if the time of --wait is over. If the\n" +
+          "lock may be lost, COMMAND and its children get SIGTERM, and 5 s later SIGKILL; the exit code is then 4. They also end with kv.\n" +
           "COMMAND has two more variables. KV_FENCING_NUMBER rises with each holder: whatever COMMAND changes outside of the cluster should\n" +
           "refuse a lower number than it has seen. KV_LOCK_HELD is a condition for kv txn: with it, only the holder can write.",
         examples: [
@@ -68,83 +68,92 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
         throw usageError("write the name of the lock, then -- and the command to run: kv lock NAME -- COMMAND");
       }
       checkKey(utf8(name));
-      end(await withKv(globals, io, (kv) => runHolding(kv, io, { name, words, globals, waitMs: options.wait })));
+      const wait =
+        options.wait === undefined ? undefined : { ms: options.wait, until: performance.now() + options.wait };
+      const hold = (kv: BytesKv, signals: Signals) => runHolding(kv, io, { name, words, globals, wait, signals });
+      end((await withLastingKv(globals, io, hold, { until: wait?.until })) ?? codeOfSignal("SIGINT"));
     });
 }
+
+type Locking = Pick<BytesKv, "lock" | "tryLock">;
 
 /** Runs the command while this client has the lock. Returns the exit code of the command. */
-export async function runHolding(kv: Pick<BytesKv, "lease" | "lock">, io: Io, task: LockTask): Promise<number> {
-  // The lock gets its own lease. If this client stops waiting for the lock, this function releases the lease. So the clients behind it in
-  // the queue need not wait until the lease ends.
-  const lease = await kv.lease(LEASE_SECONDS);
+export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<number> {
+  const lock = await taken(kv, task);
   try {
-    const lock = await interruptible((asked) => taken(kv, { ...task, lease, asked }));
-    return lock === null ? codeOfSignal("SIGINT") : await run(lock, io, task);
+    return await run(lock, io, task);
   } finally {
-    await lease.release().catch((error: unknown) => {
+    await lock.release().catch((error: unknown) => {
+      if (lock.safeUntil < performance.now()) return;
       const why = printableText(error instanceof Error ? error.message : String(error));
-      io.stderr.write(
-        `kv: the lock stays taken for up to ${LEASE_SECONDS} s, because it could not be released: ${why}\n`,
-      );
+      io.stderr.write(`kv: the lock stays taken for up to 30 s, because it could not be released: ${why}\n`);
     });
   }
 }
 
-type Leased = Awaited<ReturnType<BytesKv["lease"]>>;
-
-async function taken(
-  kv: Pick<BytesKv, "lock">,
-  { name, waitMs, lease, asked }: LockTask & { lease: Leased; asked: AbortSignal },
-): Promise<Lock> {
-  const late = waitMs === undefined ? null : AbortSignal.timeout(waitMs);
+async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask): Promise<Lock> {
+  if (!wait) return await kv.lock(name, { signal: asked });
+  // The try has the time that it needs, so a free lock is taken however short the wait is.
+  let obstacle: Error | null = null;
+  const tried = await kv.tryLock(name, { signal: asked }).catch((error: unknown) => {
+    if (!isNoAnswer(error)) throw error;
+    obstacle = error;
+  });
+  if (tried) return tried;
+  const onQuorum = (reached: boolean, why: string): void => {
+    obstacle = reached ? null : new QuorateError("QUORUM_UNAVAILABLE", why);
+  };
+  const leftMs = wait.until - performance.now();
+  const late = new AbortController();
+  const timer = setTimeout(() => late.abort(), Math.max(0, leftMs));
   try {
-    return await kv.lock(name, { lease, signal: late ? AbortSignal.any([asked, late]) : asked });
+    if (leftMs > 0) return await kv.lock(name, { onQuorum, signal: AbortSignal.any([asked, late.signal]) });
   } catch (error) {
-    if (lease.signal.aborted) throw lease.signal.reason;
-    if (asked.aborted || !late?.aborted) throw error;
-    throw new CommandExit(EXIT.UNAVAILABLE, `another client still has the lock after ${formatDurationMs(waitMs ?? 0)}`);
+    if (asked.aborted || !late.signal.aborted) throw error;
+  } finally {
+    clearTimeout(timer);
   }
+  const still = wait.ms === 0 ? "has the lock" : `still has the lock after ${formatDurationMs(wait.ms)}`;
+  throw obstacle ?? new CommandExit(EXIT.UNAVAILABLE, `another client ${still}`);
 }
 
-async function run(lock: Lock, io: Io, { words, globals }: LockTask): Promise<number> {
+async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): Promise<number> {
   const env = environmentOf(io, globals, {
     KV_FENCING_NUMBER: String(lock.fencingNumber),
     KV_LOCK_HELD: heldText(lock),
   });
-  // In a terminal, Ctrl-C reaches the command directly. Without a terminal, the command gets its own process group, so that signals also
-  // reach the processes that it started.
-  const group = !io.stdin.isTTY;
-  const { child, ended } = startCommand(words, io, { env, stdio: "inherit", detached: group });
-  const send = (signal: NodeJS.Signals): void => {
-    if (child.pid === undefined) return;
-    try {
-      process.kill(group ? -child.pid : child.pid, signal);
-    } catch {
-      // The command has already ended.
-    }
-  };
-  const pass = (signal: NodeJS.Signals): void => {
-    if (signal !== "SIGTSTP" && (group || signal !== "SIGINT")) send(signal);
-  };
-  let force: NodeJS.Timeout | undefined;
-  const onLost = (): void => {
-    send("SIGTERM");
-    force = setTimeout(() => send("SIGKILL"), GRACE_MS);
-  };
-  lock.signal.addEventListener("abort", onLost);
-  if (lock.signal.aborted) onLost();
+  const tree = newTree();
+  const safeMs = (): number => lock.safeUntil - performance.now();
+  const guard = startGuard(tree, safeMs, ({ message }) =>
+    io.stderr.write(`kv: the command will go on if kv is killed, because no guard could be started: ${message}\n`),
+  );
+  const passing = passingTo(tree, { ownGroup: getsOwnGroup(io) });
+  signals.diverted = passing.pass;
   try {
-    // Without a terminal, the command has its own process group. SIGTSTP would then stop only this process, and nobody would notice the
-    // loss of the lock. So this process ignores the signal. SIGQUIT is passed on to the command.
-    const signals = group ? ([...ENDING_SIGNALS, "SIGQUIT", "SIGTSTP"] as const) : ENDING_SIGNALS;
-    const code = await withSignals(signals, pass, () => ended);
-    if (force === undefined) return code;
-    if (group) send("SIGKILL");
-    const { message } = lock.signal.reason as Error;
-    throw new QuorateError("LEASE_NOT_FOUND", `the lock may be lost, so the command was ended: ${message}`);
+    const { child, ended } = startCommand(words, io, { tree, env, stdio: "inherit" });
+    guard.tell();
+    const code = await new Promise<number | null>((resolve) => {
+      void ended.then(resolve);
+      onAbort(lock.signal, () => resolve(null));
+    });
+    // If this process was stopped for long, the guard has ended the command, and the SDK may not know of the loss yet.
+    const stopped = safeMs() <= 0 ? new QuorateError("LEASE_NOT_FOUND", "kv was stopped for too long") : undefined;
+    const lost = (lock.signal.reason as QuorateError | undefined) ?? stopped;
+    // After Ctrl-C, a shell goes on with its loop or script unless the signal has ended the program.
+    if (child.signalCode === "SIGINT" && tree.group === null)
+      process.once("exit", () => process.kill(process.pid, "SIGINT"));
+    guard.tell();
+    const left = await endTree(tree);
+    if (left.length > 0) io.stderr.write(`kv: these processes of the command could not be ended: ${left.join(", ")}\n`);
+    if (code !== null && !lost) return code;
+    throw new CommandExit(
+      EXIT.REFUSED,
+      `the lock may be lost, so the command was ended: ${lost?.message} [${lost?.code}]`,
+    );
   } finally {
-    lock.signal.removeEventListener("abort", onLost);
-    clearTimeout(force);
+    signals.diverted = null;
+    passing.end();
+    guard.dismiss();
   }
 }
 

@@ -7,7 +7,7 @@ import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { Command, Option } from "commander";
 import { chooseCluster, chooseIdentity, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { interruptible } from "../interrupt.ts";
+import { interruptible, whenAsked } from "../interrupt.ts";
 import { type Io, writeOut } from "../io.ts";
 import { integerIn } from "../numbers.ts";
 
@@ -47,10 +47,10 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
   const { openConsole } = await import("../ui/console-server.ts");
   const server = await openConsole({ cluster, identity, port });
   try {
-    await writeOut(io, `console  ${server.url}\n`);
-    io.stderr.write("kv: Ctrl-C ends it. The address contains a secret token: give it to nobody.\n");
-    await interruptible(async (asked) => {
-      const ended = new Promise<void>((resolve) => asked.addEventListener("abort", () => resolve(), { once: true }));
+    await interruptible(async ({ asked }) => {
+      await writeOut(io, `console  ${server.url}\n`);
+      io.stderr.write("kv: Ctrl-C ends it. The address contains a secret token: give it to nobody.\n");
+      const ended = whenAsked(asked);
       // On some systems, the program that opens the browser runs as long as the browser. So this function does not wait for `show`.
       if (open) void show(io, server.url, ended);
       await ended;

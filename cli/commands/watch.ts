@@ -5,17 +5,19 @@
  * - The output of a command cannot control the terminal, because it may contain data from the store.
  */
 import { Command, Option } from "commander";
+import { onAbort } from "../../client/cancelling.ts";
 import { EMPTY } from "../../protocol/bytes.ts";
 import { changeJson, changeLine, type ShownChange } from "../change-text.ts";
 import { bytesArgument, bytesOption } from "../exact-arguments.ts";
 import { EXIT, usageError } from "../exit.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { interruptible } from "../interrupt.ts";
+import { whenAsked } from "../interrupt.ts";
 import { type Io, type OutputStream, writeOut } from "../io.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../keys.ts";
+import { withLastingKv } from "../lasting.ts";
 import { parseRevision } from "../numbers.ts";
-import { environmentOf, keyVariable, startCommand, wordsOf } from "../run-command.ts";
-import { withKv } from "../session.ts";
+import { environmentOf, keyVariable, newTree, startCommand, wordsOf } from "../run-command.ts";
+import { endTree, killTree, send } from "../running/process-tree.ts";
 import { terminalText } from "../text.ts";
 
 interface WatchCommandOptions extends ArgumentForm {
@@ -75,12 +77,17 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
       if (words?.length === 0) throw usageError("the command to run is missing; write it after --");
       const handle: Handler =
         words !== null
-          ? (change) => runFor(change, { words, io, globals })
+          ? (change, asked) => runFor(change, { words, io, globals, asked })
           : async (change) => {
               await writeOut(io, `${format === "json" ? changeJson(change) : changeLine(change)}\n`);
               return EXIT.OK;
             };
-      end(await withKv(globals, io, (kv) => handleChanges(kv, { io, wanted, handle })));
+      const code = await withLastingKv(globals, io, (kv, { asked }) => {
+        const handled = handleChanges(kv, { io, wanted, handle, asked });
+        // The output may wait for a reader that reads nothing.
+        return words ? handled : Promise.race([handled, whenAsked(asked).then(() => EXIT.OK)]);
+      });
+      end(code ?? EXIT.OK);
     });
 }
 
@@ -95,30 +102,31 @@ function wantedOf(key: string | undefined, options: WatchCommandOptions): Wanted
 }
 
 /** Handles one change and returns an exit code. If the exit code is not 0, the watch ends. */
-type Handler = (change: ShownChange) => Promise<number>;
+type Handler = (change: ShownChange, asked: AbortSignal) => Promise<number>;
 
-/** Handles all changes. Returns the exit code of the watch. After Ctrl-C the exit code is 0, even if Ctrl-C ended a command. */
+/** Returns the exit code of the watch. After a signal it is 0, even if the signal has ended a command. @throws QuorateError ABORTED */
 export async function handleChanges(
   kv: Watcher,
-  { io, wanted, handle }: { io: Pick<Io, "stderr">; wanted: Wanted; handle: Handler },
+  { io, wanted, handle, asked }: { io: Pick<Io, "stderr">; wanted: Wanted; handle: Handler; asked: AbortSignal },
 ): Promise<number> {
-  const code = await interruptible(async (asked) => {
-    for await (const change of kv.watch({ ...wanted, signal: asked })) {
-      const handled = await handle(change);
-      if (asked.aborted) return EXIT.OK;
-      if (handled === EXIT.OK) continue;
-      io.stderr.write(`kv: the command ended with exit code ${handled} for a change of revision ${change.revision}\n`);
-      return handled;
-    }
-    return EXIT.OK;
-  });
-  return code ?? EXIT.OK;
+  for await (const change of kv.watch({ ...wanted, signal: asked })) {
+    const handled = await handle(change, asked);
+    if (asked.aborted) break;
+    if (handled === EXIT.OK) continue;
+    io.stderr.write(`kv: the command ended with exit code ${handled} for a change of revision ${change.revision}\n`);
+    return handled;
+  }
+  return EXIT.OK;
 }
 
-export async function runFor(
-  change: ShownChange,
-  { words, io, globals }: { words: readonly string[]; io: Io; globals: Pick<Globals, "cluster" | "identity"> },
-): Promise<number> {
+interface Run {
+  readonly words: readonly string[];
+  readonly io: Io;
+  readonly globals: Pick<Globals, "cluster" | "identity">;
+  readonly asked?: AbortSignal;
+}
+
+export async function runFor(change: ShownChange, { words, io, globals, asked }: Run): Promise<number> {
   const isPut = change.type === "put";
   const env = environmentOf(io, globals, {
     KV_CHANGE: change.type,
@@ -130,12 +138,25 @@ export async function runFor(
   });
   const { stdout, stderr } = io;
   const stdio = ["pipe", stdout.isTTY ? "pipe" : "inherit", stderr.isTTY ? "pipe" : "inherit"] as const;
-  const { child, ended } = startCommand(words, io, { env, stdio: [...stdio] });
+  const tree = newTree();
+  const { child, ended } = startCommand(words, io, { tree, env, stdio: [...stdio] });
+  const kill = (): void => killTree(tree);
+  let ending: Promise<unknown> | undefined;
+  const forget = onAbort(asked, () => {
+    process.on("exit", kill);
+    // After Ctrl-C the command may take its time. In a terminal it has got this signal itself.
+    if (asked?.reason !== "SIGINT") ending = endTree(tree);
+    else if (tree.group !== null) send([-tree.group], "SIGINT");
+  });
   // The command may end before it has read the value. Then writing the value fails, and this does not matter.
   child.stdin?.on("error", () => {});
   child.stdin?.end((isPut && change.value) || EMPTY);
   await Promise.all([escaped(child.stdout, stdout), escaped(child.stderr, stderr)]);
-  return await ended;
+  const code = await ended;
+  await ending;
+  forget();
+  process.off("exit", kill);
+  return code;
 }
 
 /** Copies the output of a command to a terminal, with control characters escaped. */

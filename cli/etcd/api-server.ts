@@ -46,6 +46,8 @@ export interface ApiServer {
 const HTTP2_BEGINS = Buffer.from("PRI * HTTP/2");
 /** Without this, Node.js refuses further calls of a connection while 10 MB of answers wait. */
 const HTTP2_OPTIONS = { maxSessionMemory: Number.MAX_SAFE_INTEGER };
+/** Pings keep a connection open through proxies. The system finds a dead one, so a program that is only busy keeps its watches. */
+const QUIET_MS = 10_000;
 
 /** Starts the API server. When it is closed, the connection `kv` stays open. @throws Error if the address cannot be used; QuorateError */
 export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Promise<ApiServer> {
@@ -60,6 +62,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
     socket.on("error", () => socket.destroy());
+    socket.setKeepAlive(true, QUIET_MS);
     accept(socket);
   };
   const listener = tls ? tlsServer(tls, onConnection, warn) : createServer({ noDelay: true }, onConnection);
@@ -80,6 +83,10 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
     stream.on("error", () => undefined);
     if (isGrpc(headers)) grpc(stream, headers);
     else void json.request(new Http2ServerRequest(stream, headers, {}, []), new Http2ServerResponse(stream));
+  });
+  http2.on("session", (session) => {
+    const timer = setInterval(() => session.destroyed || session.ping(() => undefined), QUIET_MS);
+    session.once("close", () => clearInterval(timer));
   });
   accept = (socket) =>
     socket.once("data", (first: Buffer) => {

@@ -88,6 +88,8 @@ export class Stream {
   /** The object that decides which changes are proven. Null while the stream asks no replica for changes. */
   #vouching: Vouching | null = null;
   #asked: Asked[] = [];
+  /** The ids of the members of this view that have reported. */
+  readonly #answered = new Set<number>();
   /** The position of the member that sends the changes. */
   #sender = -1;
   #over = false;
@@ -113,9 +115,15 @@ export class Stream {
     return this.#after;
   }
 
+  /** A revision that the cluster is known to have reached. `after` alone may lie in the future, but then no correct member answers. */
+  get reached(): number {
+    return this.#answered.size >= this.#options.replicas.view.quorum ? this.#after : 0;
+  }
+
   /** Starts the stream, or starts it again after a change of the view. */
   begin(): void {
     const { view } = this.#options.replicas;
+    this.#answered.clear();
     const before = new Set(this.#asked.map(({ request }) => request));
     this.#asked = view.members.map(() => ({ request: null, attempts: 0, againAt: 0, end: null }));
     // End the old requests at all members, because a member's position may differ from its position in the previous view.
@@ -160,6 +168,7 @@ export class Stream {
       this.#ended(position, result);
       return;
     }
+    this.#answered.add(reply.replica);
     const digest = reply.resultDigest;
     if (position === this.#sender && result !== null) vouching.supply(position, { ...result, digest });
     else vouching.state(position, { upTo: reply.position, digest });

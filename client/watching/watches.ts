@@ -15,6 +15,7 @@ import { encodeStoreCommand, type StoreCommand } from "../../protocol/store-comm
 import type { Clock } from "../ports.ts";
 import type { Replicas } from "../replicas.ts";
 import type { Requests } from "../requests.ts";
+import { readResult } from "../results.ts";
 import type { LoneRequest, Sender } from "../sender.ts";
 import { Feed } from "./feed.ts";
 import { groupsOf, type Watch } from "./groups.ts";
@@ -32,6 +33,8 @@ export interface WatchesOptions {
   readonly replicas: Replicas;
   readonly sender: Sender;
   readonly requests: Requests;
+  /** A linearizable read without a time-out. */
+  read(command: Uint8Array): Promise<Uint8Array>;
 }
 
 /** An open watch. `feed` returns its changes, and `close` ends it. */
@@ -210,6 +213,18 @@ export class Watches implements Post {
 
   connected(position: number): void {
     for (const { stream } of this.#streams) stream.connected(position);
+    const { readyCount, view } = this.#options.replicas;
+    if (readyCount === view.quorum) this.#refuseOlderState().catch(() => undefined);
+  }
+
+  /** If all replicas were started from older copies of their disks, a watch would wait for its revision, and miss what comes before. */
+  async #refuseOlderState(): Promise<void> {
+    const reached = Math.max(0, ...[...this.#streams].map(({ stream }) => stream.reached));
+    if (reached === 0) return;
+    const result = readResult(await this.#options.read(encodeStoreCommand({ type: "history" })));
+    if (result.type !== "history" || result.revision >= reached) return;
+    const message = `the cluster went back from revision ${reached} to ${result.revision}, so its data was replaced; read the keys again`;
+    this.fail(new QuorateError("CLUSTER_MISMATCH", message));
   }
 
   /** Called when a replica cannot be used for a while. If the replicas refuse this client or were replaced, all watches end. */

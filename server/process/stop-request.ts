@@ -7,7 +7,7 @@ import { closeSync, openSync } from "node:fs";
 import { isatty } from "node:tty";
 import type { DriverLogger } from "../ports/logger.ts";
 
-const EXIT_AT_ONCE = 1;
+export const EXIT_AT_ONCE = 1;
 const STREAMS = [0, 1, 2];
 
 /** Resolves with the first reason to stop. A second SIGTERM or SIGINT ends the process immediately. */
@@ -21,21 +21,24 @@ export function stopRequest(logger: DriverLogger): Promise<string> {
     };
     process.on("SIGTERM", () => ask("SIGTERM"));
     process.on("SIGINT", () => ask("SIGINT"));
-    const terminals = STREAMS.filter(isatty);
-    process.on("SIGHUP", () => {
-      const gone = terminals.filter((stream) => !isatty(stream));
-      if (gone.length === 0) goesOn(logger, "SIGHUP");
-      else {
-        gone.forEach(replaceByNothing);
-        resolve("SIGHUP");
-      }
-    });
+    const terminalClosed = terminalWatch();
+    process.on("SIGHUP", () => (terminalClosed() ? resolve("SIGHUP") : goesOn(logger, "SIGHUP")));
     for (const signal of ["SIGUSR1", "SIGUSR2"] as const) process.on(signal, () => goesOn(logger, signal));
     if (process.env.QUORATE_STOP_ON_STDIN_END === "1") {
       process.stdin.on("end", () => resolve("stdin")).on("error", () => resolve("stdin"));
       process.stdin.resume();
     }
   });
+}
+
+/** The returned function says whether a standard stream that is a terminal now has been closed. */
+export function terminalWatch(): () => boolean {
+  const terminals = STREAMS.filter(isatty);
+  return () => {
+    const gone = terminals.filter((stream) => !isatty(stream));
+    gone.forEach(replaceByNothing);
+    return gone.length > 0;
+  };
 }
 
 function goesOn(logger: DriverLogger, signal: string): void {

@@ -2,7 +2,7 @@
  * The programs under test, as users run them, and child processes that never outlive a test: each is ended by its own pid
  * when the test file's process ends, however that happens.
  */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -32,6 +32,11 @@ const running = new Set<ChildProcess>();
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
 });
+
+/** False also for a process that has ended, and that nobody has waited for. */
+export function isRunning(pid: number): boolean {
+  return /^\s*[^Z\s]/.test(spawnSync("ps", ["-o", "state=", "-p", String(pid)], { encoding: "latin1" }).stdout);
+}
 
 /** One child process with piped streams; what it says is kept. */
 export class Program {
@@ -85,6 +90,10 @@ export class Program {
   /** Writes `text` and ends the program's standard input. */
   input(text: string | Uint8Array): void {
     this.#child.stdin?.end(text);
+  }
+
+  type(text: string): void {
+    this.#child.stdin?.write(text);
   }
 
   signal(signal: NodeJS.Signals): void {

@@ -3,11 +3,9 @@
  * Its caller closes the connection.
  */
 import { utf8 as text } from "../../client/codecs.ts";
-import { Commands } from "../../client/commands.ts";
 import { Kv } from "../../client/kv.ts";
-import { Leases } from "../../client/leases.ts";
+import { partsOf } from "../../client/kv-parts.ts";
 import type { Clock } from "../../client/ports.ts";
-import { Scope } from "../../client/scope.ts";
 import type { ServiceProxy } from "../../client/service-proxy.ts";
 import type { Digest } from "../../protocol/bytes.ts";
 import { QuorateError } from "../../protocol/errors.ts";
@@ -31,9 +29,10 @@ type Invoke = (command: Uint8Array, options?: object) => Promise<Uint8Array>;
 
 export function reportedKv(kv: Kv<string>, reporting: Reporting): Kv<string> {
   const service = reported(kv.service, reporting);
-  const commands = new Commands(service, { clock: reporting.clock, orderedReads: false, consistency: "linearizable" });
   const random = (length: number) => Uint8Array.from({ length }, () => 256 * reporting.clock.random());
-  return new Kv({ commands, leases: new Leases(commands, random), scope: new Scope(text) });
+  return new Kv(
+    partsOf(service, text, { clock: reporting.clock, random, orderedReads: false, consistency: "linearizable" }),
+  );
 }
 
 function reported(service: ServiceProxy, { client, nowUs, observer }: Reporting): ServiceProxy {

@@ -16,8 +16,8 @@ export const SIMULATED_CLIENT_BUGS: readonly Mutation[] = [
       },
       {
         file: REQUESTS,
-        find: "  #flushScheduled = false;\n  #timer",
-        replace: "  #silent = true;\n  #reached = new Set();\n  #flushScheduled = false;\n  #timer",
+        find: "  #armedAt = 0;\n  #timer",
+        replace: "  #silent = true;\n  #reached = new Set();\n  #armedAt = 0;\n  #timer",
       },
       {
         file: REQUESTS,

@@ -3,6 +3,7 @@ import type { Mutation } from "./mutation.ts";
 
 const LEASES = "client/lease-group.ts";
 const LOCK = "client/lock.ts";
+const LOCKS = "client/locking/locks.ts";
 const TESTS = {
   history: ["test/unit/client/history.test.ts"],
   leases: ["test/unit/client/leases.test.ts"],
@@ -49,10 +50,9 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
     rule: "after the key before its own was deleted, a client looks again at all keys",
     changes: [
       {
-        file: LOCK,
-        find: "await waitUntilDeleted(commands, before.keyBytes, revision, either);",
-        replace:
-          "await waitUntilDeleted(commands, before.keyBytes, revision, either);\n      return { place, number: createRevision };",
+        file: LOCKS,
+        find: "BigInt(before.revision), signal);",
+        replace: "BigInt(before.revision), signal);\n      return own.revision;",
       },
     ],
     suite: "unit",
@@ -61,7 +61,7 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
   {
     name: "lock-key-left-behind",
     rule: "a client that gives up cancels the request that would write its key",
-    changes: [{ file: LOCK, find: "if (requestId) await", replace: "if (requestId && !requestId) await" }],
+    changes: [{ file: LOCKS, find: "if (requestId) await", replace: "if (requestId && !requestId) await" }],
     suite: "unit",
     tests: TESTS.lock,
   },

@@ -3,11 +3,13 @@ import { existsSync, readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type LockTask, runHolding } from "../../../cli/commands/lock.ts";
 import { readTxn } from "../../../cli/commands/txn.ts";
+import { interruptible } from "../../../cli/interrupt.ts";
 import type { BytesKv } from "../../../cli/session.ts";
 import { Lease } from "../../../client/leases.ts";
 import { Lock } from "../../../client/lock.ts";
 import { utf8 } from "../../../protocol/bytes.ts";
 import { QuorateError } from "../../../protocol/errors.ts";
+import { isRunning } from "../../integration/programs.ts";
 import { temporaryFolder, testIo } from "./streams.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;
@@ -15,31 +17,40 @@ beforeEach(() => {
   folder = temporaryFolder();
 });
 afterEach(() => {
-  vi.useRealTimers();
+  vi.restoreAllMocks();
   folder.remove();
 });
 
 const ABORTED = new QuorateError("ABORTED", "aborted by the caller's signal");
 
-/** A client that gets the lock when `free` resolves. `over` ends its lease. */
-function client(free: Promise<void> = Promise.resolve()) {
+/** A client that gets the lock when `free` resolves. `over` takes the lock away. */
+function client(free: Promise<void> | null = null) {
   const over = new AbortController();
   const released = vi.fn(async () => {});
-  const lease = new Lease({ id: "00000000075bcd15", seconds: 30, safeUntil: 0, over }, released);
-  const lock: BytesKv["lock"] = async (name, { signal } = {}) => {
+  const lease = new Lease(
+    { id: "00000000075bcd15", seconds: 30, safeUntil: performance.now() + 600_000, over },
+    released,
+  );
+  const key = utf8(`reports/${lease.id}-1`);
+  const held = new Lock({ key, lease, fencingNumber: 17n, signal: over.signal, release: released });
+  const lock: BytesKv["lock"] = async (_, { signal } = {}) => {
     await Promise.race([free, new Promise((_, reject) => signal?.addEventListener("abort", () => reject(ABORTED)))]);
-    const key = utf8(`${name}/${lease.id}-1`);
-    return new Lock({ key, lease, ownLease: false }, 17n, async () => {});
+    return held;
   };
-  return { over, released, kv: { lease: async () => lease, lock } };
+  const tryLock: BytesKv["tryLock"] = async () => (free ? null : held);
+  return { over, released, kv: { lock, tryLock } };
 }
 
 const never = new Promise<void>(() => {});
+const waitOf = (ms: number) => ({ wait: { ms, until: performance.now() + ms } });
 
 function run(script: string, { kv }: ReturnType<typeof client>, task: Partial<LockTask> = {}, terminal = false) {
   const io = testIo({ env: { ...process.env, OUT: folder.in("out") }, terminal });
   const words = ["sh", "-c", script];
-  return { io, ended: runHolding(kv, io, { name: "reports", words, globals: {}, ...task }) };
+  return {
+    io,
+    ended: interruptible((signals) => runHolding(kv, io, { name: "reports", words, globals: {}, signals, ...task })),
+  };
 }
 
 const written = (): string => (existsSync(folder.in("out")) ? readFileSync(folder.in("out"), "utf8") : "");
@@ -75,8 +86,8 @@ describe("the command", () => {
       terminal,
     );
     const refused = expect(ended).rejects.toMatchObject({
-      code: "LEASE_NOT_FOUND",
-      message: "the lock may be lost, so the command was ended: no renewal succeeded in time",
+      exitCode: 4,
+      message: "the lock may be lost, so the command was ended: no renewal succeeded in time [LEASE_NOT_FOUND]",
     });
     await until("begun");
     it.over.abort(new QuorateError("LEASE_NOT_FOUND", "no renewal succeeded in time"));
@@ -85,20 +96,32 @@ describe("the command", () => {
   });
 
   test("is ended by force if it goes on, together with what it started", async () => {
-    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     const it = client();
     const { ended } = run(
       `trap 'echo asked >>"$OUT"' TERM; sh -c 'trap "" TERM; echo $$ >"$OUT"; exec sleep 600' & while :; do sleep 0.01; done`,
       it,
     );
-    const refused = expect(ended).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
+    const refused = expect(ended).rejects.toMatchObject({ exitCode: 4 });
     await until("\n");
     const below = Number(written());
     it.over.abort(new QuorateError("LEASE_NOT_FOUND", "lost"));
     await until("asked");
-    await vi.advanceTimersByTimeAsync(5_000);
+    const now = performance.now.bind(performance);
+    vi.spyOn(performance, "now").mockImplementation(() => now() + 5_000);
     await refused;
-    await vi.waitFor(() => expect(() => process.kill(below, 0)).toThrow(/ESRCH/), { timeout: 20_000 });
+    expect(isRunning(below)).toBe(false);
+  });
+
+  test.each([
+    ["in the background", "sleep 60", true],
+    ["without its environment", "env -i sleep 60", false],
+    ["in a session of its own", "setsid sleep 60", false],
+  ])("leaves nothing running when the lock is released: a program %s", async (_, program, terminal) => {
+    const it = client();
+    it.released.mockImplementation(async () => expect(isRunning(Number(written()))).toBe(false));
+    const { io, ended } = run(`${program} & echo $! >"$OUT"; sleep 0.2`, it, {}, terminal);
+    expect([await ended, io.err()]).toEqual([0, ""]);
+    expect(it.released).toHaveBeenCalledOnce();
   });
 
   test("gets the signals of kv, which waits for it", async () => {
@@ -114,23 +137,28 @@ describe("the command", () => {
 });
 
 describe("waiting for the lock", () => {
-  test("Ctrl-C ends it, and gives up the place", async () => {
-    const it = client(never);
-    const before = process.listenerCount("SIGINT");
-    const { ended } = run('echo begun >"$OUT"', it);
-    await vi.waitFor(() => expect(process.listenerCount("SIGINT")).toBe(before + 1));
+  test("Ctrl-C ends it", async () => {
+    const { ended } = run('echo begun >"$OUT"', client(never));
     process.emit("SIGINT");
-    expect(await ended).toBe(130);
-    expect(it.released).toHaveBeenCalledOnce();
-    expect(written()).toBe("");
+    expect([await ended, written()]).toEqual([null, ""]);
   });
 
-  test("--wait limits it", async () => {
-    const it = client(never);
-    const { ended } = run('echo begun >"$OUT"', it, { waitMs: 1 });
-    await expect(ended).rejects.toMatchObject({ exitCode: 3, message: "another client still has the lock after 1 ms" });
-    expect(it.released).toHaveBeenCalledOnce();
+  test.each([
+    [0, "another client has the lock"],
+    [30, "another client still has the lock after 30 ms"],
+  ])("--wait %i limits it, but a free lock is taken", async (ms, message) => {
+    await expect(run('echo begun >"$OUT"', client(never), waitOf(ms)).ended).rejects.toMatchObject({
+      exitCode: 3,
+      message,
+    });
     expect(written()).toBe("");
+    expect(await run("exit 7", client(), waitOf(ms)).ended).toBe(7);
+  });
+
+  test("--wait does not blame another client for an outage", async () => {
+    const it = client(never);
+    it.kv.tryLock = () => Promise.reject(new QuorateError("QUORUM_UNAVAILABLE", "nobody is there"));
+    await expect(run("", it, waitOf(30)).ended).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
   });
 });
 

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Network } from "../../../cli/io.ts";
 import { systemClock } from "../../../client/clock.ts";
+import { Kv } from "../../../client/kv.ts";
 import { clusterFileText } from "../../../protocol/cluster.ts";
 import { keyFileText, newIdentity } from "../../../protocol/identity.ts";
 import { STORE_LEVEL } from "../../../protocol/levels.ts";
@@ -168,9 +169,10 @@ describe("at level 2", () => {
   test("a lease is kept until Ctrl-C, which ends the command with 0", async () => {
     const kv = commandsOn(2);
     const { out: id } = await kv(["lease", "grant", "3600", "-o", "raw"]);
-    const before = process.listenerCount("SIGINT");
+    const renewed = vi.spyOn(Kv.prototype, "renewLease");
     const kept = kv(["lease", "keep", id]);
-    await vi.waitFor(() => expect(process.listenerCount("SIGINT")).toBe(before + 1), { timeout: 20_000 });
+    await vi.waitFor(() => expect(renewed).toHaveResolved(), { timeout: 20_000 });
+    renewed.mockRestore();
     process.emit("SIGINT");
     expect(await kept).toEqual({ code: 0, out: `lease ${id} seconds 3600\n`, err: "" });
   });

@@ -3,7 +3,8 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { changeJson, changeLine, type ShownChange } from "../../../cli/change-text.ts";
-import { handleChanges, runFor, type Watcher } from "../../../cli/commands/watch.ts";
+import { handleChanges as handleUntil, runFor, type Watcher } from "../../../cli/commands/watch.ts";
+import { interruptible } from "../../../cli/interrupt.ts";
 import { utf8 } from "../../../protocol/bytes.ts";
 import { QuorateError } from "../../../protocol/errors.ts";
 import { temporaryFolder, testIo } from "./streams.ts";
@@ -23,6 +24,9 @@ const put = (key: string | Uint8Array, value: string | Uint8Array, revision = 15
   version: 3n,
 });
 const quiet = { io: testIo(), wanted: {} };
+/** As the command runs it. */
+const handleChanges = async (kv: Watcher, options: Omit<Parameters<typeof handleUntil>[1], "asked">) =>
+  (await interruptible(({ asked }) => handleUntil(kv, { ...options, asked }))) ?? 0;
 const deletion = (key: string): ShownChange => ({ type: "delete", keyBytes: utf8(key), revision: 16n });
 
 /** Tells these changes, and then nothing until it is aborted. */

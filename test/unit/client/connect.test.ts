@@ -2,12 +2,13 @@
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import net, { type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { WebSocket, WebSocketServer } from "ws";
 import { connect as connectBrowser } from "../../../client/browser.ts";
 import { systemClock } from "../../../client/clock.ts";
 import { connect, newIdentity } from "../../../client/connect.ts";
+import { readIdentityFile } from "../../../client/identity-file.ts";
 import { SessionNumbers } from "../../../client/session-numbers.ts";
 import { CLOSE_CODES } from "../../../protocol/client-frames.ts";
 import { type ClusterFile, clusterFileText } from "../../../protocol/cluster.ts";
@@ -159,12 +160,27 @@ describe("configuration", () => {
     await expect(connect({ cluster: path, identity: "/nonexistent" })).rejects.toMatchObject({
       code: "KEY_FILE_UNREADABLE",
     });
+    for (const wrong of [{ identity: dirname(path) }, { cluster: dirname(path) }]) {
+      await expect(connect({ cluster: path, ...wrong })).rejects.toThrow(/\(EISDIR\): it is a folder, not a file$/);
+    }
     await expect(connect({ cluster: file })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     const identity = newIdentity();
     await expect(connect({ cluster: file, identity, timeoutMs: 0 })).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
     });
   });
+});
+
+test("a runtime that hides the user id is no obstacle for a private key file, and is quoted for another", async () => {
+  const { file } = new FakeCluster({ clock: new FakeClock() });
+  const key = join(dirname(files(file, clientKey())), "client.key");
+  const hidden = vi.spyOn(process as { getuid(): number }, "getuid").mockImplementation(() => {
+    throw new Error("needs --allow-sys");
+  });
+  cleanups.push(() => hidden.mockRestore());
+  await readIdentityFile(key);
+  chmodSync(key, 0o640);
+  await expect(readIdentityFile(key)).rejects.toThrow(/needs --allow-sys$/);
 });
 
 describe("the handshake", () => {

@@ -34,7 +34,8 @@ test("below level 6 the holder of a lock learns that another client has taken th
   await answerOf(clock, other.revokeLease(lease.id));
   await answerOf(clock, other.service.invokeOrderedHashed(grantOf(lease.id)));
   await clock.advance(11_000);
-  expect(lock.signal.reason).toMatchObject({ message: expect.stringContaining("another client") });
+  expect(lock.signal.aborted).toBe(true);
+  expect(lease.signal.reason).toMatchObject({ message: expect.stringContaining("another client") });
 });
 
 test("a lease whose id another client chose is revoked by naming its owner", async () => {

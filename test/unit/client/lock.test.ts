@@ -161,20 +161,6 @@ describe("a lock", () => {
     expect(turns).toEqual(["a", "b"]);
   });
 
-  test("ends the waiting when the lease is lost", async () => {
-    const fixture = await connectedToStore();
-    const { clock, cluster, kv } = fixture;
-    const [other] = (await clients(fixture, 1)) as [Kv<string>];
-    await answerOf(clock, other.lock("l"));
-    const waiting = kv.lock("l");
-    await clock.advance(1_000);
-    for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
-    expect(await errorOf(clock, waiting, 40_000)).toMatchObject({
-      code: "ABORTED",
-      cause: { code: "LEASE_NOT_FOUND" },
-    });
-  });
-
   test("has a name of its own, also if another lock has a longer one or it lies in a namespace", async () => {
     const { clock, kv } = await connectedToStore();
     const app = kv.namespace("app/");

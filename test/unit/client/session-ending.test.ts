@@ -16,7 +16,11 @@ describe("what ends an ordered request", () => {
     cluster.replica(1).behaviour = behaviours.silent;
     const error = await errorOf(clock, kv.put("a", "2", { timeoutMs: 2_000 }), 2_100);
     expect(error).toBeInstanceOf(UnknownOutcomeError);
-    expect(error).toMatchObject({ code: "UNKNOWN_OUTCOME", outcome: "unknown" });
+    expect(error).toMatchObject({ code: "UNKNOWN_OUTCOME", outcome: "executed" });
+    // One replica alone may lie about the execution.
+    for (const replica of cluster.replicas.slice(1)) replica.behaviour = behaviours.silent;
+    cluster.replica(0).behaviour = null;
+    expect(await errorOf(clock, kv.put("a", "3", { timeoutMs: 100 }), 200)).toMatchObject({ outcome: "unknown" });
   });
 
   test("n = 6, f = 1: the quorum is 4, not 2f + 1", async () => {

@@ -113,21 +113,25 @@ describe("unknown outcomes", () => {
     expect(cluster.replica(0).received).toHaveLength(before);
   });
 
-  test("outcome() of a write that a quorum refused, and that was executed all the same", async () => {
+  test("a write that a quorum refused, and that was executed all the same, has its result", async () => {
     const { clock, cluster, kv } = await connected();
-    let full = true;
     // The leader has room on its disk: it takes the request, and all execute it.
     for (const id of [1, 2, 3]) {
       cluster.replica(id).behaviour = (honest, request) =>
-        full && request.kind === "ordered" ? behaviours.says("REFUSED", utf8("STORAGE_FULL"))() : honest;
+        request.kind === "ordered" ? behaviours.says("REFUSED", utf8("STORAGE_FULL"))() : honest;
     }
-    const error = await errorOf(clock, kv.put("a", "1"));
-    expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "STORAGE_FULL", outcome: "unknown" } });
-    const { requestId } = (error as QuorateError).detail as { requestId: RequestId };
-    full = false;
-    await answerOf(clock, kv.put("b", "1"));
-    expect(await answerOf(clock, kv.outcome(requestId))).toMatchObject({ type: "replied", status: "OK" });
-    expect((await answerOf(clock, kv.get("a")))?.value).toBe("1");
+    expect(await answerOf(clock, kv.put("a", "1"))).toMatchObject({ revision: 1n });
+  });
+
+  test("a refused write is known as not executed if the cluster can say so", async () => {
+    const { clock, cluster, kv } = await connected();
+    cluster.paused = true;
+    const write = kv.put("a", "1");
+    await clock.settle();
+    cluster.replicas.forEach((replica) => void cluster.advise(replica, "REFUSED"));
+    cluster.forgetWaiting();
+    cluster.resume();
+    expect(await errorOf(clock, write)).toMatchObject({ code: "REFUSED", detail: { outcome: "not-executed" } });
   });
 
   test("outcome() of a write that was refused and not executed: it never will be", async () => {
@@ -136,10 +140,10 @@ describe("unknown outcomes", () => {
     const write = kv.put("a", "1");
     await clock.settle();
     for (const replica of cluster.replicas) cluster.advise(replica, "REFUSED");
-    const { requestId } = ((await errorOf(clock, write)) as QuorateError).detail as { requestId: RequestId };
+    const { requestId } = ((await errorOf(clock, write, 1_100)) as QuorateError).detail as { requestId: RequestId };
     cluster.forgetWaiting();
     cluster.resume();
-    expect(await answerOf(clock, kv.outcome(requestId))).toEqual({ type: "cancelled" });
+    expect(await answerOf(clock, kv.outcome(requestId), 5_000)).toEqual({ type: "cancelled" });
   });
 
   test("outcome() that is refused can be asked again", async () => {

@@ -46,6 +46,24 @@ describe("a cluster that was replaced", () => {
     expect(await errorOf(clock, kv.watch({ fromRevision: 1n }).next())).toMatchObject(replaced);
   });
 
+  test("by older copies of its own disks ends a watch, which a mere restart does not", async () => {
+    const { clock, cluster, kv, store, watch, next } = await waiting();
+    for (const value of ["1", "2"]) store.write({ a: value });
+    await answerOf(clock, Promise.all([next, watch.next()]));
+    const blind = watch.next();
+    blind.catch(() => undefined);
+    kv.watch({ fromRevision: 5_000n })
+      .next()
+      .catch(() => undefined);
+    await clock.advance(100);
+    restart(cluster, [0, 1, 2, 3], {});
+    await expect(errorOf(clock, blind, 2_000)).rejects.toThrow("still pending");
+    store.revision = 1;
+    restart(cluster, [0, 1, 2, 3], {});
+    const older = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("from revision 2 to 1") };
+    expect(await errorOf(clock, blind, 2_000)).toMatchObject(older);
+  });
+
   test.each([OTHER, REFUSING])("cannot be feigned by one liar, not even beside a late replica", async (lie) => {
     const { clock, cluster, store, next } = await waiting();
     restart(cluster, [0], lie);

@@ -1,0 +1,33 @@
+/**
+ * The program that ends the COMMAND of `kv lock` if `kv` cannot: because it was killed, or is stopped until the lock may be lost. Its
+ * standard input has a line of JSON for each `Order`, and ends when `kv` does.
+ */
+import { createInterface } from "node:readline";
+import { endTree, type Tree } from "./process-tree.ts";
+
+export interface Order {
+  readonly tree: Tree;
+  /** The tree is ended unless another order comes within this time. */
+  readonly withinMs: number;
+}
+
+let newest: Tree | null = null;
+let timer: NodeJS.Timeout | undefined;
+let ending = false;
+
+function end(): void {
+  if (ending) return;
+  ending = true;
+  void Promise.resolve(newest && endTree(newest)).then(() => process.exit());
+}
+
+// Whoever ends all processes of a service politely must not end this one before its work is done.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1"] as const) process.on(signal, () => undefined);
+createInterface({ input: process.stdin })
+  .on("line", (line) => {
+    const { tree, withinMs } = JSON.parse(line) as Order;
+    newest = tree;
+    clearTimeout(timer);
+    timer = setTimeout(end, withinMs);
+  })
+  .on("close", end);

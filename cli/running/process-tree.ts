@@ -1,0 +1,116 @@
+/**
+ * Finds and ends a COMMAND with all processes that it has started (docs/command-line.md, "Locks"). These are its descendants, the members
+ * of its process group if it has its own, and on Linux all processes that have inherited its mark in their environment.
+ */
+import { spawnSync } from "node:child_process";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
+
+/** After SIGTERM the processes get this much time to end by themselves. */
+export const GRACE_MS = 5_000;
+const LOOK_MS = 100;
+const KILLS_MAX = 10;
+
+export interface Tree {
+  /** Null once COMMAND has ended, because its id may then be given to another process. */
+  readonly root: number | null;
+  /** The id of the process group, if COMMAND has its own. */
+  readonly group: number | null;
+  /** The name of a variable that only COMMAND has got. */
+  readonly mark: string;
+}
+
+interface Listed {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  /** When the process began, in ticks since the start of the system. 0 if the system does not say. */
+  readonly begun: number;
+}
+
+/** Sends SIGTERM, and SIGKILL after `GRACE_MS`. Returns the ids of processes that still run, for example because another user owns them. */
+export async function endTree(tree: Tree): Promise<readonly number[]> {
+  const find = finder(tree);
+  let left = find();
+  // A stopped process handles SIGTERM only when it continues.
+  for (const signal of ["SIGTERM", "SIGCONT"] as const) send(left, signal);
+  for (const endsAt = performance.now() + GRACE_MS; left.length > 0 && performance.now() < endsAt; left = find()) {
+    await pause(LOOK_MS);
+  }
+  for (let kills = 0; left.length > 0 && kills < KILLS_MAX; kills++, left = find()) {
+    send(left, "SIGKILL");
+    await pause(LOOK_MS);
+  }
+  return left;
+}
+
+export function killTree(tree: Tree): void {
+  send(finder(tree)(), "SIGKILL");
+}
+
+export function send(pids: readonly number[], signal: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, signal);
+    } catch {
+      // It has ended, or belongs to another user.
+    }
+  }
+}
+
+/** The returned function lists the processes of the tree. It remembers them, because a process loses its parent when that ends. */
+function finder({ root, group, mark }: Tree): () => number[] {
+  let known: ReadonlyMap<number, number> | null = null;
+  return () => {
+    const all = listed(root);
+    const ownBegun = all.find(({ pid }) => pid === process.pid)?.begun ?? 0;
+    const others = all.filter(({ pid }) => pid !== process.pid);
+    const belongs = (each: Listed): boolean =>
+      (known ? known.get(each.pid) === each.begun : each.pid === root) ||
+      each.group === group ||
+      (each.begun >= ownBegun && textOf(`/proc/${each.pid}/environ`).includes(`${mark}=`));
+    const found = new Map(others.filter(belongs).map(({ pid, begun }) => [pid, begun]));
+    for (const parent of found.keys())
+      for (const each of others) if (each.parent === parent) found.set(each.pid, each.begun);
+    known = found;
+    return [...found.keys()];
+  };
+}
+
+/** Lists all processes, except those that have ended. On a system without /proc and ps, only `root` can be listed. */
+function listed(root: number | null): Listed[] {
+  if (existsSync("/proc/self/stat")) {
+    return readdirSync("/proc").flatMap((name) => {
+      const stat = /^\d+$/.test(name) ? textOf(`/proc/${name}/stat`) : "";
+      const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+      return stat === "" ? [] : listedIn([name, ...fields.slice(0, 3), fields[19] ?? "0"]);
+    });
+  }
+  const { status, stdout } = spawnSync("ps", ["-A", "-o", "pid=", "-o", "state=", "-o", "ppid=", "-o", "pgid="], {
+    encoding: "latin1",
+  });
+  if (status === 0)
+    return stdout
+      .trim()
+      .split("\n")
+      .flatMap((line) => listedIn(line.trim().split(/\s+/)));
+  try {
+    return root !== null && process.kill(root, 0) ? [{ pid: root, parent: 0, group: 0, begun: 0 }] : [];
+  } catch {
+    return [];
+  }
+}
+
+function listedIn([pid, state = "", parent, group, begun = "0"]: readonly string[]): Listed[] {
+  return /^[ZX]/.test(state)
+    ? []
+    : [{ pid: Number(pid), parent: Number(parent), group: Number(group), begun: Number(begun) }];
+}
+
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, "latin1");
+  } catch {
+    return "";
+  }
+}

@@ -1,0 +1,289 @@
+/**
+ * Waits for locks and holds them, for one connection (docs/store.md, "Locks and elections").
+ *
+ * Invariants: 1. A caller gets the lock only after a read has shown its key, and no key before it. 2. The key of a caller that does not wait
+ * any more is deleted, as soon as the cluster can be reached.
+ */
+import { concat, fromHex, hex, latin1, utf8 } from "../../protocol/bytes.ts";
+import { QuorateError } from "../../protocol/errors.ts";
+import { KEY_BYTES_MAX } from "../../protocol/limits.ts";
+import { aborted, onAbort } from "../cancelling.ts";
+import type { Commands } from "../commands.ts";
+import { ConflictError, type RequestId } from "../errors.ts";
+import type { Lease, Leases } from "../leases.ts";
+import type { Holding, LockOptions } from "../lock.ts";
+import { pause } from "../pause.ts";
+import { guarded } from "../quorum-news.ts";
+import { deletedOf, readResult, writtenOf } from "../results.ts";
+import { waitUntilDeleted } from "../wait-until-deleted.ts";
+import { Queue, readQueue } from "./queue.ts";
+
+/** The duration of the lease of a lock, if the caller gives no lease. If the holder crashes, other clients wait this long for the lock. */
+const LOCK_SECONDS = 30;
+/** A lock that is released within this time needs no watch. */
+const UNWATCHED_MS = 200;
+/** How long `close` waits until the keys of waiters are deleted. */
+const CLOSE_MS_MAX = 3_000;
+/** Right after an outage, a lease may be about to count as lost. A lock is not given out with less time than this. */
+const TRUSTED_MS_MIN = 5_000;
+const FOR_EVER = Number.POSITIVE_INFINITY;
+
+export interface Wish extends LockOptions {
+  /** The complete name of the lock in the store, with its slash. */
+  readonly prefix: Uint8Array;
+  readonly value: Uint8Array;
+  /** False for a caller that gives up if somebody is ahead. Its calls have the usual time-out. */
+  readonly waits: boolean;
+}
+
+/** A caller's place in the queue. */
+interface Place {
+  readonly key: Uint8Array;
+  lease: Lease;
+  /** True if the lease was created for this place and is used for nothing else. */
+  readonly ownLease: boolean;
+  /** 0 until the key is known to exist. */
+  createRevision: number;
+  /** A request that could still write the key. */
+  requestId?: RequestId | undefined;
+}
+
+/** How often each lease was used to wait for a lock. The number is part of the key, so that one lease can wait for a lock several times. */
+const placesOf = new WeakMap<Lease, number>();
+
+export class Locks {
+  readonly #commands: Commands;
+  readonly #leases: Leases;
+  readonly #queues = new Map<string, { readonly queue: Queue; users: number }>();
+  readonly #closing = new AbortController();
+  /** The waits, and the deletions of keys that nobody waits for. */
+  readonly #unfinished = new Set<Promise<unknown>>();
+
+  constructor(commands: Commands, leases: Leases) {
+    this.#commands = commands;
+    this.#leases = leases;
+  }
+
+  /** Returns null if the caller does not wait and somebody is ahead. @throws the errors of `Kv.lock` */
+  async take(wish: Wish): Promise<Holding | null> {
+    const stop = new AbortController();
+    const ends = [
+      onAbort(this.#closing.signal, () => stop.abort(new QuorateError("CLOSED", "the connection was closed"))),
+      onAbort(wish.signal, () => stop.abort(aborted(wish.signal))),
+      this.#commands.service.onQuorum(guarded(wish.onQuorum, (error) => stop.abort(error))),
+    ];
+    try {
+      return await this.#track(this.#take(wish, stop.signal));
+    } catch (error) {
+      throw stop.signal.aborted ? stop.signal.reason : error;
+    } finally {
+      for (const end of ends) end();
+    }
+  }
+
+  /** Ends all waits. Returns null if there is nothing to wait for, and otherwise resolves when their keys are deleted. */
+  close(): Promise<void> | null {
+    this.#closing.abort();
+    const { service, clock } = this.#commands;
+    const connected = service.replicas().filter((replica) => replica.connected).length;
+    if (this.#unfinished.size === 0 || connected < service.view.quorum) return null;
+    const done = new AbortController();
+    void (async () => {
+      while (this.#unfinished.size > 0) await Promise.allSettled(this.#unfinished);
+      done.abort();
+    })();
+    return pause(clock, CLOSE_MS_MAX, done.signal);
+  }
+
+  #track<T>(work: Promise<T>): Promise<T> {
+    const forget = (): void => void this.#unfinished.delete(work);
+    this.#unfinished.add(work);
+    work.then(forget, forget);
+    return work;
+  }
+
+  async #take(wish: Wish, stop: AbortSignal): Promise<Holding | null> {
+    const { prefix, waits } = wish;
+    // Otherwise the key of one client that only tries could make the lock seem taken to another.
+    const read = { signal: stop, consistency: "linearizable" } as const;
+    if (!waits && (await readQueue(this.#commands, prefix, read)).length > 0) return null;
+    for (;;) {
+      const place = await this.#newPlace(wish, stop);
+      const { queue, leave } = this.#join(place, prefix);
+      const turn = await this.#outlast(place, queue, wish, stop).catch((error: unknown) => {
+        leave();
+        this.#leaveLater(place);
+        throw error;
+      });
+      if (typeof turn === "number") return this.#hold(place, turn, leave);
+      leave();
+      if (turn === "taken") {
+        await this.#release(place).catch(() => undefined);
+        return null;
+      }
+    }
+  }
+
+  async #newPlace({ prefix, lease: given, waits }: Wish, signal: AbortSignal): Promise<Place> {
+    const count = given ? (placesOf.get(given) ?? 0) + 1 : 1;
+    const room = KEY_BYTES_MAX - `/0123456789abcdef-${count}`.length;
+    if (prefix.length - 1 > room) {
+      throw new QuorateError(
+        "KEY_TOO_LARGE",
+        `the name of the lock has ${prefix.length - 1} bytes; at most ${room} are possible`,
+      );
+    }
+    const lease = given ?? (await this.#grant({ signal, timeoutMs: waits ? FOR_EVER : undefined }));
+    placesOf.set(lease, count);
+    return { key: concat([prefix, utf8(`${lease.id}-${count}`)]), lease, ownLease: !given, createRevision: 0 };
+  }
+
+  async #grant(call: { signal: AbortSignal; timeoutMs: number | undefined }): Promise<Lease> {
+    for (;;) {
+      try {
+        return await this.#leases.grant(LOCK_SECONDS, call);
+      } catch (error) {
+        const requestId = requestIdOf(error);
+        if (requestId) void this.#track(this.#giveBack(requestId));
+        if (call.timeoutMs !== FOR_EVER || !isLostAnswer(error)) throw error;
+      }
+    }
+  }
+
+  /** Ends the lease that this request has granted, if it has. */
+  async #giveBack(requestId: RequestId): Promise<void> {
+    const outcome = await this.#commands.service.outcome(requestId, { timeoutMs: FOR_EVER });
+    const result = outcome.type === "replied" ? readResult(outcome.bytes) : null;
+    if (result?.type === "leaseGranted") await this.#leases.revoke(hex(result.id), { timeoutMs: FOR_EVER });
+  }
+
+  #join(place: Place, prefix: Uint8Array): { queue: Queue; leave: () => void } {
+    const name = latin1(prefix);
+    const shared = this.#queues.get(name) ?? { queue: new Queue(this.#commands, prefix), users: 0 };
+    this.#queues.set(name, shared);
+    shared.users++;
+    let left = false;
+    const leave = (): void => {
+      if (left) return;
+      left = true;
+      shared.queue.leave(place.createRevision);
+      if (--shared.users === 0) this.#queues.delete(name);
+    };
+    return { queue: shared.queue, leave };
+  }
+
+  /**
+   * Like `#turn`, but also waits through an outage in which the lease could not be renewed. The cluster's clock stands still while the
+   * cluster does, so the lease and the place often still exist afterwards. Returns "expired" if they do not.
+   */
+  async #outlast(place: Place, queue: Queue, wish: Wish, stop: AbortSignal): Promise<number | "taken" | "expired"> {
+    for (;;) {
+      const { signal: lost } = place.lease;
+      const either = new AbortController();
+      const ends = [stop, lost].map((signal) => onAbort(signal, () => either.abort()));
+      try {
+        const turn = await this.#turn(place, queue, wish, either.signal);
+        either.signal.throwIfAborted();
+        const leftMs = place.lease.safeUntil - this.#commands.clock.monotonicMs();
+        if (!place.ownLease || !wish.waits || leftMs > TRUSTED_MS_MIN) return turn;
+        this.#leases.abandon(place.lease, new QuorateError("LEASE_NOT_FOUND", "the lease must be renewed first"));
+      } catch (error) {
+        if (stop.aborted || !lost.aborted) throw error;
+        if (!place.ownLease || !wish.waits || !(lost.reason as QuorateError).detail.unrenewed) throw lost.reason;
+      } finally {
+        for (const end of ends) end();
+      }
+      const lease = await this.#leases.resume(place.lease, stop);
+      if (lease === null) return "expired";
+      place.lease = lease;
+    }
+  }
+
+  /** Returns a revision at which the caller had the lock. */
+  async #turn(place: Place, queue: Queue, { value, waits }: Wish, signal: AbortSignal): Promise<number | "taken"> {
+    const call = { signal, timeoutMs: waits ? FOR_EVER : undefined, consistency: "linearizable" } as const;
+    const put = () => ({ type: "set", key: place.key, value, lease: fromHex(place.lease.id), ifRevision: 0 }) as const;
+    while (place.createRevision === 0) {
+      try {
+        place.createRevision = Number((await this.#commands.write(call, put, writtenOf)).createRevision);
+      } catch (error) {
+        place.requestId = requestIdOf(error);
+        // An earlier attempt has written the key.
+        if (error instanceof ConflictError) place.createRevision = Number(error.revision);
+        else if (!waits || !isLostAnswer(error)) throw error;
+      }
+    }
+    if (waits) await queue.first(place.createRevision, signal);
+    for (;;) {
+      const { own, before } = await queue.around(place.createRevision, call);
+      if (before === undefined) return own.revision;
+      if (!waits) return "taken";
+      await waitUntilDeleted(this.#commands, before.key, BigInt(before.revision), signal);
+    }
+  }
+
+  #hold(place: Place, revision: number, leave: () => void): Holding {
+    const { key, lease, ownLease, createRevision } = place;
+    const lost = new AbortController();
+    const over = new AbortController();
+    const lose = (reason: unknown): void => {
+      over.abort();
+      leave();
+      lost.abort(reason);
+    };
+    const forget = onAbort(lease.signal, () => lose(lease.signal.reason));
+    const watched = async (): Promise<void> => {
+      await pause(this.#commands.clock, UNWATCHED_MS, over.signal);
+      if (over.signal.aborted) return;
+      await waitUntilDeleted(this.#commands, key, BigInt(revision), over.signal);
+      throw new QuorateError(
+        "LEASE_NOT_FOUND",
+        "the lock was taken away: its key was deleted, or its lease was revoked",
+      );
+    };
+    watched().catch((error: unknown) => {
+      if (over.signal.aborted) return;
+      forget();
+      lose(error);
+      if (ownLease) this.#leases.abandon(lease, error as QuorateError);
+    });
+    const release = async (): Promise<void> => {
+      over.abort();
+      forget();
+      const released = this.#release(place).finally(leave);
+      if (ownLease) lost.abort(lease.signal.reason);
+      await released;
+    };
+    return { key, lease, fencingNumber: BigInt(createRevision), signal: lost.signal, release };
+  }
+
+  /** @throws QuorateError if the key could not be deleted; the client then continues to try */
+  async #release(place: Place): Promise<void> {
+    if (!place.ownLease && place.lease.signal.aborted) return this.#leaveLater(place);
+    try {
+      await this.#leave(place, undefined);
+    } catch (error) {
+      this.#leaveLater(place);
+      throw error;
+    }
+  }
+
+  /** Tries without a time-out. Otherwise the key could stay as long as the program renews the lease, and all other clients would wait. */
+  #leaveLater(place: Place): void {
+    void this.#track(this.#leave(place, FOR_EVER));
+  }
+
+  async #leave({ key, lease, ownLease, requestId }: Place, timeoutMs: number | undefined): Promise<void> {
+    if (ownLease) return await this.#leases.release(lease, { timeoutMs });
+    if (requestId) await this.#commands.service.outcome(requestId, { timeoutMs });
+    await this.#commands.write({ timeoutMs }, () => ({ type: "delete", key, ifRevision: null }) as const, deletedOf);
+  }
+}
+
+function requestIdOf(error: unknown): RequestId | undefined {
+  return error instanceof QuorateError ? (error.detail.requestId as RequestId | undefined) : undefined;
+}
+
+function isLostAnswer(error: unknown): boolean {
+  return error instanceof QuorateError && error.code === "UNKNOWN_OUTCOME";
+}

@@ -1,0 +1,121 @@
+/**
+ * The queue of a lock, as one connection sees it (docs/store.md, "Locks and elections"). Of this connection's callers, only the first one
+ * looks at the store. So thousands of them cost no more reads and watches than one.
+ *
+ * Nobody gets into the queue before a key that exists. So one read shows everybody who can ever be ahead of the keys in it.
+ */
+import { hex, latin1, prefixEndBytes } from "../../protocol/bytes.ts";
+import { QuorateError } from "../../protocol/errors.ts";
+import { RANGE_ENTRIES_MAX } from "../../protocol/limits.ts";
+import type { StoreEntry, StoreResultOf } from "../../protocol/store-commands.ts";
+import { aborted, onAbort } from "../cancelling.ts";
+import { bytes } from "../codecs.ts";
+import type { Commands } from "../commands.ts";
+import { entryAtOf, getAtCommand } from "../history.ts";
+import type { ReadOptions } from "../kv-types.ts";
+import { refusal } from "../results.ts";
+import { Scope } from "../scope.ts";
+
+const WHOLE_PAGE = { limit: RANGE_ENTRIES_MAX, reverse: false, keysOnly: true } as const;
+/** This scope adds no prefix to keys. It is for complete keys in the store. */
+export const WHOLE = new Scope(bytes);
+/** So many keys are read one by one rather than with the whole queue. */
+const FEW = 32;
+
+/** A key in the queue, which existed at `revision`. */
+export interface Queued {
+  readonly key: Uint8Array;
+  readonly createRevision: number;
+  readonly revision: number;
+}
+
+export class Queue {
+  readonly #commands: Commands;
+  readonly #prefix: Uint8Array;
+  /** The createRevisions of the keys of this connection's callers, with the function that wakes a caller who is not the first. */
+  readonly #own = new Map<number, (() => void) | null>();
+  #known: readonly Queued[] = [];
+
+  constructor(commands: Commands, prefix: Uint8Array) {
+    this.#commands = commands;
+    this.#prefix = prefix;
+  }
+
+  /** Resolves when no caller of this connection is ahead of this key. It counts as one of them until `leave`. @throws QuorateError ABORTED */
+  async first(createRevision: number, signal: AbortSignal): Promise<void> {
+    let forget = (): void => undefined;
+    await new Promise<void>((resolve, reject) => {
+      this.#own.set(createRevision, resolve);
+      forget = onAbort(signal, () => reject(aborted(signal)));
+      for (const other of this.#own.keys()) if (other < createRevision) return;
+      resolve();
+    }).finally(() => forget());
+  }
+
+  leave(createRevision: number): void {
+    if (!this.#own.delete(createRevision)) return;
+    let first = Number.POSITIVE_INFINITY;
+    for (const other of this.#own.keys()) first = Math.min(first, other);
+    this.#own.get(first)?.();
+  }
+
+  /**
+   * Returns the key with this createRevision, and the key before it if there is one.
+   * @throws QuorateError LEASE_NOT_FOUND
+   */
+  async around(createRevision: number, options: ReadOptions): Promise<{ own: Queued; before: Queued | undefined }> {
+    const end = this.#known.findIndex((each) => each.createRevision === createRevision) + 1;
+    let left: readonly Queued[];
+    if (end > 0 && end <= FEW) {
+      const asked = this.#known.slice(0, end);
+      const read = await Promise.all(asked.map((each) => this.#again(each, options)));
+      this.#known = this.#known.filter((each) => read[asked.indexOf(each)] !== null);
+      left = read.filter((each) => each !== null);
+    } else {
+      left = await readQueue(this.#commands, this.#prefix, options);
+      this.#known = left;
+    }
+    const at = left.findIndex((each) => each.createRevision === createRevision);
+    const own = left[at];
+    if (own) return { own, before: left[at - 1] };
+    throw new QuorateError("LEASE_NOT_FOUND", "the key with which this client waited was deleted, or its lease ended");
+  }
+
+  async #again({ key, createRevision }: Queued, options: ReadOptions): Promise<Queued | null> {
+    const { entry, revision } = await this.#commands.read(options, () => getAtCommand(WHOLE, key, 0), entryAtOf);
+    return entry?.createRevision === createRevision ? { key, createRevision, revision } : null;
+  }
+}
+
+/** Reads the keys of all clients that want a lock at one revision, in the order in which the clients get the lock. */
+export async function readQueue(commands: Commands, prefix: Uint8Array, options: ReadOptions): Promise<Queued[]> {
+  const all: Queued[] = [];
+  const to = prefixEndBytes(prefix);
+  let revision = 0;
+  for (let next: Uint8Array | null = prefix; next !== null; ) {
+    const page: StoreResultOf<"pageAt"> = await commands.read(
+      options,
+      () => ({ type: "rangeAt", from: next ?? prefix, to, revision, ...WHOLE_PAGE }) as const,
+      (result) => {
+        if (result.type !== "pageAt") throw refusal(result);
+        return result;
+      },
+    );
+    ({ revision, next } = page);
+    for (const entry of page.entries) {
+      if (isPlace(entry, prefix)) all.push({ key: entry.key, createRevision: entry.createRevision, revision });
+    }
+  }
+  return all.sort((a, b) => a.createRevision - b.createRevision);
+}
+
+/**
+ * Returns true if this key belongs to a client that wants the lock. After `name/`, such a key has the id of its own lease. The SDK adds `-`
+ * and a number. etcd's libraries write the id as a signed number without leading zeros. Other keys below `name/` do not count.
+ */
+function isPlace({ key, lease }: StoreEntry, prefix: Uint8Array): boolean {
+  if (lease.length === 0) return false;
+  const id = hex(lease);
+  const rest = latin1(key.subarray(prefix.length));
+  return rest.startsWith(`${id}-`) || rest === BigInt.asIntN(64, BigInt(`0x${id}`)).toString(16);
+}
