@@ -68,6 +68,8 @@ export function browserTransport({ secure = false, url: urlOf }: Addresses = {})
       socket.addEventListener("message", ({ data }) => {
         if (!closed && data instanceof ArrayBuffer) events.onFrame(new Uint8Array(data));
       });
+      // "close" follows. Without a listener, a WebSocket of the package ws would throw.
+      socket.addEventListener("error", () => undefined);
       socket.addEventListener("close", ({ code = 0, reason = "" }) => {
         report(code, reason);
       });
