@@ -72,8 +72,8 @@ export function parseRecordLine(line: Uint8Array): KeyValue {
   // If an object has the same name twice, JSON.parse would silently use the last value.
   const { repeated } = jsonFaults(text);
   if (repeated !== null) throw new LineError(`${JSON.stringify(repeated)} is given twice; write it once`);
-  const { lease = null } = fields;
-  if (lease !== null && typeof lease !== "string") throw new LineError("lease is not a string");
+  // Lines that were made from the JSON of etcd may have a number here, with 0 for no lease.
+  const lease = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
   return checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
 }
 

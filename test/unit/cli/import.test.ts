@@ -44,7 +44,7 @@ test.for(["export", "range -o json", "get leased -o json"])(
     await from.kv(`put leased 1 --lease ${id}`);
     const { out } = await from.kv(line);
     expect(JSON.parse(out)).toMatchObject({ key: "leased", lease: id });
-    expect(await to.kv("import - -o json", `${out}{"key":"plain","value":"2"}`)).toMatchObject({
+    expect(await to.kv("import - -o json", `${out}{"key":"plain","value":"2","lease":0}`)).toMatchObject({
       code: 0,
       out: expect.stringMatching(/"imported":1,.*"leftOut":1/),
       err: expect.stringMatching(/left out 1 key \(leased\) with a lease; --leased-keys permanent/),
