@@ -5,16 +5,24 @@ import type { Consistency } from "../../client/kv-types.ts";
 import { deletedOf } from "../../client/results.ts";
 import type { DeletedRange } from "../../client/store-types.ts";
 import { bytesField } from "../../protocol/bytes.ts";
-import { entriesWithLeases, type ShownEntry } from "../entries-with-leases.ts";
 import { bytesArgument, bytesOption } from "../exact-arguments.ts";
 import { EXIT, type ExitCode, usageError } from "../exit.ts";
 import { type Format, type Globals, globalsOf, helpTail } from "../globals.ts";
 import { type Io, writeOut } from "../io.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelete } from "../keys.ts";
 import { parseRevision } from "../numbers.ts";
-import { type BytesKv, withKv } from "../session.ts";
+import { withKv } from "../session.ts";
 import { settledWrite } from "../settled-write.ts";
 import { printable, tableText } from "../text.ts";
+
+/** An entry that commands can print. `value` is null when only keys were requested. */
+export interface ShownEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | null;
+  readonly createRevision: bigint;
+  readonly modRevision: bigint;
+  readonly version: number | bigint;
+}
 
 /** Returns one entry as JSON, without a newline. Programs read this JSON, so its fields must not change. */
 export function entryJson(entry: ShownEntry): string {
@@ -24,7 +32,6 @@ export function entryJson(entry: ShownEntry): string {
     createRevision: String(entry.createRevision),
     modRevision: String(entry.modRevision),
     version: Number(entry.version),
-    lease: entry.lease,
   });
 }
 
@@ -67,7 +74,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
           "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. A terminal shows control\n" +
           "characters as \\x1b and so on; a file or a pipe gets them unchanged.",
         json:
-          '{"key","value","createRevision":"12","modRevision":"15","version":3} and "lease" if the key has one, or null when the key does not exist; ' +
+          '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
           "keyBase64 and valueBase64 for bytes that are not UTF-8",
         examples: [
           "kv get greeting",
@@ -81,18 +88,8 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);
       const { consistency, revision } = options;
-      const read = async (kv: BytesKv) => {
-        if (globals.output !== "json") return await kv.get(keyBytes, { revision });
-        const { value: first } = await entriesWithLeases(kv, {
-          prefix: keyBytes,
-          limit: 1,
-          revision,
-          consistency,
-        }).next();
-        return first?.key.length === keyBytes.length ? first : null;
-      };
-      const entry = await withKv(globals, io, read, { consistency });
-      if (entry?.value) return await writeEntry(io, globals.output, { ...entry, key: keyBytes, value: entry.value });
+      const entry = await withKv(globals, io, (kv) => kv.get(keyBytes, { revision }), { consistency });
+      if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes });
       if (globals.output === "json") await writeOut(io, "null\n");
       io.stderr.write(`kv: not found: ${printable(keyBytes)}\n`);
       end(EXIT.NOT_FOUND);

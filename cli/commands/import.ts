@@ -4,8 +4,7 @@ import { createReadStream, statSync } from "node:fs";
 import { Command, Option } from "commander";
 import type { Consistency } from "../../client/kv-types.ts";
 import { systemCause } from "../../files/system-cause.ts";
-import { EMPTY } from "../../protocol/bytes.ts";
-import { entriesWithLeases, type ShownEntry } from "../entries-with-leases.ts";
+import { entriesWithLeases } from "../entries-with-leases.ts";
 import { below } from "../etcd/key-range.ts";
 import { loadEtcd } from "../etcd/load.ts";
 import { argumentBytes, bytesOption } from "../exact-arguments.ts";
@@ -151,10 +150,6 @@ export function importText(format: Format, result: Imported & { elapsedMs: numbe
   return `imported ${imported} records in ${seconds} s (${recordsPerSecond} records/s)\n${compared}`;
 }
 
-function entryLine({ key, value, lease }: ShownEntry): string {
-  return recordLine({ key, value: value ?? EMPTY, lease });
-}
-
 export function exportCommand(io: Io): Command {
   return new Command("export")
     .description("print every record as a JSON line, in the order of the keys' bytes")
@@ -173,7 +168,7 @@ export function exportCommand(io: Io): Command {
     .action(async ({ consistency }: { consistency: Consistency }, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
-      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, { consistency }), entryLine), {
+      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, { consistency }), recordLine), {
         consistency,
       });
     });

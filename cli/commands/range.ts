@@ -4,7 +4,6 @@
  */
 import { Command, Option } from "commander";
 import type { Consistency } from "../../client/kv-types.ts";
-import { entriesWithLeases, type ShownEntry } from "../entries-with-leases.ts";
 import { bytesOption } from "../exact-arguments.ts";
 import { usageError } from "../exit.ts";
 import { globalsOf, helpTail, requireFormat } from "../globals.ts";
@@ -13,7 +12,7 @@ import { type ArgumentForm, argumentIn, base64Option } from "../keys.ts";
 import { integerIn } from "../numbers.ts";
 import { type BytesKv, withKv } from "../session.ts";
 import { printable } from "../text.ts";
-import { consistencyOption, entryJson, entryTable, revisionOption } from "./get.ts";
+import { consistencyOption, entryJson, entryTable, revisionOption, type ShownEntry } from "./get.ts";
 
 export interface RangeBounds extends ArgumentForm {
   readonly prefix?: string;
@@ -70,7 +69,7 @@ export function rangeCommand(io: Io): Command {
           "(kv status shows the level), the list may contain only some of the writes that happen meanwhile. -o simple prints key, tab and\n" +
           "value, with control characters escaped.",
         json:
-          'a line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3} and "lease" if the key has one; ' +
+          'a line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
           "keyBase64 and valueBase64 for bytes that are not UTF-8",
         examples: [
           "kv range --prefix user/",
@@ -84,14 +83,32 @@ export function rangeCommand(io: Io): Command {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json", "table"]);
       const range = rangeOf(options);
-      const { limit, reverse, keysOnly, consistency, revision } = options;
+      const { consistency } = options;
       const list = async (kv: BytesKv): Promise<void> => {
-        const entries = entriesWithLeases(kv, { ...range, limit, reverse, keysOnly, consistency, revision });
+        const entries = scan(kv, range, options);
         if (format === "table") await writeTable(io, entries);
         else await writeLines(io, entries, format === "json" ? entryJson : simpleLine);
       };
       await withKv(globals, io, list, { consistency });
     });
+}
+
+async function* scan(
+  kv: BytesKv,
+  range: ReturnType<typeof rangeOf>,
+  options: RangeOptions,
+): AsyncGenerator<ShownEntry> {
+  const { limit, reverse, keysOnly, consistency, revision } = options;
+  const how = {
+    consistency,
+    revision,
+    ...(limit === undefined ? {} : { limit }),
+    ...(reverse ? { reverse } : {}),
+    ...(keysOnly ? { keysOnly } : {}),
+  };
+  for await (const entry of kv.range({ ...range, ...how })) {
+    yield { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
+  }
 }
 
 /**

@@ -79,7 +79,7 @@ export async function readerOf({ stream, bytesTotal }: ImportFile): Promise<Read
   const text = fileText(begin);
   if (/^\s*\[\s*[{\]]/.test(text)) return (events) => consulRecords(file, events);
   if (/^\s*\{\s*"(header|kvs|count)"/.test(text)) return (events) => etcdRecords(file, events);
-  return () => lineRecords(file);
+  return (events) => lineRecords(file, events);
 }
 
 const shareOf = ({ bytesTotal }: ImportFile, bytesRead: number): number | null =>
@@ -89,13 +89,20 @@ function placed(error: unknown, place: string): unknown {
   return error instanceof LineError ? new LineError(`${place}: ${error.message}`) : error;
 }
 
-async function* lineRecords(file: ImportFile): AsyncGenerator<RecordGroup> {
+async function* lineRecords(file: ImportFile, { note }: FileEvents): AsyncGenerator<RecordGroup> {
   let number = 0;
+  let isListing: boolean | null = null;
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
       yield* groupOf(lines, shareOf(file, bytesRead), (line) => {
         number++;
-        return isBlank(line) ? null : parseRecordLine(line);
+        if (isBlank(line)) return null;
+        if (isListing === null) {
+          isListing = Buffer.from(line).includes('"modRevision":');
+          if (isListing)
+            note("kv range and kv get do not name leases, so all these keys become permanent; kv export names them");
+        }
+        return parseRecordLine(line);
       });
     }
   } catch (error) {

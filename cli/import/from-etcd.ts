@@ -148,7 +148,7 @@ async function compare(begun: Begun): Promise<number> {
         for (; here && Buffer.compare(here.key, wanted.key) < 0; here = (await entries.next()).value)
           further.add(here.key);
         const found = here && sameBytes(here.key, wanted.key) ? here : null;
-        if (found?.value && sameBytes(found.value, wanted.value) && found.lease === wanted.lease) equal++;
+        if (found && sameBytes(found.value, wanted.value) && found.lease === wanted.lease) equal++;
         else different.add(wanted.key);
         if (found) here = (await entries.next()).value;
       }

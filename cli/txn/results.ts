@@ -6,9 +6,8 @@ import type { Deleted, Entry, Key, KeyEntry, Page, Written } from "../../client/
 import type { DeletedRange } from "../../client/store-types.ts";
 import type { Counted, NestedTxn, Operation } from "../../client/txn-types.ts";
 import { utf8 } from "../../protocol/bytes.ts";
-import { deletedRangeText, deletedText, entryJson } from "../commands/get.ts";
+import { deletedRangeText, deletedText, entryJson, type ShownEntry } from "../commands/get.ts";
 import { writtenText } from "../commands/put.ts";
-import type { ShownEntry } from "../entries-with-leases.ts";
 import { printable, tableText } from "../text.ts";
 
 type Value = Uint8Array;

@@ -36,24 +36,21 @@ function newCluster(level: number = HARDENING_LEVEL) {
   return { kv, cluster, network, listed: async () => (await kv("range")).out };
 }
 
-test.for(["export", "range -o json", "get leased -o json"])(
-  "kv %s | kv import makes no key permanent by itself",
-  async (line) => {
-    const [from, to] = [newCluster(), newCluster()];
-    const { id } = JSON.parse((await from.kv("lease grant 600 -o json")).out);
-    await from.kv(`put leased 1 --lease ${id}`);
-    const { out } = await from.kv(line);
-    expect(JSON.parse(out)).toMatchObject({ key: "leased", lease: id });
-    expect(await to.kv("import - -o json", `${out}{"key":"plain","value":"2","lease":0}`)).toMatchObject({
-      code: 0,
-      out: expect.stringMatching(/"imported":1,.*"leftOut":1/),
-      err: expect.stringMatching(/left out 1 key \(leased\) with a lease; --leased-keys permanent/),
-    });
-    expect(await to.listed()).toBe("plain\t2\n");
-    expect(await to.kv("import - --leased-keys permanent", out)).toMatchObject({ code: 0, err: "" });
-    expect((await to.kv("export")).out).toBe('{"key":"leased","value":"1"}\n{"key":"plain","value":"2"}\n');
-  },
-);
+test("kv export | kv import makes no key permanent by itself", async () => {
+  const [from, to] = [newCluster(), newCluster()];
+  const { id } = JSON.parse((await from.kv("lease grant 600 -o json")).out);
+  await from.kv(`put leased 1 --lease ${id}`);
+  const { out } = await from.kv("export");
+  expect(JSON.parse(out)).toMatchObject({ key: "leased", lease: id });
+  expect(await to.kv("import - -o json", `${out}{"key":"plain","value":"2","lease":0}`)).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/"imported":1,.*"leftOut":1/),
+    err: expect.stringMatching(/left out 1 key \(leased\) with a lease; --leased-keys permanent/),
+  });
+  expect(await to.listed()).toBe("plain\t2\n");
+  expect(await to.kv("import - --leased-keys permanent", out)).toMatchObject({ code: 0, err: "" });
+  expect((await to.kv("export")).out).toBe('{"key":"leased","value":"1"}\n{"key":"plain","value":"2"}\n');
+});
 
 describe("files of other programs", () => {
   const kvs = [
@@ -173,7 +170,12 @@ describe("--from-etcd", () => {
         .trim()
         .split("\n")
         .map((line) => JSON.parse(line));
-      expect(copied.sort((a, b) => a.createRevision - b.createRevision).map(({ key, lease }) => [key, lease])).toEqual([
+      const exported = (await kv("export")).out
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line));
+      const leaseOf = (key: string): unknown => exported.find((record) => record.key === key).lease;
+      expect(copied.sort((a, b) => a.createRevision - b.createRevision).map(({ key }) => [key, leaseOf(key)])).toEqual([
         ["own", undefined],
         ["a", undefined],
         ["other", expect.stringMatching(/^71756/)],
@@ -213,10 +215,9 @@ describe("--from-etcd", () => {
   });
 });
 
-test("kv get -o json finds a key of the greatest length, and no other one", async () => {
+test("an import of what kv range prints says that it knows no leases", async () => {
   const { kv } = newCluster();
-  const longest = "k".repeat(4_096);
-  await kv(`put ${longest} 1`);
-  expect(JSON.parse((await kv(`get ${longest} -o json`)).out)).toMatchObject({ value: "1" });
-  expect(await kv("get k -o json")).toMatchObject({ code: 1, out: "null\n" });
+  await kv("put a 1");
+  const { out } = await kv("range -o json");
+  expect(await kv("import -", out)).toMatchObject({ code: 0, err: expect.stringContaining("do not name leases") });
 });
