@@ -22,5 +22,9 @@ export function shellWord(text: string): string {
 
 /** Returns the word for a file name. If the name begins with "-", it gets "./" in front, so that programs do not read it as an option. */
 export function shellPath(path: string): string {
-  return shellWord(path.startsWith("-") ? `./${path}` : path);
+  const word = path.startsWith("-") ? `./${path}` : path;
+  if (globalThis.process?.platform !== "win32") return shellWord(word);
+  // cmd.exe knows no single quotes. Every shell of Windows passes on slashes, and what stands in double quotes unless it expands.
+  const slashed = word.replaceAll("\\", "/");
+  return PLAIN.test(slashed) || /["$`\p{Cc}]/u.test(slashed) ? shellWord(slashed) : `"${slashed}"`;
 }

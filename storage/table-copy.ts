@@ -95,6 +95,8 @@ async function linkAll({ from, to, list }: CopiedStore): Promise<string[][]> {
 
 /** Makes a hard link to a file, or copies the file if the file system does not support hard links. */
 export async function linkOrCopy(from: string, to: string): Promise<void> {
+  // Windows cannot delete a link to a file that LevelDB has open.
+  if (process.platform === "win32") return await copyFile(from, to);
   try {
     await link(from, to);
   } catch (cause) {

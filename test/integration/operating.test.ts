@@ -140,8 +140,9 @@ test.skipIf(process.platform !== "linux")(
     await dev.line((line) => line.includes("kv ui"), 60_000);
     await kv("put", "a", "1");
     await kv("snapshot", "save", "saved.qsnap");
-    await kv("init", "--dir", "restored", "--replicas", "1", "--from-snapshot", "saved.qsnap");
-    expect(existsSync(join(cwd, "restored/cluster.json"))).toBe(true);
+    const steps = await kv("init", "--dir", "re stored", "--replicas", "1", "--from-snapshot", "saved.qsnap");
+    expect(steps).toContain('--cluster "re stored/cluster.json"');
+    expect(existsSync(join(cwd, "re stored/cluster.json"))).toBe(true);
     expect(await dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
     expect(readFileSync(join(cwd, ".kv/replica-0/server.log"), "utf8")).toContain('"stopped"');
   },
