@@ -225,7 +225,9 @@ describe("a full disk", () => {
     world.disk.fill();
     await world.start();
     expect(world.host.stage.type).toBe("full");
-    expect(world.alarms).toEqual(["DISK_FULL: nothing is acknowledged, not even a deletion; make 64 MiB of room on the disk"]);
+    expect(world.alarms).toEqual([
+      "DISK_FULL: nothing is acknowledged, not even a deletion; make 64 MiB of room on the disk",
+    ]);
     expect(world.host.diskLow).toBe(true);
     await world.clock.run(10_000_000);
     expect(world.host.stage.type).toBe("full");
@@ -244,7 +246,10 @@ describe("a full disk", () => {
     await world.restart();
     expect(world.host.stage.type).toBe("full");
     const repaired = expect.stringMatching(/^REPAIRED: .*does not match its digest.*lies in aside.state-1$/);
-    expect(world.alarms).toEqual(["DISK_FULL: nothing is acknowledged, not even a deletion; make 64 MiB of room on the disk", repaired]);
+    expect(world.alarms).toEqual([
+      "DISK_FULL: nothing is acknowledged, not even a deletion; make 64 MiB of room on the disk",
+      repaired,
+    ]);
     world.disk.mend();
     await world.clock.run(1_000_000);
     expect(world.host.stage.type).toBe("replica");
