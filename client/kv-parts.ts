@@ -3,7 +3,6 @@ import type { Codec } from "./codecs.ts";
 import { Commands, type CommandsOptions } from "./commands.ts";
 import type { Consistency } from "./kv-types.ts";
 import { Leases } from "./leases.ts";
-import { Locks } from "./locking/locks.ts";
 import { Scope } from "./scope.ts";
 import type { ServiceProxy } from "./service-proxy.ts";
 
@@ -11,7 +10,6 @@ import type { ServiceProxy } from "./service-proxy.ts";
 export interface KvParts<T> {
   readonly commands: Commands;
   readonly leases: Leases;
-  readonly locks: Locks;
   readonly scope: Scope<T>;
 }
 
@@ -29,6 +27,5 @@ export function partsOf<T>(
   options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
 ): KvParts<T> {
   const commands = new Commands(service, options);
-  const leases = new Leases(commands, options.random);
-  return { commands, leases, locks: new Locks(commands, leases), scope: new Scope(codec) };
+  return { commands, leases: new Leases(commands, options.random), scope: new Scope(codec) };
 }

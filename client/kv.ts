@@ -36,6 +36,7 @@ import type {
 } from "./kv-types.ts";
 import type { Lease } from "./leases.ts";
 import { Leadership, Lock, type LockOptions, leaderOf, tryLock, waitFor } from "./lock.ts";
+import { locksOf } from "./locking/locks.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "./ranges.ts";
 import type { ReplicaState } from "./replicas.ts";
 import { deletedOf, swapOf, writtenOf } from "./results.ts";
@@ -415,7 +416,7 @@ export class Kv<T> implements AsyncDisposable {
    */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkCall("lock", options);
-    return new Lock(await waitFor(this.#parts, name, options));
+    return new Lock(...(await waitFor(this.#parts, name, options)));
   }
 
   /**
@@ -445,7 +446,7 @@ export class Kv<T> implements AsyncDisposable {
    */
   async elect(name: Key, value: T, options: LockOptions = {}): Promise<Leadership> {
     checkCall("elect", options);
-    return new Leadership(await waitFor(this.#parts, name, { ...options, value: this.#parts.scope.value(value) }));
+    return new Leadership(...(await waitFor(this.#parts, name, { ...options, value: this.#parts.scope.value(value) })));
   }
 
   /**
@@ -573,7 +574,7 @@ export class Kv<T> implements AsyncDisposable {
 
   /** Rejects all pending calls with CLOSED and closes every connection. Await your calls first. `await using` calls this, too. */
   async close(): Promise<void> {
-    const leaving = this.#parts.locks.close();
+    const leaving = locksOf(this.#parts).close();
     this.#parts.leases.close();
     if (leaving) await leaving;
     await this.service.close();

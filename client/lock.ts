@@ -13,6 +13,7 @@ import { entryAtOf, getAtCommand } from "./history.ts";
 import type { KvParts } from "./kv-parts.ts";
 import type { Entry, Key, ReadOptions } from "./kv-types.ts";
 import type { Lease } from "./leases.ts";
+import { locksOf } from "./locking/locks.ts";
 import { readQueue, WHOLE } from "./locking/queue.ts";
 import type { QuorumListener } from "./quorum-news.ts";
 import type { Scope } from "./scope.ts";
@@ -32,14 +33,7 @@ export interface LockOptions {
 }
 
 /** @internal */
-export interface Holding {
-  /** The complete key in the store, with the prefix of a namespace. */
-  readonly key: Uint8Array;
-  readonly lease: Lease;
-  readonly fencingNumber: bigint;
-  readonly signal: AbortSignal;
-  release(): Promise<void>;
-}
+export type Holding = ConstructorParameters<typeof Lock>;
 
 /**
  * A lock that this client holds.
@@ -63,20 +57,26 @@ export class Lock implements AsyncDisposable {
    * aborts if this client loses its rights or the cluster is replaced. Its `reason` is a `QuorateError` that says which it was.
    */
   readonly signal: AbortSignal;
-  readonly #holding: Holding;
+  readonly #lease: Lease;
+  readonly #release: () => Promise<void>;
 
   /** @internal Use `kv.lock()`. */
-  constructor(holding: Holding) {
-    const { key, fencingNumber } = holding;
+  constructor(
+    { key, lease }: { readonly key: Uint8Array; readonly lease: Lease },
+    fencingNumber: bigint,
+    release: () => Promise<void>,
+    signal: AbortSignal = lease.signal,
+  ) {
     this.fencingNumber = fencingNumber;
     this.held = { of: key, whole: true, target: "createRevision", relation: "=", operand: fencingNumber };
-    this.signal = holding.signal;
-    this.#holding = holding;
+    this.signal = signal;
+    this.#lease = lease;
+    this.#release = release;
   }
 
   /** @internal @see Lease.safeUntil */
   get safeUntil(): number {
-    return this.#holding.lease.safeUntil;
+    return this.#lease.safeUntil;
   }
 
   /**
@@ -88,12 +88,12 @@ export class Lock implements AsyncDisposable {
    * ```
    */
   release(): Promise<void> {
-    return this.#holding.release();
+    return this.#release();
   }
 
   /** Like `release`, but never rejects. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#holding.release().catch(() => undefined);
+    await this.#release().catch(() => undefined);
   }
 }
 
@@ -117,22 +117,28 @@ const prefixOf = (scope: Scope<unknown>, name: Key): Uint8Array => concat([scope
 
 /** Waits until this client has the lock or the leadership. */
 export async function waitFor(
-  { locks, scope }: KvParts<unknown>,
+  parts: KvParts<unknown>,
   name: Key,
   options: LockOptions & { readonly value?: Uint8Array },
 ): Promise<Holding> {
-  const holding = await locks.take({ value: EMPTY, ...options, prefix: prefixOf(scope, name), waits: true });
+  const holding = await locksOf(parts).take({
+    value: EMPTY,
+    ...options,
+    prefix: prefixOf(parts.scope, name),
+    waits: true,
+  });
   assert(holding, "who waits gets the lock");
   return holding;
 }
 
-export async function tryLock(
-  { locks, scope }: KvParts<unknown>,
-  name: Key,
-  options: LockOptions,
-): Promise<Lock | null> {
-  const holding = await locks.take({ ...options, value: EMPTY, prefix: prefixOf(scope, name), waits: false });
-  return holding && new Lock(holding);
+export async function tryLock(parts: KvParts<unknown>, name: Key, options: LockOptions): Promise<Lock | null> {
+  const holding = await locksOf(parts).take({
+    ...options,
+    value: EMPTY,
+    prefix: prefixOf(parts.scope, name),
+    waits: false,
+  });
+  return holding && new Lock(...holding);
 }
 
 /** Returns the entry of the client that is the leader of this election, or null if there is none. */

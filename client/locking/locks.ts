@@ -51,7 +51,16 @@ interface Place {
 /** How often each lease was used to wait for a lock. The number is part of the key, so that one lease can wait for a lock several times. */
 const placesOf = new WeakMap<Lease, number>();
 
-export class Locks {
+const connections = new WeakMap<Leases, Locks>();
+
+/** All `Kv` objects of one connection get the same object. */
+export function locksOf({ commands, leases }: { readonly commands: Commands; readonly leases: Leases }): Locks {
+  const locks = connections.get(leases) ?? new Locks(commands, leases);
+  connections.set(leases, locks);
+  return locks;
+}
+
+class Locks {
   readonly #commands: Commands;
   readonly #leases: Leases;
   readonly #queues = new Map<string, { readonly queue: Queue; users: number }>();
@@ -254,7 +263,7 @@ export class Locks {
       if (ownLease) lost.abort(lease.signal.reason);
       await released;
     };
-    return { key, lease, fencingNumber: BigInt(createRevision), signal: lost.signal, release };
+    return [{ key, lease }, BigInt(createRevision), release, lost.signal];
   }
 
   /** @throws QuorateError if the key could not be deleted; the client then continues to try */

@@ -4,6 +4,8 @@ import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { RequestId } from "../../client/errors.ts";
+import { utf8 } from "../../protocol/bytes.ts";
+import { encodeStoreCommand } from "../../protocol/store-commands.ts";
 import { PATIENT, TestCluster, until } from "./cluster.ts";
 
 function fillDisk(cluster: TestCluster, replica: number): void {
@@ -46,7 +48,9 @@ test("all disks but the leader's are below their reserve: a put is refused and e
   const { key, error } = await until(
     async () => {
       const key = randomUUID();
-      const error = await kv.put(key, "1").then(
+      // `kv.put` would ask for the outcome itself.
+      const put = encodeStoreCommand({ type: "put", key: utf8(key), value: utf8("1"), ifRevision: null });
+      const error = await kv.service.invokeOrdered(put).then(
         () => null,
         (refused) => refused,
       );

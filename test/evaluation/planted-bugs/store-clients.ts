@@ -8,6 +8,8 @@ const TESTS = {
   history: ["test/unit/client/history.test.ts"],
   leases: ["test/unit/client/leases.test.ts"],
   lock: ["test/unit/client/lock.test.ts"],
+  pings: ["test/unit/client/pings.test.ts"],
+  waiting: ["test/unit/client/watching/waiting.test.ts"],
 } as const;
 
 export const STORE_CLIENT_BUGS: readonly Mutation[] = [
@@ -71,5 +73,45 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
     changes: [{ file: LOCK, find: 'relation: "="', replace: 'relation: "!="' }],
     suite: "unit",
     tests: TESTS.lock,
+  },
+  {
+    name: "one-replica-feigns-another-cluster",
+    rule: "a cluster counts as replaced only if the other members are no quorum",
+    changes: [
+      {
+        file: "client/replicas.ts",
+        find: "fault !== FOREIGN).length >= need",
+        replace: "fault !== FOREIGN).length >= this.#view.n",
+      },
+    ],
+    suite: "unit",
+    tests: TESTS.waiting,
+  },
+  {
+    name: "liar-and-late-replica-end-a-watch",
+    rule: "only a quorum of refusals ends what waits",
+    changes: [
+      {
+        file: "client/replicas.ts",
+        find: "filter(refuses).length >= quorum",
+        replace: "filter(refuses).length >= this.#view.blocking",
+      },
+    ],
+    suite: "unit",
+    tests: TESTS.waiting,
+  },
+  {
+    name: "busy-replica-taken-for-dead",
+    rule: "a silent connection is dead only if a second one gets an answer",
+    changes: [{ file: "client/heartbeat.ts", find: "this.#test?.answered ||", replace: "this.#test ||" }],
+    suite: "unit",
+    tests: TESTS.pings,
+  },
+  {
+    name: "notices-hide-a-dead-direction",
+    rule: "notices count only while large frames are on their way to the gateway",
+    changes: [{ file: "client/heartbeat.ts", find: "> 0 || this.#uploads;", replace: ">= 0;" }],
+    suite: "unit",
+    tests: TESTS.pings,
   },
 ];

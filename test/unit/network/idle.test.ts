@@ -1,0 +1,39 @@
+/** Which connections the gateway on the library ws takes for dead (docs/operations.md, "Time-outs"). uWebSockets.js does this itself. */
+import { once } from "node:events";
+import type { Socket } from "node:net";
+import { setImmediate as turn } from "node:timers/promises";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { WebSocket } from "ws";
+import { GATEWAY_LIMITS } from "../../../server/network/client-session.ts";
+import { openWsGateway } from "../../../server/network/gateway-ws.ts";
+
+test("a silent client is pinged and then cut off, but not one that answers or sends a frame slowly", async () => {
+  vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const nothing = (): void => undefined;
+  const open = () => ({ closed: false, received: nothing, gone: nothing });
+  const sessions = { limits: GATEWAY_LIMITS, size: 0, open, full: nothing, fault: nothing, close: nothing };
+  const server = await openWsGateway({ sessions, listen: { host: "127.0.0.1", port: 0 }, setting: "", socketsMax: 9 });
+  onTestFinished(() => server.close());
+  const dial = async (autoPong: boolean) => {
+    const socket = new WebSocket(`ws://127.0.0.1:${server.port}`, { autoPong });
+    const client = { socket, pings: 0, stream: undefined as Socket | undefined };
+    socket.on("upgrade", (response) => (client.stream = response.socket)).on("ping", () => client.pings++);
+    await once(socket, "open");
+    return client;
+  };
+  const [silent, answering, slow] = [await dial(false), await dial(true), await dial(false)];
+  // The header of a frame of 100 bytes.
+  slow.stream?.write(Uint8Array.of(0x82, 0x80 | 100, 0, 0, 0, 0));
+  for (let passedMs = 0; passedMs < 2 * GATEWAY_LIMITS.idleMs; passedMs += 1_000) {
+    slow.stream?.write(Uint8Array.of(0));
+    vi.advanceTimersByTime(1_000);
+    for (let turns = 0; turns < 5; turns++) await turn();
+  }
+  expect([silent, answering, slow].map(({ socket }) => socket.readyState === WebSocket.OPEN)).toEqual([
+    false,
+    true,
+    true,
+  ]);
+  expect([silent.pings, answering.pings > 1, slow.pings]).toEqual([1, true, 0]);
+});
