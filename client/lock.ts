@@ -32,6 +32,15 @@ export interface LockOptions {
   readonly onQuorum?: QuorumListener | undefined;
 }
 
+/** A client's place in the queue of the clients that want the same lock. */
+export interface Place {
+  /** The complete key of this place in the store, with the prefix of a namespace. */
+  readonly key: Uint8Array;
+  readonly lease: Lease;
+  /** True if the lease was created for this place and is used for nothing else. */
+  readonly ownLease: boolean;
+}
+
 /** @internal */
 export type Holding = ConstructorParameters<typeof Lock>;
 
@@ -62,7 +71,7 @@ export class Lock implements AsyncDisposable {
 
   /** @internal Use `kv.lock()`. */
   constructor(
-    { key, lease }: { readonly key: Uint8Array; readonly lease: Lease },
+    { key, lease }: Place,
     fencingNumber: bigint,
     release: () => Promise<void>,
     signal: AbortSignal = lease.signal,

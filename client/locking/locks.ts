@@ -11,7 +11,7 @@ import { aborted, onAbort } from "../cancelling.ts";
 import type { Commands } from "../commands.ts";
 import { ConflictError, type RequestId } from "../errors.ts";
 import type { Lease, Leases } from "../leases.ts";
-import type { Holding, LockOptions } from "../lock.ts";
+import type { Place as HeldPlace, Holding, LockOptions } from "../lock.ts";
 import { pause } from "../pause.ts";
 import { guarded } from "../quorum-news.ts";
 import { deletedOf, readResult, writtenOf } from "../results.ts";
@@ -36,12 +36,8 @@ export interface Wish extends LockOptions {
   readonly waits: boolean;
 }
 
-/** A caller's place in the queue. */
-interface Place {
-  readonly key: Uint8Array;
+interface Place extends HeldPlace {
   lease: Lease;
-  /** True if the lease was created for this place and is used for nothing else. */
-  readonly ownLease: boolean;
   /** 0 until the key is known to exist. */
   createRevision: number;
   /** A request that could still write the key. */
@@ -263,7 +259,7 @@ class Locks {
       if (ownLease) lost.abort(lease.signal.reason);
       await released;
     };
-    return [{ key, lease }, BigInt(createRevision), release, lost.signal];
+    return [place, BigInt(createRevision), release, lost.signal];
   }
 
   /** @throws QuorateError if the key could not be deleted; the client then continues to try */

@@ -142,7 +142,7 @@ describe("the command of kv lock", () => {
     writeFileSync(
       join(cluster.folder, "count.cjs"),
       `let n = 0; process.on("SIGINT", () => console.log("got", ++n)).on("SIGUSR2", () => process.exit(n));
-       require("fs").openSync("/dev/tty"); console.log("ids", process.ppid); setTimeout(() => {}, 100000);`,
+       require("fs").openSync("/dev/tty"); console.log("ids " + process.ppid); setTimeout(() => {}, 100000);`,
     );
     const terminal = inTerminal(
       cluster,

@@ -32,7 +32,7 @@ function client(free: Promise<void> | null = null) {
     released,
   );
   const key = utf8(`reports/${lease.id}-1`);
-  const held = new Lock({ key, lease }, 17n, released);
+  const held = new Lock({ key, lease, ownLease: true }, 17n, released);
   const lock: BytesKv["lock"] = async (_, { signal } = {}) => {
     await Promise.race([free, new Promise((_, reject) => signal?.addEventListener("abort", () => reject(ABORTED)))]);
     return held;
