@@ -197,7 +197,7 @@ export class Requests {
 
   /**
    * If so many replicas refuse this client that the others are no quorum, rejects the waiting commands immediately. The client has sent
-   * none of these commands. If no answer can ever come, also rejects those that were sent.
+   * none of these commands. A call without a time-out, such as one of a lock, ends only like a watch. If no answer can ever come, also rejects those that were sent.
    */
   #turnedAway(): void {
     const { ending } = this.#replicas;
@@ -207,7 +207,10 @@ export class Requests {
     }
     for (const [lane, queue] of Object.entries(this.queues)) {
       const error = queue.empty ? null : this.#replicas.refusal(lane === "local" ? 1 : undefined);
-      if (error) for (const call of queue.drain()) this.#calls.reject(call, error);
+      for (const call of error ? queue.drain() : []) {
+        if (ending || call.timeoutAt < Number.POSITIVE_INFINITY) this.#calls.reject(call, error);
+        else queue.push(call);
+      }
     }
   }
 

@@ -26,6 +26,7 @@ const UNWATCHED_MS = 200;
 const CLOSE_MS_MAX = 3_000;
 /** Right after an outage, a lease may be about to count as lost. A lock is not given out with less time than this. */
 const TRUSTED_MS_MIN = 5_000;
+const LEAVE_AGAIN_MS = 1_000;
 const FOR_EVER = Number.POSITIVE_INFINITY;
 
 export interface Wish extends LockOptions {
@@ -275,7 +276,13 @@ class Locks {
 
   /** Tries without a time-out. Otherwise the key could stay as long as the program renews the lease, and all other clients would wait. */
   #leaveLater(place: Place): void {
-    void this.#track(this.#leave(place, FOR_EVER));
+    const leave = (): Promise<void> =>
+      this.#leave(place, FOR_EVER).catch(async (error: unknown) => {
+        if (!isLostAnswer(error) && !(error instanceof QuorateError && error.code === "BUSY")) throw error;
+        await pause(this.#commands.clock, LEAVE_AGAIN_MS, this.#closing.signal);
+        if (!this.#closing.signal.aborted) await leave();
+      });
+    void this.#track(leave());
   }
 
   async #leave({ key, lease, ownLease, requestId }: Place, timeoutMs: number | undefined): Promise<void> {

@@ -125,9 +125,9 @@ export class HeldImages {
     this.#dropUnpinned();
   }
 
-  /** Drops the newest checkpoint, unless another replica may be fetching it or an older one. */
-  release(): void {
-    if (this.#held.every((held) => held.pinnedUntilUs <= this.#clock.nowUs())) this.close();
+  /** True if another replica may be fetching a checkpoint. */
+  get inUse(): boolean {
+    return this.#held.some((held) => held.pinnedUntilUs > this.#clock.nowUs());
   }
 
   close(): void {

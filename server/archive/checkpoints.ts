@@ -104,6 +104,8 @@ export class Checkpoints {
   #truncating: Promise<void> | null = null;
   /** `renew` has given up the log below this instance. */
   #unneededBelow = 0;
+  /** A snapshot during a compaction would double the space of the state. So nobody can request one then. */
+  #renewing = false;
   #closed = false;
 
   /** Reads the stored roots, which this replica computed before it was started. @throws QuorateError STORAGE_DAMAGED */
@@ -156,17 +158,18 @@ export class Checkpoints {
   }
 
   /**
-   * Gives up the log below `keptFrom` and the newest checkpoint, which holds on to the files of an old state. Then waits for `meanwhile`, and
-   * takes a new checkpoint. Returns false if none could begin. Call it only while no checkpoint is being computed.
+   * Drops all checkpoints, which hold on to the files of an old state, and the log below `keptFrom`. Then waits for `meanwhile`, and takes
+   * a new checkpoint. Returns false if none could begin. Call it only while no checkpoint is being computed.
    */
   async renew(keptFrom: number, meanwhile: () => Promise<void>): Promise<boolean> {
+    this.#renewing = true;
     this.#unneededBelow = Math.min(keptFrom, this.#parts.state.applied.instance);
-    this.images.release();
+    this.images.close();
     this.#truncate();
     while (this.#truncating) await this.#truncating;
     if (this.#closed) return false;
     await meanwhile();
-    this.images.release();
+    this.#renewing = false;
     this.#startDue = !this.#take("requested");
     return !this.#startDue;
   }
@@ -224,6 +227,7 @@ export class Checkpoints {
     const { port, settledFrom } = this.#parts;
     const instance = port.executed();
     if (this.#closed || instance === 0 || instance < settledFrom || this.#underWay >= UNDER_WAY_MAX) return false;
+    if (kind === "requested" && this.#renewing) return false;
     if (kind !== "common") {
       if (this.#checkpointUnderWay || this.images.newest?.instance === instance) return false;
       this.#checkpointUnderWay = true;
@@ -313,8 +317,7 @@ export class Checkpoints {
     const { journal, state } = this.#parts;
     const tooLong = journal.logBytes > LOG_BYTES_MAX;
     const scheduled = logNeededFrom(this.#roots, (kind) => kind === "checkpoint" || (tooLong && kind === "requested"));
-    const offeredFrom = (this.images.newest?.instance ?? Number.POSITIVE_INFINITY) + 1;
-    const neededFrom = Math.max(scheduled ?? 0, Math.min(this.#unneededBelow, offeredFrom));
+    const neededFrom = Math.max(scheduled ?? 0, this.#unneededBelow);
     const pinned = journal.logBytes > PINNED_LOG_BYTES_MAX ? null : this.images.oldestPinned;
     return Math.min(neededFrom, state.applied.instance, journal.last, pinned ? pinned.instance + 1 : neededFrom);
   }

@@ -17,12 +17,14 @@ const LOG_BYTES_KEPT = 2 * MIB;
 const LOOKS_KEPT = 10;
 /** At a start, the replica does not know whether the state has shrunk. It assumes so if the disk has this much waste, plus four times the state. */
 const START_WASTE_BYTES = 64 * MIB;
+/** A pass waits for replicas that fetch a checkpoint, but a liar could fetch for ever. They get this long, and a second for each MiB. */
+const FETCH_US = 600_000_000;
 const PAUSE_US_MIN = 5_000_000;
 const PAUSE_TIMES = 4;
 
 export interface ReclaimParts {
   readonly storage: Pick<Storage, "journal" | "diskUse" | "shrink">;
-  readonly checkpoints: Pick<Checkpoints, "renew" | "status">;
+  readonly checkpoints: Pick<Checkpoints, "renew" | "status"> & { readonly images: { readonly inUse: boolean } };
   readonly executor: { readonly space: ServiceSpaceUse | null; readonly applied: { readonly instance: number } };
   readonly clock: Pick<PaceClock, "nowUs">;
 }
@@ -38,6 +40,7 @@ export class Reclaim {
   #leftBytes = 0;
   #leftOf = 0;
   #judgedStart = false;
+  #waitsSinceUs: number | null = null;
   /** True if the last pass could not replace the checkpoint. */
   #unfinished = false;
   /** The first instance of `#executed` at the last pass. */
@@ -80,15 +83,23 @@ export class Reclaim {
       isPressed || this.#unfinished || compactions > this.#compactions || storedBytes < this.#peakBytes * (1 - SHARE);
     if (!hasReason && this.#judgedStart) return;
     const waste = this.#waste(await this.#diskBytes(), storedBytes);
-    if (this.#parts.checkpoints.status.computing) return;
+    const worthwhile = hasReason
+      ? Math.max(FREED_BYTES_MIN, low ? 0 : storedBytes * SHARE)
+      : START_WASTE_BYTES + 4 * storedBytes;
+    if (waste >= worthwhile && this.#mustWait(storedBytes, low)) return;
+    this.#waitsSinceUs = null;
     this.#judgedStart = true;
     this.#unfinished = false;
     this.#compactions = compactions;
     this.#peakBytes = storedBytes;
-    const worthwhile = hasReason
-      ? Math.max(FREED_BYTES_MIN, low ? 0 : storedBytes * SHARE)
-      : START_WASTE_BYTES + 4 * storedBytes;
     if (waste >= worthwhile) await this.#pass(storedBytes);
+  }
+
+  #mustWait(storedBytes: number, low: boolean): boolean {
+    const { checkpoints, clock } = this.#parts;
+    this.#waitsSinceUs ??= clock.nowUs();
+    const isPatient = !low && clock.nowUs() < this.#waitsSinceUs + FETCH_US + (storedBytes / MIB) * 1_000_000;
+    return checkpoints.status.computing || (isPatient && checkpoints.images.inUse);
   }
 
   async #pass(storedBytes: number): Promise<void> {

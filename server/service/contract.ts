@@ -60,7 +60,7 @@ export interface ExecutionContext {
    * every command whose result can have more than a few bytes. So every reply fits into one frame.
    */
   readonly replyFull: boolean;
-  /** The size up to which the result of this command fits into the reply. It is at least 2 MiB unless `replyFull` is true. */
+  /** The size up to which the result of this command fits into the reply. */
   readonly replyBytesLeft?: number;
 }
 

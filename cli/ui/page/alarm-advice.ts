@@ -4,8 +4,8 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CLOCK_WRONG: "correct the clock that is wrong",
   CLUSTER_MISMATCH: "put the first `cluster.json` back on the replica that differs, and run `kv recover` there",
   CONNECTIONS_FULL: 'raise the limit: see "Open files"',
-  DISK_FULL: "free disk space",
-  DISK_LOW: "free disk space, or delete keys",
+  DISK_FULL: "make room on the disk; keys cannot be deleted now",
+  DISK_LOW: "make room on the disk, or delete keys and then run `kv compact`",
   MEMORY_LOW: 'see "Memory"',
   NOT_VOTING:
     "if it fetches a large checkpoint, wait as long as `recovery` says; otherwise check its log, links and clock",

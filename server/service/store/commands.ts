@@ -7,8 +7,8 @@
  *  2. A result depends only on the store, the command, its context and the earlier commands of the batch.
  */
 import { latin1 } from "../../../protocol/bytes.ts";
-import { ETCD_LEVEL } from "../../../protocol/levels.ts";
-import { EARLIER_LIMITS, TXN_RESULTS_BYTES_MAX } from "../../../protocol/limits.ts";
+import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../protocol/levels.ts";
+import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/limits.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store-commands.ts";
 import type { ExecutionContext, Resource } from "../contract.ts";
 import type { LeaseRights, Store, StoreHistory } from "./contract.ts";
@@ -63,7 +63,7 @@ export class StoreCommands {
       const view = new Overlay(this.#store, this.#history);
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
       const result = this.#execute(sound, view, { work, level, leaseRefusal });
-      if (result.type === "txn" && !fits(result, context)) return REPLY_FULL;
+      if (result.type === "txn" && level >= HARDENING_LEVEL && !fits(result, context)) return REPLY_FULL;
       view.commit();
       return result;
     });
@@ -123,13 +123,13 @@ function mayWrite(sound: Sound): boolean {
   return sound.type === "transaction" ? !operationsOf(sound).every(isRead) : !isRead(sound);
 }
 
-/** Results of the size that earlier levels allow always fit, because `replyFull` leaves room for one of them. */
+/** The smaller results of earlier levels always fit, because `replyFull` leaves room for them. */
 function fits(
   { results }: StoreResultOf<"txn">,
   { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext,
 ): boolean {
   const bytes = results.reduce((sum, result) => sum + result.length, 0);
-  return bytes <= Math.max(replyBytesLeft, EARLIER_LIMITS.txnResultsBytes);
+  return bytes <= replyBytesLeft;
 }
 
 function hasSmallResult(sound: Sound): boolean {

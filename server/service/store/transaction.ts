@@ -42,6 +42,7 @@ export function executeTransaction(
       const result = encodeStoreResult(isBranch ? run(step) : executed(operations, step));
       // The result of an inner transaction is not counted again, because the results inside it were already counted.
       bytes += RESULT_FRAME_BYTES + (isBranch ? 0 : result.length);
+      if (isBranch) options.work.copied(result.length);
       if (bytes > txnResultsBytes) {
         refuse("TXN_TOO_LARGE", `the results of the transaction have more than ${txnResultsBytes} bytes`);
       }

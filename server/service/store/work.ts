@@ -99,6 +99,11 @@ export class Work {
     this.#cost += ENTRY_COST;
   }
 
+  /** Counts the result of an inner transaction, which is encoded once more for each level. */
+  copied(bytes: number): void {
+    this.#cost += bytes / READ_BYTES_PER_COST;
+  }
+
   /** Counts one key that will be deleted. @throws Refusal if the limit is reached */
   remove(): void {
     this.#use("keys", this.#deletionKeys);

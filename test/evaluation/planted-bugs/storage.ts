@@ -165,17 +165,24 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     tests: LARGE_TEST,
   },
   {
-    name: "pass-cuts-the-log-of-an-offered-checkpoint",
-    rule: "6, reclaiming space 3: the log after an offered checkpoint stays",
+    name: "pass-ends-a-fetch-at-once",
+    rule: "6, reclaiming space 4: a pass waits for a replica that fetches a checkpoint",
+    changes: [{ file: "server/archive/reclaim.ts", find: "isPatient && checkpoints.images.inUse", replace: "false" }],
+    suite: "unit",
+    tests: ["test/unit/archive/reclaim.test.ts"],
+  },
+  {
+    name: "a-liar-stops-every-pass",
+    rule: "6, reclaiming space 4: but not for ever",
     changes: [
       {
-        file: "server/archive/checkpoints.ts",
-        find: "Math.min(this.#unneededBelow, offeredFrom)",
-        replace: "this.#unneededBelow",
+        file: "server/archive/reclaim.ts",
+        find: "isPatient && checkpoints.images.inUse",
+        replace: "checkpoints.images.inUse",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/archive/checkpoints.test.ts"],
+    tests: ["test/unit/archive/reclaim.test.ts"],
   },
   {
     name: "pass-cuts-the-newest-log",

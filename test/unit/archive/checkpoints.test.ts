@@ -423,15 +423,14 @@ describe("a renewed checkpoint", () => {
     expect(world.open).toEqual([30]);
   });
 
-  it("leaves a replica that fetches the old one its log", async () => {
+  it("is not preceded by one that another replica requests meanwhile", async () => {
     const world = new World();
     await world.to(30);
-    const { images } = world.checkpoints;
-    if (images.newest) images.used(images.newest, 2, null);
-    await world.checkpoints.renew(25, async () => expect(world.journal.base.instance).toBe(19));
+    await world.checkpoints.renew(25, async () => {
+      world.checkpoints.requested(30);
+      expect(world.open).toEqual([]);
+    });
     await world.clock.run();
-    expect([world.open, world.journal.base.instance]).toEqual([[19, 30], 19]);
-    await world.clock.run(2 * MINUTE_US);
-    expect([world.open, world.journal.base.instance]).toEqual([[30], 24]);
+    expect(world.open).toEqual([30]);
   });
 });

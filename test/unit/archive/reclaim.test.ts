@@ -10,6 +10,7 @@ class World {
   readonly applied = { instance: 1_000 };
   readonly journal = { logBytes: 100 * MIB, tailFrom: () => this.applied.instance };
   readonly status = { newest: null, computing: false, period: 1 };
+  readonly images = { inUse: false };
   garbageBytes = 0;
   /** Space that no pass can free. */
   overheadBytes = 0;
@@ -22,6 +23,7 @@ class World {
     clock: { nowUs: () => this.#us },
     checkpoints: {
       status: this.status,
+      images: this.images,
       renew: async (keptFrom, meanwhile) => {
         this.passes.push(keptFrom);
         this.journal.logBytes = 0;
@@ -104,6 +106,19 @@ test("a nearly full disk is a reason, but not again and again", async () => {
   const world = await started();
   world.overheadBytes = 300 * MIB;
   await world.pass(120, { low: true });
+  expect(world.passes).toHaveLength(1);
+});
+
+test.each([
+  [false, 610],
+  [true, 0],
+])("with low disk = %s, a pass waits %i s for a replica that fetches a checkpoint", async (low, seconds) => {
+  const world = await started();
+  world.images.inUse = true;
+  world.remove(90 * MIB);
+  await world.pass(seconds, { low });
+  expect(world.passes).toEqual([]);
+  await world.pass(5, { low });
   expect(world.passes).toHaveLength(1);
 });
 

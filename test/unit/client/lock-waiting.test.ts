@@ -1,8 +1,9 @@
 /** Locks in ordinary life: tries, losses, outages, crowds, and callers that give up (docs/store.md, "Locks and elections"). */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { Lock } from "../../../client/lock.ts";
 import { CLOSE_CODES } from "../../../protocol/client-frames.ts";
 import { encodeResults } from "../../../protocol/commands.ts";
+import { QuorateError } from "../../../protocol/errors.ts";
 import { WATCH_RANGES_MAX } from "../../../protocol/limits.ts";
 import { decodeStoreCommand, encodeStoreResult } from "../../../protocol/store-commands.ts";
 import { crypto, type FakeReplica } from "./fake-replicas.ts";
@@ -142,6 +143,16 @@ describe("a waiter", () => {
     expect([told[0], next.signal.aborted, left()]).toEqual([false, false, { keys: 1, leases: 1 }]);
   });
 
+  test("outlasts the refusals of a liar and of one replica that is late", async () => {
+    const { clock, kv, restart } = await held();
+    restart({ closeCode: CLOSE_CODES.NOT_A_CLIENT }, [0, 1]);
+    await clock.advance(1_000);
+    const waiter = handled(kv.lock("free"));
+    await clock.advance(1_000);
+    restart({ closeCode: null }, [1]);
+    expect((await answerOf(clock, waiter, 10_000)).signal.aborted).toBe(false);
+  });
+
   test("may begin during an outage", async () => {
     const { clock, kv, restart } = await held();
     restart({ down: true });
@@ -199,6 +210,19 @@ describe("a waiter that gives up holds nothing", () => {
     cluster.resume();
     await clock.advance(1_000);
     expect(left()).toEqual({ keys: 1, leases: 1 });
+  });
+
+  test("also if the outcome of its first deletion is unknown", async () => {
+    const { clock, kv, left } = await held();
+    const stop = new AbortController();
+    handled(kv.lock("l", { signal: stop.signal, lease: await answerOf(clock, kv.lease(600)) }));
+    await clock.advance(1_000);
+    const write = vi
+      .spyOn(kv.service, "invokeOrderedHashed")
+      .mockRejectedValueOnce(new QuorateError("UNKNOWN_OUTCOME", "expired"));
+    stop.abort();
+    await clock.advance(3_000);
+    expect([write.mock.calls.length, left().keys]).toEqual([2, 1]);
   });
 
   test("as soon as the cluster is back", async () => {

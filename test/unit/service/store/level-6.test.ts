@@ -102,6 +102,25 @@ describe("limits", () => {
     expect(replica.run(txn([], reads(8)))).toMatchObject([{ code: "TXN_TOO_LARGE" }]);
   });
 
+  test("results without any operation count for the frame, too, and inner results are paid for", () => {
+    const replica = new Raised(6);
+    replica.run(sized("large", 1500 * 1024));
+    const reads = txn(
+      [],
+      many(5, () => get("large")),
+    );
+    const empty = txn(
+      [],
+      many(1_024, () => txn([], [])),
+    );
+    const commands = [reads, ...many(200, () => empty)].map(encodeStoreCommand);
+    expect(replica.one(request({ session: 7, commands }), replica.nowMs).result?.length).toBeLessThan(
+      FRAME_BYTES_MAX - 1024,
+    );
+    const costOf = (command: StoreCommand) => replica.run(command) && [...(replica.executor.work?.values() ?? [])][0];
+    expect(costOf(txn([], [txn([], [reads])]))).toBeGreaterThan(2 * (costOf(reads) ?? Number.NaN));
+  });
+
   test("one revision has no more changes than released clients can watch", () => {
     const replica = new Raised(6);
     for (let part = 0; part < 4; part++) replica.run(...many(8_192, (at) => put(`k${part}/${at}`, "")));
