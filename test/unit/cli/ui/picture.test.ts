@@ -115,7 +115,11 @@ describe("the headline", () => {
     const alarms = [{ code: "DISK_LOW", detail: "12 MiB are free", sinceMs: 0 }];
     const { notes } = pictureOf(known([answer(0, { alarms }), ...everybody.slice(1)]));
     expect(notes).toMatchObject([
-      { title: "Replica 0 has the alarm DISK_LOW", text: "12 MiB are free.", todo: "Free disk space, or delete keys." },
+      {
+        title: "Replica 0 has the alarm DISK_LOW",
+        text: "12 MiB are free.",
+        todo: "Make room on the disk, or delete keys and then run kv compact.",
+      },
     ]);
   });
 });
