@@ -29,14 +29,14 @@ export function filesWith(folder: string, words: readonly string[]): string[] {
   });
 }
 
-/** Returns the connections on which both ends have sent something. */
+/** Returns the connections on which both ends have sent something, except presentations of view links, which are public. */
 export function recordedIn(folder: string): Recorded[] {
   const read = (name: string): Buffer => readFileSync(join(folder, name));
   // Of the two files of a connection, the recorder creates this one last.
   const names = readdirSync(folder).filter((name) => name.endsWith(".received"));
   const streams = names.map((name) => [read(name.replace(/received$/, "sent")), read(name)] as const);
   return streams
-    .filter(([sent, received]) => sent.length > 0 && received.length > 0)
+    .filter(([sent, received]) => sent.length > 0 && received.length > 0 && sent.toString("latin1", 4, 8) !== "QBV1")
     .map(([sent, received]) => {
       const start = sent.toString("latin1", 0, 13);
       const [kind, split] = start.startsWith("GET / ")
