@@ -47,6 +47,8 @@ export interface ContextOptions {
   readonly level?: () => number;
   /** Returns the agreed time at which the service wants the next batch, or null if it wants none (`Service.wakeMs`). */
   readonly wakeMs?: () => number | null;
+  /** Returns the agreed time of the last executed batch. */
+  readonly executedMs?: () => number;
   /** The requests that a new cluster orders before anything else (founding.ts). */
   readonly foundingUpgrades?: readonly Request[];
 }
@@ -64,6 +66,7 @@ export class CoreContext {
   readonly levelNewest: number;
   readonly level: () => number;
   readonly wakeMs: () => number | null;
+  readonly executedMs: () => number;
   readonly foundingUpgrades: readonly Request[];
   #observes: boolean;
   readonly clocks: Clocks;
@@ -95,6 +98,7 @@ export class CoreContext {
     this.levelNewest = options.levelNewest ?? LEVEL_NEWEST;
     this.level = options.level ?? (() => FOUNDING_LEVEL);
     this.wakeMs = options.wakeMs ?? (() => null);
+    this.executedMs = options.executedMs ?? (() => 0);
     this.foundingUpgrades = options.foundingUpgrades ?? [];
     this.#observes = !memberOf(options.view, options.self);
     this.clocks = new Clocks({ view: options.view, toleranceMs: options.options.clockDriftMs / 2 });

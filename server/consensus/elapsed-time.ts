@@ -30,7 +30,7 @@ const SPEED_TOLERANCE = 1e-4;
 /** A member is alive if its last STATUS is at most this many intervals old. */
 export const ALIVE_HEARTBEATS = 4;
 
-type Times = Pick<CoreContext, "nowUs" | "options" | "level" | "wakeMs">;
+type Times = Pick<CoreContext, "nowUs" | "options" | "level" | "wakeMs" | "executedMs">;
 
 export class ElapsedTime {
   readonly #context: Times;
@@ -92,8 +92,10 @@ export class ElapsedTime {
     this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
   }
 
+  /** Only while batches follow each other closely. In a long quiet time, a pause of the leader alone would look like a lie. */
   get #counts(): boolean {
-    return this.#context.level() >= HARDENING_LEVEL && this.#context.wakeMs() !== null;
+    const { level, wakeMs, executedMs } = this.#context;
+    return level() >= HARDENING_LEVEL && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;
   }
 
   /** One liar cannot keep a quorum from deciding for longer than this. A longer time without a decision is a standstill. */

@@ -17,6 +17,9 @@ import type { CoreContext } from "./context.ts";
 import { ALIVE_HEARTBEATS } from "./elapsed-time.ts";
 import type { Ordering } from "./ordering.ts";
 
+/** A later time needs no timer yet, because every heartbeat brings a tick. It could also be too far for a timer. */
+const TIMER_MS_MAX = 60_000;
+
 /** The newest STATUS of each member (recovery/claims.ts). */
 export interface Heights {
   /** Returns how many other members have said since `sinceUs` that they have decided nothing above this instance. */
@@ -80,7 +83,8 @@ export class WakeTime {
   }
 
   #wakeIn(leftMs: number | null): void {
-    if (leftMs !== null) this.#context.emit({ type: "wake", atUs: this.#context.nowUs + Math.ceil(leftMs * 1_000) });
+    if (leftMs === null || leftMs > TIMER_MS_MAX) return;
+    this.#context.emit({ type: "wake", atUs: this.#context.nowUs + Math.ceil(leftMs * 1_000) });
   }
 
   /**

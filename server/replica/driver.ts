@@ -105,6 +105,7 @@ export class Driver {
         levelNewest: executor.levelNewest,
         level: () => executor.level,
         wakeMs: () => executor.wakeMs,
+        executedMs: () => executor.applied.timestampMs,
         foundingUpgrades: parts.foundingUpgrades,
       },
       start,

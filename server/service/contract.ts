@@ -109,7 +109,7 @@ export interface OrderedBatch {
   readonly timestampMs: number;
   /**
    * For how many milliseconds the cluster has run since the previous batch, whatever the clocks of the day show. Leaders state it from level
-   * 6 on, while the service names a `wakeMs`.
+   * 6 on, while `wakeMs` is at most one second after the last batch.
    */
   readonly elapsedMs?: number | undefined;
   /** The id of the cluster. A cluster that was founded from a snapshot has another id than the cluster of the snapshot. */

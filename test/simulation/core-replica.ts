@@ -182,6 +182,7 @@ export function boot(options: BootOptions): SimulatedReplica {
       levelNewest,
       level: () => level,
       wakeMs: () => options.wakeMs(executedAt.timestampMs),
+      executedMs: () => executedAt.timestampMs,
       foundingUpgrades,
       options: {
         batchRequestsMax: 8,

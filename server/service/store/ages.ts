@@ -51,13 +51,7 @@ export class Ages {
    * revision of the store.
    */
   before(timeMs: number, newest: number): number {
-    let low = 0;
-    let high = this.#ages.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#ages[middle]?.period ?? 0) * PERIOD_MS <= timeMs) low = middle + 1;
-      else high = middle;
-    }
+    const low = this.#countWhile(({ period }) => period * PERIOD_MS <= timeMs);
     const age = this.#ages[low - 1];
     if (!age) return 0;
     // If the period ended before `timeMs`, all changes of the period were made before `timeMs`, too.
@@ -71,8 +65,20 @@ export class Ages {
    * has an entry.
    */
   passedMs(revision: number): number {
-    const age = this.#ages.findLast((one) => one.revision < revision);
+    const age = this.#ages[this.#countWhile((one) => one.revision < revision) - 1];
     return PERIOD_MS * (age ? age.period + 1 : (this.#ages[0]?.period ?? 0));
+  }
+
+  /** A binary search for the first entry for which `holds` is false. */
+  #countWhile(holds: (age: Age) => boolean): number {
+    let low = 0;
+    let high = this.#ages.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (holds(this.#ages[middle] as Age)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /**

@@ -31,8 +31,8 @@ const AS_AT_LEVEL_5 = {
   },
   time: {
     file: ELAPSED_TIME,
-    find: "return this.#context.level() >= HARDENING_LEVEL &&",
-    replace: "return this.#context.level() < 0 &&",
+    find: "return level() >= HARDENING_LEVEL &&",
+    replace: "return level() < 0 &&",
   },
 };
 
@@ -225,4 +225,17 @@ export const LEASE_BUGS: readonly Mutation[] = [
       replace: "chosen !== null && this.#find(chosen)",
     },
   ]),
+  {
+    name: "time-is-stated-in-quiet-times",
+    rule: "4, elapsed time: only while the service wants a batch every second",
+    changes: [
+      {
+        file: "server/consensus/elapsed-time.ts",
+        find: "<= executedMs() + UNSTATED_MS_MAX",
+        replace: "< Number.POSITIVE_INFINITY",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/consensus/elapsed-time.test.ts"],
+  },
 ];

@@ -2,6 +2,7 @@
  * A liar that does everything right, except that it plays with time when it leads. Its own core makes the batches, so it also votes for
  * them, and nobody has another reason to suspect it.
  */
+import { UNSTATED_MS_MAX } from "../../../protocol/batch.ts";
 import type { Core } from "../../../server/replica/core.ts";
 import type { Attacker } from "../contract.ts";
 import type { Machine } from "../machine.ts";
@@ -12,7 +13,7 @@ const OFFSET_MS = 4_500;
 
 type Lie = (core: Core, machine: Machine, random: Random) => void;
 
-/** Proposes an empty batch after this pause, whatever the service wants. */
+/** Proposes an empty batch after this pause while there are leases. Otherwise the cluster would never come to rest. */
 function everyMs(core: Core, machine: Machine, pauseMs: number): void {
   const { scheduler } = machine.parts;
   const next = core.time.next.bind(core.time);
@@ -21,7 +22,11 @@ function everyMs(core: Core, machine: Machine, pauseMs: number): void {
     proposedUs = scheduler.nowUs;
     return next();
   };
-  core.time.msUntil = () => Math.max(0, pauseMs - (scheduler.nowUs - proposedUs) / 1_000);
+  const msUntil = core.time.msUntil.bind(core.time);
+  core.time.msUntil = (wantedMs) =>
+    wantedMs > core.state.lastDecided.timestampMs + UNSTATED_MS_MAX
+      ? msUntil(wantedMs)
+      : Math.max(0, pauseMs - (scheduler.nowUs - proposedUs) / 1_000);
   Object.defineProperty(core.elapsedTime, "lags", { value: false });
 }
 

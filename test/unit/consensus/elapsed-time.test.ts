@@ -179,11 +179,22 @@ describe("one replica", () => {
   const batchOf = (elapsedMs: number): Batch => ({ instance: 1, timestampMs: 0, requests: [], elapsedMs });
   function follower() {
     const options = { requestTimeoutMs: 1_000, statusIntervalMs: 250 };
-    const context = { nowUs: 0, options, level: () => HARDENING_LEVEL, wakeMs: () => 0 };
+    const context = { nowUs: 0, options, level: () => HARDENING_LEVEL, wakeMs: () => 0, executedMs: () => 0 };
     const time = new ElapsedTime(context as unknown as ConstructorParameters<typeof ElapsedTime>[0]);
     time.look(true);
     return { context, time };
   }
+
+  it("does not judge the time of a quiet cluster whose service wants a batch only much later", () => {
+    const { context, time } = follower();
+    context.wakeMs = () => HOUR_MS;
+    for (let heartbeat = 0; heartbeat < 24; heartbeat++) {
+      context.nowUs += 250_000;
+      time.look(true);
+    }
+    time.decided(1_000, { own: false });
+    expect([time.next(), time.overdueSinceUs]).toEqual([undefined, null]);
+  });
 
   it("that has caught up votes for the next batch at once, but gains nothing by missing more batches", () => {
     const { time } = follower();
