@@ -122,6 +122,8 @@ export class KvStore implements Store, StoreHistory {
   #baseBytes = 0;
   #currentBytes = 0;
   #compactions = 0;
+  /** True while the entries of a compaction are being removed. */
+  #compacting = false;
 
   constructor({ state, level, written }: KvStoreOptions) {
     this.#state = state;
@@ -482,7 +484,7 @@ export class KvStore implements Store, StoreHistory {
     const youngChanges = this.#level() >= ETCD_LEVEL ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;
     const madeBefore = (ageMs: number): number => this.#ages.before(timestampMs - ageMs, this.#revision);
     const grown = madeBefore(REMOVED_AGE_MS_MIN);
-    if (this.#compacted < this.#wanted && this.#wanted <= grown) this.#compactions++;
+    if (this.#compacted < this.#wanted && this.#wanted <= grown) this.#compacting = true;
     this.#raise(Math.min(this.#wanted, grown));
     const old = Math.max(this.#compacted, madeBefore(Math.max(REMOVED_AGE_MS_MIN, seconds * 1000)));
     const log = this.#log;
@@ -499,6 +501,9 @@ export class KvStore implements Store, StoreHistory {
     }
     this.#raise(this.#removed);
     this.#ages.forget(this.#removed);
+    if (!this.#compacting || (log.size > 0 && log.start >= end && log.revision(log.start) <= this.#compacted)) return;
+    this.#compacting = false;
+    this.#compactions++;
   }
 
   /** Makes `revision` the oldest revision that can be read, unless the oldest one is already higher. */

@@ -183,6 +183,15 @@ describe("without further writes", () => {
     expect(replica.run(put("next", ""))).toMatchObject([{ modRevision: 3_002 }]);
   });
 
+  test("a compaction counts for the disk only when its entries are removed", () => {
+    const replica = deleted(6);
+    replica.run({ type: "compact", revision: 3_001 });
+    replica.batch([], replica.nowMs + 40_000);
+    expect(replica.executor.space?.compactions).toBe(0);
+    while (replica.executor.wakeMs !== null) replica.batch([], replica.nowMs + 40_000);
+    expect(replica.executor.space).toMatchObject({ compactions: 1, currentBytes: 0 });
+  });
+
   test("the history ends when its time is over, and not before", () => {
     const replica = deleted(6);
     expect(idle(replica, 3_599)).toBe(0);
