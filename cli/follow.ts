@@ -25,7 +25,7 @@ export async function followViews(globals: Globals, io: Io, cluster: ClusterChoi
   await visit(globals, io, cluster, false);
 }
 
-/** Returns true if the cluster orders a request that changes nothing. */
+/** Asks with a request that changes nothing. */
 export function orders(globals: Globals, io: Io, cluster: ClusterChoice): Promise<boolean> {
   return visit(globals, io, cluster, true);
 }

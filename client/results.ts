@@ -1,10 +1,10 @@
 /** Reads the results that a quorum gave for commands of the key-value service, and creates the errors for refused commands. */
 import { COMMANDS, type Command, encodeResult, levelOfCommand, NO_COMMAND } from "../protocol/commands.ts";
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../protocol/errors.ts";
+import { carriesLargeValue } from "../protocol/large-values.ts";
 import { HARDENING_LEVEL } from "../protocol/levels.ts";
 import { EARLIER_LIMITS } from "../protocol/limits.ts";
 import {
-  carriesLargeValue,
   decodeStoreResult,
   levelOfStoreCommand,
   NO_OPERATION,

@@ -5,7 +5,7 @@
  */
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, text, u32, u53, union } from "./codec.ts";
 import { Malformed } from "./errors.ts";
-import { isLarge } from "./large-values.ts";
+import { carriesLargeValue } from "./large-values.ts";
 import { Reader, Writer } from "./layout.ts";
 import { FOUNDING_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL } from "./levels.ts";
 import {
@@ -48,8 +48,7 @@ const LEVEL_OF_COMMAND: Readonly<Partial<Record<Command["type"], number>>> = { l
  * command. The reason: replicas of older releases do not know the command, and all replicas must give the same answer.
  */
 export function levelOfCommand(command: Command): number {
-  if ("value" in command ? isLarge(command.value) : command.type === "noop" && isLarge(command.payload))
-    return HARDENING_LEVEL;
+  if (carriesLargeValue(command)) return HARDENING_LEVEL;
   return LEVEL_OF_COMMAND[command.type] ?? FOUNDING_LEVEL;
 }
 

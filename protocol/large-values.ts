@@ -21,3 +21,15 @@ export function isLarge(bytes: Uint8Array | null): boolean {
 export function hasLargeValue({ value }: { readonly value: Uint8Array | null }): boolean {
   return isLarge(value);
 }
+
+/** The fields in which a command can have a value. The operations of a transaction are commands of their own. */
+interface ValueFields {
+  readonly type: string;
+  readonly value?: Uint8Array | null;
+  readonly payload?: Uint8Array;
+  readonly conditions?: readonly { readonly bytes: Uint8Array }[];
+}
+
+export function carriesLargeValue({ value, payload, conditions }: ValueFields): boolean {
+  return conditions ? conditions.some(({ bytes }) => isLarge(bytes)) : isLarge(value ?? payload ?? null);
+}

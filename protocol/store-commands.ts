@@ -8,7 +8,7 @@
  */
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u32, u53, union } from "./codec.ts";
 import { COMMANDS, condition, key, RESULTS, value } from "./commands.ts";
-import { isLarge } from "./large-values.ts";
+import { carriesLargeValue } from "./large-values.ts";
 import { HARDENING_LEVEL, STORE_LEVEL } from "./levels.ts";
 import {
   FRAME_BYTES_MAX,
@@ -167,12 +167,6 @@ export const decodeStoreResult = (input: Uint8Array): StoreResult =>
 export function levelOfStoreCommand(command: StoreCommand): number {
   const isNewest = command.type === "revokeLeaseOf" || command.type === "raiseRevision" || carriesLargeValue(command);
   return isNewest ? HARDENING_LEVEL : STORE_LEVEL;
-}
-
-/** The operations of a transaction are not examined: they are commands of their own. */
-export function carriesLargeValue(command: StoreCommand): boolean {
-  if (command.type === "txn") return command.conditions.some((condition) => isLarge(condition.bytes));
-  return command.type === "noop" ? isLarge(command.payload) : "value" in command && isLarge(command.value);
 }
 
 /** The answer to a transaction with an operation that cannot be decoded, or that does not exist at the level in force. */

@@ -110,7 +110,7 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
 }
 
 /**
- * Returns true if this key belongs to a client that wants the lock. After `name/`, such a key has the id of its own lease. The SDK adds `-`
+ * After `name/`, the key of a holder or waiter has the id of its own lease. The SDK adds `-`
  * and a number. etcd's libraries write the id as a signed number without leading zeros. Other keys below `name/` do not count.
  */
 function isPlace({ key, lease }: StoreEntry, prefix: Uint8Array): boolean {
