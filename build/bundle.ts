@@ -174,7 +174,7 @@ const built = await Promise.all([
       "client/index.ts",
       "server/index.ts",
       "server/requests/intake-stage/worker.ts",
-      "server/network/gateway-thread/worker.ts",
+      "server/network/gateway/thread/worker.ts",
       "cli/local/faulty-replica.ts",
     ],
     ON_NODE,

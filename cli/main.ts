@@ -5,12 +5,12 @@
 
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { systemCause } from "../files/system-cause.ts";
-import { DIAL_EACH_ADDRESS } from "../protocol/dialling.ts";
-import { exactArguments } from "./exact-arguments.ts";
-import { EXIT } from "./exit.ts";
-import { wasInterrupted } from "./interrupt.ts";
+import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
+import { exactArguments } from "./input/exact-arguments.ts";
+import { isPartlyRead } from "./input/shared-input.ts";
 import { run } from "./program.ts";
-import { isPartlyRead } from "./shared-input.ts";
+import { EXIT } from "./terminal/exit.ts";
+import { wasInterrupted } from "./terminal/interrupt.ts";
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code === "EPIPE") process.exit(EXIT.OK);
@@ -29,4 +29,4 @@ void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRe
   },
 );
 
-export { hasConnected as isTypical } from "./session.ts";
+export { hasConnected as isTypical } from "./cluster/session.ts";

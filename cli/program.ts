@@ -7,7 +7,8 @@
 
 import { readFileSync } from "node:fs";
 import { Command } from "commander";
-import { alarmsBehind } from "./alarms-behind.ts";
+import { alarmsBehind } from "./cluster/alarms-behind.ts";
+import { setSecure } from "./cluster/network.ts";
 import { benchCommand } from "./commands/bench.ts";
 import { clientCommand } from "./commands/client.ts";
 import { completionCommand } from "./commands/completion.ts";
@@ -31,11 +32,10 @@ import { txnCommand } from "./commands/txn.ts";
 import { uiCommand } from "./commands/ui.ts";
 import { viewCommand } from "./commands/view.ts";
 import { watchCommand } from "./commands/watch.ts";
-import { refuseLostBytes } from "./exact-arguments.ts";
-import { EXIT, endingOf } from "./exit.ts";
-import { addGlobalOptions, helpTail, takeEnvironment } from "./globals.ts";
-import type { Io } from "./io.ts";
-import { setSecure } from "./network.ts";
+import { refuseLostBytes } from "./input/exact-arguments.ts";
+import { addGlobalOptions, helpTail, takeEnvironment } from "./input/globals.ts";
+import { EXIT, endingOf } from "./terminal/exit.ts";
+import type { Io } from "./terminal/io.ts";
 
 const EXIT_CODES = `Exit codes:
   0  ok

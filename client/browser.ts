@@ -2,11 +2,12 @@
  * `quorate/client` for browsers: the API is the same as for Node, but this module reads no files. A browser client trusts no single
  * replica. It talks to every replica, checks every MAC, and counts the quorum itself (docs/protocol.md section 3).
  */
-import type { ClusterFile } from "../protocol/cluster.ts";
+
+import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
 import { portableCrypto } from "../protocol/crypto/portable.ts";
-import { type Identity, newIdentity as newIdentityWith } from "../protocol/identity.ts";
-import { checkOptions, type Known } from "./known-options.ts";
-import type { Kv } from "./kv.ts";
+import type { ClusterFile } from "../protocol/membership/cluster.ts";
+import { checkOptions, type Known } from "./base/known-options.ts";
+import type { Kv } from "./kv/kv.ts";
 import {
   type ConnectionOptions,
   type Ends,
@@ -16,8 +17,8 @@ import {
   SERVICE_OPTIONS,
   type ServiceConnectionOptions,
 } from "./open.ts";
-import type { ServiceProxy } from "./service-proxy.ts";
-import { type Addresses, browserTransport } from "./transport-browser.ts";
+import type { ServiceProxy } from "./session/service-proxy.ts";
+import { type Addresses, browserTransport } from "./transports/transport-browser.ts";
 
 export * from "./public.ts";
 

@@ -1,13 +1,15 @@
 /** `connect()` and `connectService()` for Node. They read the cluster file and the client's keys, and use `ws` and node:crypto. */
 import { dirname, join } from "node:path";
-import type { ClusterFile } from "../protocol/cluster.ts";
+import { QuorateError } from "../protocol/base/errors.ts";
+import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
-import { QuorateError } from "../protocol/errors.ts";
-import { type Identity, newIdentity as newIdentityWith } from "../protocol/identity.ts";
-import { Administration } from "./administration.ts";
-import { readClusterFile, readIdentityFile } from "./identity-file.ts";
-import { checkOptions, type Known } from "./known-options.ts";
-import type { Kv } from "./kv.ts";
+import type { ClusterFile } from "../protocol/membership/cluster.ts";
+import { Administration } from "./admin/administration.ts";
+import { checkOptions, type Known } from "./base/known-options.ts";
+import type { Transport } from "./base/ports.ts";
+import { readClusterFile, readIdentityFile } from "./files/identity-file.ts";
+import { addressesBeside, viewFile, viewsBeside } from "./files/view-file.ts";
+import type { Kv } from "./kv/kv.ts";
 import {
   type ConnectionOptions,
   type Ends,
@@ -17,10 +19,8 @@ import {
   SERVICE_OPTIONS,
   type ServiceConnectionOptions,
 } from "./open.ts";
-import type { Transport } from "./ports.ts";
-import type { ServiceProxy } from "./service-proxy.ts";
-import { wssTransport, wsTransport } from "./transport-ws.ts";
-import { addressesBeside, viewFile, viewsBeside } from "./view-file.ts";
+import type { ServiceProxy } from "./session/service-proxy.ts";
+import { wssTransport, wsTransport } from "./transports/transport-ws.ts";
 
 interface Files {
   /** The cluster file that `kv init` wrote: its path, or its parsed content. */

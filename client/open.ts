@@ -2,23 +2,24 @@
  * Opens a connection with a given transport and clock. `connectService()` and `connect()` of Node and of browsers use this module, and so
  * do tests and simulators.
  */
-import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../protocol/cluster.ts";
+
+import { QuorateError } from "../protocol/base/errors.ts";
+import { withHosts } from "../protocol/config/host-name.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
-import { QuorateError } from "../protocol/errors.ts";
-import { withHosts } from "../protocol/host-name.ts";
-import type { Identity } from "../protocol/identity.ts";
-import { timeoutOf } from "./arguments.ts";
-import { systemClock } from "./clock.ts";
-import { type Codec, utf8 } from "./codecs.ts";
-import type { Known } from "./known-options.ts";
-import { Kv } from "./kv.ts";
-import { partsOf } from "./kv-parts.ts";
-import type { Consistency } from "./kv-types.ts";
-import type { Clock, Transport } from "./ports.ts";
-import { ServiceProxy } from "./service-proxy.ts";
-import { Session } from "./session.ts";
-import { SessionNumbers } from "./session-numbers.ts";
-import { storedViews, type ViewStore } from "./view-follower.ts";
+import type { Identity } from "../protocol/crypto/identity.ts";
+import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../protocol/membership/cluster.ts";
+import { timeoutOf } from "./base/arguments.ts";
+import { systemClock } from "./base/clock.ts";
+import { type Codec, utf8 } from "./base/codecs.ts";
+import type { Known } from "./base/known-options.ts";
+import type { Consistency } from "./base/kv-types.ts";
+import type { Clock, Transport } from "./base/ports.ts";
+import { storedViews, type ViewStore } from "./connections/view-follower.ts";
+import { Kv } from "./kv/kv.ts";
+import { partsOf } from "./kv/kv-parts.ts";
+import { SessionNumbers } from "./requests/session-numbers.ts";
+import { ServiceProxy } from "./session/service-proxy.ts";
+import { Session } from "./session/session.ts";
 
 /** Options of `connectService()` that do not depend on the platform. */
 export interface ServiceConnectionOptions {

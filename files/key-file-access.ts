@@ -5,8 +5,8 @@
  * mount their files in this way. For Node only.
  */
 import { accessSync, constants, type Stats, statfsSync, statSync } from "node:fs";
-import { QuorateError } from "../protocol/errors.ts";
-import { shellPath } from "../protocol/shell-words.ts";
+import { QuorateError } from "../protocol/base/errors.ts";
+import { shellPath } from "../protocol/config/shell-words.ts";
 
 const ROOT = 0;
 const OTHERS = 0o077;

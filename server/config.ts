@@ -13,25 +13,30 @@ import { parse as parseYaml, YAMLParseError } from "yaml";
 import { z } from "zod";
 import { refuseReadable } from "../files/key-file-access.ts";
 import { systemCause } from "../files/system-cause.ts";
-import { ADDRESSES_SUFFIX, decodeAddressFile, type KnownAddresses, reachedAt } from "../protocol/address-list.ts";
-import { sameBytes } from "../protocol/bytes.ts";
-import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protocol/cluster.ts";
+import { sameBytes } from "../protocol/base/bytes.ts";
+import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/errors.ts";
+import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/base/limits.ts";
+import { clusterFileFrom, fileText, jsonFileText } from "../protocol/config/file-text.ts";
+import { typingFault } from "../protocol/config/host-name.ts";
+import { parseJoinFile } from "../protocol/config/member-file.ts";
+import { keysFrom } from "../protocol/config/node-keys.ts";
+import { settingFault } from "../protocol/config/setting-faults.ts";
+import type { Identity, Role } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
-import { keysFrom } from "../protocol/crypto/node-keys.ts";
-import { type ErrorCode, isRejection, QuorateError } from "../protocol/errors.ts";
-import { clusterFileFrom, fileText, jsonFileText } from "../protocol/file-text.ts";
-import { typingFault } from "../protocol/host-name.ts";
-import type { Identity, Role } from "../protocol/identity.ts";
-import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/limits.ts";
-import { parseJoinFile } from "../protocol/member-file.ts";
-import { settingFault } from "../protocol/setting-faults.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../protocol/view.ts";
-import { decodeChain, VIEWS_SUFFIX } from "../protocol/view-chain.ts";
+import {
+  ADDRESSES_SUFFIX,
+  decodeAddressFile,
+  type KnownAddresses,
+  reachedAt,
+} from "../protocol/membership/address-list.ts";
+import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protocol/membership/cluster.ts";
+import { decodeChain, VIEWS_SUFFIX } from "../protocol/membership/view-chain.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../protocol/ordering/view.ts";
 import { areErased } from "./ports/erase-keys.ts";
 
-export { prepareDirectory as prepareDataDirectory } from "../storage/leveldb.ts";
-export { isLocked } from "../storage/lock-probe.ts";
-export { NOT_REPORTED } from "../storage/recovered.ts";
+export { prepareDirectory as prepareDataDirectory } from "../storage/directory/on-disk.ts";
+export { NOT_REPORTED } from "../storage/directory/recovered.ts";
+export { isLocked } from "../storage/leveldb/lock-probe.ts";
 
 export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "silent"] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];

@@ -27,10 +27,10 @@
  * process.exit(await serve({ config: ".kv/replica-0/node.yaml", service: (state) => new Board(state) }));
  * ```
  */
-export { bytesOf, type Digest, hex, latin1, textOf, utf8 } from "../protocol/bytes.ts";
-export type { ReplyStatus } from "../protocol/client-frames.ts";
-export { type ErrorCode, Malformed, QuorateError } from "../protocol/errors.ts";
-export { EVERY_KEY, type KeyRange, rangeOfKey } from "../protocol/key-ranges.ts";
+export { bytesOf, type Digest, hex, latin1, textOf, utf8 } from "../protocol/base/bytes.ts";
+export { type ErrorCode, Malformed, QuorateError } from "../protocol/base/errors.ts";
+export type { ReplyStatus } from "../protocol/gateway/client-frames.ts";
+export { EVERY_KEY, type KeyRange, rangeOfKey } from "../protocol/store/key-ranges.ts";
 export { loadServerConfig, type ServerConfig } from "./config.ts";
 export type { PeerStatus, ReplicaStatus } from "./health/status.ts";
 export { Replica, type ReplicaOptions, serve } from "./library.ts";

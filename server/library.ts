@@ -3,11 +3,11 @@
  * this in a process that has no other task: it also handles signals, writes logs, and returns the exit code. `kv-server` is `serve` with
  * the key-value service.
  */
-import { QuorateError } from "../protocol/errors.ts";
-import { isLevelUnknown } from "../protocol/levels.ts";
+import { QuorateError } from "../protocol/base/errors.ts";
+import { isLevelUnknown } from "../protocol/base/levels.ts";
 import { loadServerConfig, type ServerConfig } from "./config.ts";
 import type { ReplicaStatus } from "./health/status.ts";
-import { AddressWait } from "./network/address-wait.ts";
+import { AddressWait } from "./network/base/address-wait.ts";
 import { eraseKeys, RETIRED_SUFFIX } from "./ports/erase-keys.ts";
 import { standardError } from "./ports/log-output.ts";
 import type { DriverLogger } from "./ports/logger.ts";

@@ -9,11 +9,11 @@
  */
 
 import { Command, CommanderError } from "commander";
-import { QuorateError } from "../protocol/errors.ts";
-import { memberOf } from "../protocol/view.ts";
+import { QuorateError } from "../protocol/base/errors.ts";
+import { memberOf } from "../protocol/ordering/view.ts";
 import { loadServerConfig, newestViewBeside } from "./config.ts";
 import { serve } from "./library.ts";
-import { checkCertificate } from "./network/certificate.ts";
+import { checkCertificate } from "./network/gateway/certificate.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
 import { VERSION } from "./process/server.ts";
 import { collectLessOften } from "./replica/garbage-limit.ts";

@@ -4,10 +4,10 @@
  * replicas say about themselves. The output of `kv bench --timeline` shows each change.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { type ClusterFile, clusterOf } from "../../protocol/cluster.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import type { Asker } from "../admin-port.ts";
-import { askReplicas, type ReplicaStatus, type StatusAnswer } from "../replica-status.ts";
+import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
+import type { Asker } from "../cluster/admin-port.ts";
+import { askReplicas, type ReplicaStatus, type StatusAnswer } from "../cluster/replica-status.ts";
 
 const WATCH_MS = 100;
 /** If a replica does not answer within this many milliseconds, the benchmark reports that the replica does not answer. */

@@ -4,14 +4,19 @@
  * quorum. It neither creates nor checks MACs, and it does not compare replies.
  */
 
-import { Credentials } from "../../client/credentials.ts";
-import type { Clock, Transport } from "../../client/ports.ts";
-import { Replicas } from "../../client/replicas.ts";
-import { encodeRequestFrame, type Reply } from "../../protocol/client-frames.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import type { Clock, Transport } from "../../client/base/ports.ts";
+import { Credentials } from "../../client/connections/credentials.ts";
+import { Replicas } from "../../client/connections/replicas.ts";
+import { newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { newIdentity } from "../../protocol/identity.ts";
-import { AUTHENTICATOR_BYTES, encodeEnvelope, encodeRequest, type RequestKind } from "../../protocol/request.ts";
+import { encodeRequestFrame, type Reply } from "../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import {
+  AUTHENTICATOR_BYTES,
+  encodeEnvelope,
+  encodeRequest,
+  type RequestKind,
+} from "../../protocol/ordering/request.ts";
 
 export interface EchoClientOptions {
   readonly cluster: Cluster;

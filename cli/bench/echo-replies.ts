@@ -2,12 +2,12 @@
  * Creates the answers of an echo process. Echo processes replace the replicas when `kv bench` measures the fan-out limit, which is the
  * throughput without consensus. The answers are reply frames with the size and form of a replica's replies, but without a valid MAC.
  */
-import { copyOf, type Digest } from "../../protocol/bytes.ts";
-import { encodeReply } from "../../protocol/client-frames.ts";
-import { encodeResults } from "../../protocol/commands.ts";
+import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
+import { Reader } from "../../protocol/base/layout.ts";
+import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { Reader } from "../../protocol/layout.ts";
-import { LARGE_RESULT_BYTES } from "../../protocol/limits.ts";
+import { encodeReply } from "../../protocol/gateway/client-frames.ts";
+import { encodeResults } from "../../protocol/store/commands.ts";
 
 /** The cluster id of the echo processes, which belong to no cluster. */
 export const ECHO_CLUSTER = "\0".repeat(32) as Digest;

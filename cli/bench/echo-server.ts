@@ -3,10 +3,10 @@
  * a replica's gateway, but it answers every request immediately with a reply of the right size. It encrypts, but uses no consensus and no disk.
  * Arguments: replica id, bytes of one result. The process ends when its stdin ends.
  */
-import { hex } from "../../protocol/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { newIdentity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { newIdentity, publicKeysBytes } from "../../protocol/identity.ts";
-import { openGateway } from "../../server/network/gateway.ts";
+import { openGateway } from "../../server/network/gateway/gateway.ts";
 import { ECHO_CLUSTER, echoReplies } from "./echo-replies.ts";
 
 const [replica = 0, resultBytes = 0] = process.argv.slice(2).map(Number);

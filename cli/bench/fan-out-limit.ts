@@ -5,13 +5,13 @@
 
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { systemClock } from "../../client/clock.ts";
-import { wsTransport } from "../../client/transport-ws.ts";
-import { fromHex } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
-import { encodeCommand } from "../../protocol/commands.ts";
-import { assert, QuorateError } from "../../protocol/errors.ts";
-import { type PublicKeys, publicKeysFrom } from "../../protocol/identity.ts";
+import { systemClock } from "../../client/base/clock.ts";
+import { wsTransport } from "../../client/transports/transport-ws.ts";
+import { fromHex } from "../../protocol/base/bytes.ts";
+import { assert, QuorateError } from "../../protocol/base/errors.ts";
+import { type PublicKeys, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { encodeCommand } from "../../protocol/store/commands.ts";
 import { programCommand, siblingProgram } from "../local/replica-process.ts";
 import { EchoClient } from "./echo-client.ts";
 import { ECHO_CLUSTER } from "./echo-replies.ts";

@@ -1,6 +1,6 @@
 /** Formats the results of a benchmark, as text and as one JSON object with a stable form. */
 import type { RecordableHistogram } from "node:perf_hooks";
-import { tableText } from "../text.ts";
+import { tableText } from "../terminal/text.ts";
 import type { CpuTotal } from "./cpu.ts";
 import { type Gap, type Interval, opsPerSecond, type Timeline } from "./timeline.ts";
 

@@ -2,15 +2,16 @@
  * Runs one `kv bench`: opens the connections, measures the cluster in one or more rounds, and prints the results. With `--limit`, each
  * round also measures the throughput without consensus (fan-out-limit.ts).
  */
-import { clusterOf } from "../../protocol/cluster.ts";
+
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { collectLessOften } from "../../server/replica/garbage-limit.ts";
-import { askerFor } from "../admin-port.ts";
+import { askerFor } from "../cluster/admin-port.ts";
+import { type BytesKv, knownView, newestFile, openKv } from "../cluster/session.ts";
 import type { BenchOptions } from "../commands/bench.ts";
-import { chooseCluster, type Globals } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { progressOn } from "../progress.ts";
-import { type BytesKv, knownView, newestFile, openKv } from "../session.ts";
+import { chooseCluster, type Globals } from "../input/globals.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { progressOn } from "../terminal/progress.ts";
 import { latencyHistogram, type Phase, type PhaseResult, runPhase } from "./closed-loop.ts";
 import { watchCluster } from "./cluster-watch.ts";
 import { CpuMeter, type CpuSnapshot, CpuTotal } from "./cpu.ts";

@@ -5,7 +5,7 @@
  * - The longest time without an answer is measured between two answers, also if they are in different intervals.
  */
 import type { RecordableHistogram } from "node:perf_hooks";
-import { QuorateError } from "../../protocol/errors.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { latencyHistogram, type PhaseObserver } from "./closed-loop.ts";
 
 /** One interval of the measured time. Times are in milliseconds since the measured time began. */

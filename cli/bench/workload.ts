@@ -1,8 +1,8 @@
 /** The operations of a benchmark: a mix of puts and gets, or commands that do nothing (`--noop`). */
 import { InvalidArgumentError } from "commander";
-import { utf8 } from "../../protocol/bytes.ts";
-import { type Command, encodeCommand, encodeResult, encodeResults } from "../../protocol/commands.ts";
-import type { BytesKv } from "../session.ts";
+import { utf8 } from "../../protocol/base/bytes.ts";
+import { type Command, encodeCommand, encodeResult, encodeResults } from "../../protocol/store/commands.ts";
+import type { BytesKv } from "../cluster/session.ts";
 
 export interface Mix {
   readonly put: number;

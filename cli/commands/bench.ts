@@ -1,11 +1,11 @@
 /** `kv bench`: measures operations per second, their latency, and the CPU time they cost. */
 import { Command, Option } from "commander";
-import { VALUE_BYTES_MAX } from "../../protocol/limits.ts";
+import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { KEYS_DEFAULT, KEYS_MAX, type Mix, parseMix, type Workload } from "../bench/workload.ts";
-import { usageError } from "../exit.ts";
-import { globalsOf, helpTail, requireFormat } from "../globals.ts";
-import type { Io } from "../io.ts";
-import { integerIn, numberIn } from "../numbers.ts";
+import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { integerIn, numberIn } from "../input/numbers.ts";
+import { usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
 
 export interface BenchOptions {
   readonly clients: number;

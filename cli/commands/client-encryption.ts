@@ -1,18 +1,25 @@
 /** `kv client encryption`: decides whether clients must encrypt their connections. */
 
 import { Argument, Command } from "commander";
-import { reachedView } from "../../protocol/address-list.ts";
-import { askerFor } from "../admin-port.ts";
-import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../administrators.ts";
-import { followViews } from "../follow.ts";
-import { type ClusterChoice, chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { networkOf } from "../network.ts";
-import { knownAddresses } from "../session.ts";
-import { signedTo } from "../sign-only.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import { askerFor } from "../cluster/admin-port.ts";
+import { followViews } from "../cluster/follow.ts";
+import { networkOf } from "../cluster/network.ts";
+import { knownAddresses } from "../cluster/session.ts";
+import {
+  type ClusterChoice,
+  chooseCluster,
+  type Globals,
+  globalsOf,
+  helpTail,
+  requireFormat,
+} from "../input/globals.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { ask } from "../view/change.ts";
 import { statusesOf } from "../view/levels.ts";
 import { plainClientsAmong, plainClientsText } from "../view/plain-clients.ts";
+import { signedTo } from "../view/sign-only.ts";
 
 interface EncryptionOptions {
   readonly adminKey?: readonly string[];
@@ -45,7 +52,7 @@ export function encryptionCommand(io: Io): Command {
       const required = rule === "required";
       if (required) io.stderr.write(await concerned(io, globals, cluster));
       if (options.signOnly !== undefined) {
-        const { encodeClientEncryption } = await import("../../protocol/client-encryption.ts");
+        const { encodeClientEncryption } = await import("../../protocol/ordering/client-encryption.ts");
         const statement = { type: "encryption", body: encodeClientEncryption(required) } as const;
         return await signedTo(options.signOnly, { ...options, globals, io }, statement);
       }

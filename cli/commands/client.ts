@@ -2,22 +2,22 @@
 
 import { readFileSync } from "node:fs";
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
-import type { ClientList, ClientRights } from "../../client/administration.ts";
+import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
 import { systemCause } from "../../files/system-cause.ts";
-import { fromHex, hex, textOf } from "../../protocol/bytes.ts";
+import { fromHex, hex, textOf } from "../../protocol/base/bytes.ts";
+import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { fileText } from "../../protocol/file-text.ts";
-import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../../protocol/identity.ts";
-import { CLIENTS_MAX } from "../../protocol/limits.ts";
-import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../administrators.ts";
-import { bytesOption } from "../exact-arguments.ts";
-import { usageError } from "../exit.ts";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { type ArgumentForm, argumentIn, base64Option } from "../keys.ts";
-import { integerIn } from "../numbers.ts";
-import { signedTo } from "../sign-only.ts";
-import { printable, tableText } from "../text.ts";
+import { bytesOption } from "../input/exact-arguments.ts";
+import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
+import { integerIn } from "../input/numbers.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { printable, tableText } from "../terminal/text.ts";
+import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { signedTo } from "../view/sign-only.ts";
 import { encryptionCommand } from "./client-encryption.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -107,7 +107,7 @@ function grantCommand(io: Io): Command {
       if (read.length + write.length === 0) throw usageError("name at least one prefix with --read or --write");
       let expiresMs = options.expires === undefined ? undefined : Date.now() + options.expires;
       if (options.signOnly !== undefined) {
-        const { grantBody } = await import("../../client/administration.ts");
+        const { grantBody } = await import("../../client/admin/administration.ts");
         const body = grantBody({ keys, read, write, expiresMs });
         return await signedTo(options.signOnly, { ...options, globals, io }, { type: "grant", body });
       }
@@ -145,7 +145,7 @@ function revokeCommand(io: Io): Command {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
       if (options.signOnly !== undefined) {
-        const { revocationBody } = await import("../../client/administration.ts");
+        const { revocationBody } = await import("../../client/admin/administration.ts");
         const body = revocationBody(id);
         return await signedTo(options.signOnly, { ...options, globals, io }, { type: "revoke", body });
       }
@@ -205,7 +205,7 @@ function limitCommand(io: Io): Command {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
       if (options.signOnly !== undefined) {
-        const { limitBody } = await import("../../client/administration.ts");
+        const { limitBody } = await import("../../client/admin/administration.ts");
         const body = limitBody(maxClients);
         return await signedTo(options.signOnly, { ...options, globals, io }, { type: "limit", body });
       }

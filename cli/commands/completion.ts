@@ -3,9 +3,9 @@
  * script is generated from the definitions of the commands.
  */
 import { Argument, Command, type Option } from "commander";
-import { shellWord } from "../../protocol/shell-words.ts";
-import { helpTail } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
+import { shellWord } from "../../protocol/config/shell-words.ts";
+import { helpTail } from "../input/globals.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 
 const SHELLS = ["bash", "zsh", "fish"] as const;
 type Shell = (typeof SHELLS)[number];

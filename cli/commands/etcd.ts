@@ -3,19 +3,19 @@
  * allows this with an option, because every program that uses the API server has all rights of the key of `kv etcd`.
  */
 import { Command, InvalidArgumentError, Option } from "commander";
-import { QuorateError } from "../../protocol/errors.ts";
-import { STORE_LEVEL } from "../../protocol/levels.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { isLoopback } from "../../server/ports/this-machine.ts";
+import { withLastingKv } from "../cluster/lasting.ts";
+import { type BytesKv, newestFile, openKv } from "../cluster/session.ts";
 import type { ApiServerOptions } from "../etcd/api-server.ts";
 import { loadEtcd } from "../etcd/load.ts";
 import type { ReplicaReport } from "../etcd/reports.ts";
-import { usageError } from "../exit.ts";
-import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { parseHost } from "../hosts.ts";
-import { whenAsked } from "../interrupt.ts";
-import { type Io, writeOut } from "../io.ts";
-import { withLastingKv } from "../lasting.ts";
-import { type BytesKv, newestFile, openKv } from "../session.ts";
+import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { parseHost } from "../input/hosts.ts";
+import { usageError } from "../terminal/exit.ts";
+import { whenAsked } from "../terminal/interrupt.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 
 /** The default time limit for a request to the cluster. The option `--timeout` changes it. */
 const TIMEOUT_MS = 10_000;
@@ -103,8 +103,8 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
 /** Asks all replicas what they report about themselves. Leaves out those that do not answer soon. */
 async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
   const choice = chooseCluster(globals);
-  const { askerFor } = await import("../admin-port.ts");
-  const { askReplicas } = await import("../replica-status.ts");
+  const { askerFor } = await import("../cluster/admin-port.ts");
+  const { askReplicas } = await import("../cluster/replica-status.ts");
   const answers = await askReplicas(await newestFile(choice), REPORT_MS, await askerFor(globals, choice));
   return answers.flatMap(({ status }) =>
     status

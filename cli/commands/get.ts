@@ -1,19 +1,19 @@
 /** `kv get` and `kv delete`. Both end with exit code 1 when the key does not exist. */
 
 import { Command, Option } from "commander";
-import type { Consistency } from "../../client/kv-types.ts";
-import { deletedOf } from "../../client/results.ts";
-import type { DeletedRange } from "../../client/store-types.ts";
-import { bytesField } from "../../protocol/bytes.ts";
-import { bytesArgument, bytesOption } from "../exact-arguments.ts";
-import { EXIT, type ExitCode, usageError } from "../exit.ts";
-import { type Format, type Globals, globalsOf, helpTail } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelete } from "../keys.ts";
-import { parseRevision } from "../numbers.ts";
-import { withKv } from "../session.ts";
-import { settledWrite } from "../settled-write.ts";
-import { printable, tableText } from "../text.ts";
+import type { Consistency } from "../../client/base/kv-types.ts";
+import { deletedOf } from "../../client/base/results.ts";
+import type { DeletedRange } from "../../client/base/store-types.ts";
+import { bytesField } from "../../protocol/base/bytes.ts";
+import { withKv } from "../cluster/session.ts";
+import { settledWrite } from "../cluster/settled-write.ts";
+import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
+import { type Format, type Globals, globalsOf, helpTail } from "../input/globals.ts";
+import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelete } from "../input/keys.ts";
+import { parseRevision } from "../input/numbers.ts";
+import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { printable, tableText } from "../terminal/text.ts";
 
 /** An entry that commands can print. `value` is null when only keys were requested. */
 export interface ShownEntry {

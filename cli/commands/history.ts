@@ -1,18 +1,18 @@
 /** `kv history` prints the versions of a key, `kv count` counts keys, and `kv compact` deletes old history. */
 import { Argument, Command, Option } from "commander";
-import type { Consistency } from "../../client/kv-types.ts";
-import { refusal } from "../../client/results.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { changeJson, changeLine, type ShownChange, shownValue } from "../change-text.ts";
-import { bytesArgument, bytesOption } from "../exact-arguments.ts";
-import { EXIT, type ExitCode } from "../exit.ts";
-import { type Format, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { type ArgumentForm, base64Option, keyArgument } from "../keys.ts";
-import { integerIn, parseRevision } from "../numbers.ts";
-import { withKv } from "../session.ts";
-import { settledWrite } from "../settled-write.ts";
-import { printable, tableText } from "../text.ts";
+import type { Consistency } from "../../client/base/kv-types.ts";
+import { refusal } from "../../client/base/results.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { withKv } from "../cluster/session.ts";
+import { settledWrite } from "../cluster/settled-write.ts";
+import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
+import { type Format, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
+import { integerIn, parseRevision } from "../input/numbers.ts";
+import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
+import { EXIT, type ExitCode } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { printable, tableText } from "../terminal/text.ts";
 import { consistencyOption, revisionOption } from "./get.ts";
 import { type RangeBounds, rangeOf, writeLines } from "./range.ts";
 

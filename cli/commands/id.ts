@@ -5,14 +5,20 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { Command } from "commander";
 import { systemCause } from "../../files/system-cause.ts";
-import { hex } from "../../protocol/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { keyFileFrom } from "../../protocol/config/file-text.ts";
+import {
+  clientIdOf,
+  type Identity,
+  keyFileText,
+  newIdentity,
+  publicKeysBytes,
+} from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { keyFileFrom } from "../../protocol/file-text.ts";
-import { clientIdOf, type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../protocol/identity.ts";
-import { usageError } from "../exit.ts";
-import { chooseCluster, chooseIdentity, type Format, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
+import { chooseCluster, chooseIdentity, type Format, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 
 const KEY_MODE = 0o600;
 

@@ -2,23 +2,23 @@
 
 import { createReadStream, statSync } from "node:fs";
 import { Command, Option } from "commander";
-import type { Consistency } from "../../client/kv-types.ts";
+import type { Consistency } from "../../client/base/kv-types.ts";
 import { systemCause } from "../../files/system-cause.ts";
-import { entriesWithLeases } from "../entries-with-leases.ts";
+import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
+import { type BytesKv, withKv } from "../cluster/session.ts";
 import { below } from "../etcd/key-range.ts";
 import { loadEtcd } from "../etcd/load.ts";
-import { argumentBytes, bytesOption } from "../exact-arguments.ts";
-import { usageError } from "../exit.ts";
-import { type Format, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { type ImportFile, readerOf } from "../import/files.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
 import { type ImportCount, importRecords } from "../import/records.ts";
-import { type Io, writeOut } from "../io.ts";
-import { recordLine } from "../jsonl.ts";
-import { progressOn } from "../progress.ts";
-import { type BytesKv, withKv } from "../session.ts";
+import { argumentBytes, bytesOption } from "../input/exact-arguments.ts";
+import { type Format, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { recordLine } from "../input/jsonl.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { progressOn } from "../terminal/progress.ts";
 import { consistencyOption } from "./get.ts";
 import { writeLines } from "./range.ts";
 

@@ -5,14 +5,15 @@
 
 import { join } from "node:path";
 import { Command, Option } from "commander";
-import { hex } from "../../protocol/bytes.ts";
-import { type ClusterFile, ORIGIN_REVISION_OFFSET, rotationOf } from "../../protocol/cluster.ts";
-import { hostPort } from "../../protocol/host-name.ts";
-import { LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { shellPath } from "../../protocol/shell-words.ts";
-import { type FaultModel, type Mode, quorumOf, ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/view.ts";
-import { usageError } from "../exit.ts";
-import { followViews } from "../follow.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import { type ClusterFile, ORIGIN_REVISION_OFFSET, rotationOf } from "../../protocol/membership/cluster.ts";
+import { type FaultModel, type Mode, quorumOf, ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
+import { followViews } from "../cluster/follow.ts";
+import { knownView } from "../cluster/session.ts";
+import { modeText } from "../cluster/status-text.ts";
 import {
   chooseCluster,
   DEFAULT_DIRECTORY,
@@ -21,15 +22,14 @@ import {
   helpTail,
   namedCluster,
   requireFormat,
-} from "../globals.ts";
-import { parseHost } from "../hosts.ts";
-import { type Io, writeOut } from "../io.ts";
+} from "../input/globals.ts";
+import { parseHost } from "../input/hosts.ts";
+import { integerIn } from "../input/numbers.ts";
+import { programWord, sameCluster } from "../input/pasted.ts";
 import { placeIn } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
-import { integerIn } from "../numbers.ts";
-import { programWord, sameCluster } from "../pasted.ts";
-import { knownView } from "../session.ts";
-import { modeText } from "../status-text.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 
 export interface InitOptions {
   /** The number of replicas. By default the smallest number that tolerates one fault. */

@@ -3,18 +3,18 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { Argument, Command } from "commander";
-import { refusal } from "../../client/results.ts";
-import type { LeaseId, LeaseState } from "../../client/store-types.ts";
-import { hex } from "../../protocol/bytes.ts";
-import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/limits.ts";
-import type { StoreResult, StoreResultOf } from "../../protocol/store-commands.ts";
-import { type Format, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { isNoAnswer, withLastingKv } from "../lasting.ts";
-import { integerIn, parseLease } from "../numbers.ts";
-import { type BytesKv, withKv } from "../session.ts";
-import { settledWrite } from "../settled-write.ts";
-import { tableText } from "../text.ts";
+import { refusal } from "../../client/base/results.ts";
+import type { LeaseId, LeaseState } from "../../client/base/store-types.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
+import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
+import { type BytesKv, withKv } from "../cluster/session.ts";
+import { settledWrite } from "../cluster/settled-write.ts";
+import { type Format, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { integerIn, parseLease } from "../input/numbers.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { tableText } from "../terminal/text.ts";
 import { deletedRangeText } from "./get.ts";
 import { writeLines } from "./range.ts";
 

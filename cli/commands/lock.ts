@@ -6,23 +6,23 @@
  * - If this process is killed or stopped, its guard ends the command.
  */
 import { Command, Option } from "commander";
-import { onAbort } from "../../client/cancelling.ts";
-import type { Lock } from "../../client/lock.ts";
-import { textOf, utf8 } from "../../protocol/bytes.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { formatDurationMs, parseDurationMs } from "../duration.ts";
-import { CommandExit, EXIT, usageError } from "../exit.ts";
-import { type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import type { Signals } from "../interrupt.ts";
-import type { Io } from "../io.ts";
-import { checkKey } from "../keys.ts";
-import { isNoAnswer, withLastingKv } from "../lasting.ts";
-import { codeOfSignal, environmentOf, getsOwnGroup, newTree, startCommand, wordsOf } from "../run-command.ts";
+import { onAbort } from "../../client/base/cancelling.ts";
+import type { Lock } from "../../client/locking/lock.ts";
+import { textOf, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
+import type { BytesKv } from "../cluster/session.ts";
+import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { checkKey } from "../input/keys.ts";
 import { startGuard } from "../running/guarding.ts";
 import { passingTo } from "../running/passing-signals.ts";
 import { endTree } from "../running/process-tree.ts";
-import type { BytesKv } from "../session.ts";
-import { printableText } from "../text.ts";
+import { codeOfSignal, environmentOf, getsOwnGroup, newTree, startCommand, wordsOf } from "../running/run-command.ts";
+import { formatDurationMs, parseDurationMs } from "../terminal/duration.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+import type { Signals } from "../terminal/interrupt.ts";
+import type { Io } from "../terminal/io.ts";
+import { printableText } from "../terminal/text.ts";
 
 export interface LockTask {
   readonly name: string;

@@ -1,18 +1,18 @@
 /** `kv put` and `kv cas`: two ways to write one key. */
 
 import { Command, Option } from "commander";
-import { swapOf, writtenOf } from "../../client/results.ts";
-import { bytesField } from "../../protocol/bytes.ts";
-import { bytesArgument } from "../exact-arguments.ts";
-import { EXIT, type ExitCode, usageError } from "../exit.ts";
-import { type Format, globalsOf, helpTail } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { type ArgumentForm, base64Option, keyArgument } from "../keys.ts";
-import { parseExpectation, parseLease, parseRevision } from "../numbers.ts";
-import { withKv } from "../session.ts";
-import { settledWrite } from "../settled-write.ts";
-import { printable, tableText } from "../text.ts";
-import { readValue } from "../value-input.ts";
+import { swapOf, writtenOf } from "../../client/base/results.ts";
+import { bytesField } from "../../protocol/base/bytes.ts";
+import { withKv } from "../cluster/session.ts";
+import { settledWrite } from "../cluster/settled-write.ts";
+import { bytesArgument } from "../input/exact-arguments.ts";
+import { type Format, globalsOf, helpTail } from "../input/globals.ts";
+import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
+import { parseExpectation, parseLease, parseRevision } from "../input/numbers.ts";
+import { readValue } from "../input/value-input.ts";
+import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { printable, tableText } from "../terminal/text.ts";
 
 const VALUE_NOTE =
   "VALUE is text, @FILE for the content of a file, or - for stdin. Without VALUE the command reads stdin, as in date | kv put now,\n" +

@@ -3,15 +3,15 @@
  * page.
  */
 import { Command, Option } from "commander";
-import type { Consistency } from "../../client/kv-types.ts";
-import { bytesOption } from "../exact-arguments.ts";
-import { usageError } from "../exit.ts";
-import { globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { type ArgumentForm, argumentIn, base64Option } from "../keys.ts";
-import { integerIn } from "../numbers.ts";
-import { type BytesKv, withKv } from "../session.ts";
-import { printable } from "../text.ts";
+import type { Consistency } from "../../client/base/kv-types.ts";
+import { type BytesKv, withKv } from "../cluster/session.ts";
+import { bytesOption } from "../input/exact-arguments.ts";
+import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
+import { integerIn } from "../input/numbers.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { printable } from "../terminal/text.ts";
 import { consistencyOption, entryJson, entryTable, revisionOption, type ShownEntry } from "./get.ts";
 
 export interface RangeBounds extends ArgumentForm {

@@ -4,10 +4,10 @@
  * counts as one of the f faulty replicas.
  */
 import { Command, Option } from "commander";
-import { globalsOf, helpTail } from "../globals.ts";
-import type { Io } from "../io.ts";
+import { globalsOf, helpTail } from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
 import type { RecoverOptions } from "../local/recover-replica.ts";
-import { integerIn } from "../numbers.ts";
+import type { Io } from "../terminal/io.ts";
 
 export function recoverCommand(io: Io): Command {
   return new Command("recover")

@@ -2,11 +2,10 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
-import type { HistoryLimits } from "../../client/store-types.ts";
-import { type ErrorCode, QuorateError } from "../../protocol/errors.ts";
-import { HISTORY_LIMITS } from "../../protocol/limits.ts";
-import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "../administrators.ts";
-import { usageError } from "../exit.ts";
+import type { HistoryLimits } from "../../client/base/store-types.ts";
+import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
+import { knownView, newestFile, withKv } from "../cluster/session.ts";
 import {
   type ClusterChoice,
   chooseCluster,
@@ -15,11 +14,12 @@ import {
   globalsOf,
   helpTail,
   requireFormat,
-} from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { integerIn } from "../numbers.ts";
-import { knownView, newestFile, withKv } from "../session.ts";
-import { signedTo } from "../sign-only.ts";
+} from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { signedTo } from "../view/sign-only.ts";
 
 const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED"];
 
@@ -100,7 +100,7 @@ function setCommand(io: Io): Command {
       const next = async (): Promise<HistoryLimits> =>
         all ?? { ...(await limitsInForce(globals, io, { cluster, adminKey })), ...named };
       if (signOnly !== undefined) {
-        const { historyBody } = await import("../../client/administration.ts");
+        const { historyBody } = await import("../../client/admin/administration.ts");
         return await signedTo(
           signOnly,
           { adminKey, globals, io },
@@ -126,8 +126,8 @@ async function limitsInForce(
   } catch (error) {
     if (!(error instanceof QuorateError && NO_CLIENT.includes(error.code))) throw error;
   }
-  const { askerOf } = await import("../admin-port.ts");
-  const { askReplicas } = await import("../replica-status.ts");
+  const { askerOf } = await import("../cluster/admin-port.ts");
+  const { askReplicas } = await import("../cluster/replica-status.ts");
   const [administrator] = await administratorsOf(cluster, adminKey);
   const asker = askerOf(cluster.file.clusterId, administrator);
   const answers = await askReplicas(await newestFile(cluster), globals.timeout ?? DEFAULT_TIMEOUT_MS, asker);

@@ -4,33 +4,40 @@
  */
 
 import { Command } from "commander";
-import { requireAdministrators, signersOf } from "../../client/statements.ts";
-import { addressesBeside } from "../../client/view-file.ts";
+import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { addressesBeside } from "../../client/files/view-file.ts";
+import { bytesOf, hex } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import {
   countersignedList,
   isSignedList,
   type KnownAddresses,
   type SignedAddressList,
-} from "../../protocol/address-list.ts";
-import type { SignedStatement } from "../../protocol/administration.ts";
-import { bytesOf, hex } from "../../protocol/bytes.ts";
-import { decodeClientEncryption } from "../../protocol/client-encryption.ts";
-import { clusterOf } from "../../protocol/cluster.ts";
-import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { decoded, isRejection, QuorateError } from "../../protocol/errors.ts";
-import { decodeClientLimit, decodeGrant, decodeRevocation } from "../../protocol/grants.ts";
-import { clientIdOf, publicKeysFrom } from "../../protocol/identity.ts";
-import { decodeReconfiguration } from "../../protocol/reconfiguration.ts";
-import { decodeRetention } from "../../protocol/retention.ts";
-import { ADMIN_KEY_OPTION, administratorsOf } from "../administrators.ts";
-import { followViews } from "../follow.ts";
-import { type ClusterChoice, chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { networkOf } from "../network.ts";
-import { readOrderFile, writeOrderFile } from "../order-file.ts";
-import { knownAddresses } from "../session.ts";
-import { printable } from "../text.ts";
+} from "../../protocol/membership/address-list.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
+import type { SignedStatement } from "../../protocol/ordering/administration.ts";
+import { decodeClientEncryption } from "../../protocol/ordering/client-encryption.ts";
+import { decodeClientLimit, decodeGrant, decodeRevocation } from "../../protocol/ordering/grants.ts";
+import { decodeRetention } from "../../protocol/ordering/retention.ts";
+import { followViews } from "../cluster/follow.ts";
+import { networkOf } from "../cluster/network.ts";
+import { knownAddresses } from "../cluster/session.ts";
+import {
+  type ClusterChoice,
+  chooseCluster,
+  type Globals,
+  globalsOf,
+  helpTail,
+  requireFormat,
+} from "../input/globals.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { printable } from "../terminal/text.ts";
+import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 import { administrationOf, ask, handedOnText } from "../view/change.ts";
+import { readOrderFile, writeOrderFile } from "../view/order-file.ts";
 import { planOf, planText } from "../view/plan.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
 import { encryptionText } from "./client-encryption.ts";

@@ -3,13 +3,13 @@ import { accessSync, constants } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, resolve } from "node:path";
 import { Command } from "commander";
-import { readIdentityFile } from "../../client/identity-file.ts";
-import { hex } from "../../protocol/bytes.ts";
-import { clusterOf } from "../../protocol/cluster.ts";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
-import { formatBytes } from "../byte-size.ts";
-import { followViews } from "../follow.ts";
+import { followViews } from "../cluster/follow.ts";
+import { knownChain, knownMembers } from "../cluster/session.ts";
 import {
   chooseCluster,
   chooseIdentity,
@@ -18,13 +18,13 @@ import {
   helpTail,
   namedCluster,
   requireFormat,
-} from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { lineOn } from "../progress.ts";
-import { inScratchFolder } from "../scratch-folder.ts";
-import { knownChain, knownMembers } from "../session.ts";
+} from "../input/globals.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
 import { deliver, destinationAt } from "../snapshot/destination.ts";
 import type { SavePhase } from "../snapshot/save.ts";
+import { formatBytes } from "../terminal/byte-size.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { lineOn } from "../terminal/progress.ts";
 
 const SAVE_WAIT_MS = 120_000;
 

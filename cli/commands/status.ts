@@ -3,17 +3,24 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
-import type { ClusterFile } from "../../protocol/cluster.ts";
-import type { Asker } from "../admin-port.ts";
-import { parseDurationMs } from "../duration.ts";
-import { EXIT, type ExitCode, usageError } from "../exit.ts";
-import { followViews, orders } from "../follow.ts";
-import { type ClusterChoice, chooseCluster, type Format, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, writeOut } from "../io.ts";
-import { integerIn } from "../numbers.ts";
-import { missingQuorum } from "../serving.ts";
-import { knownView, newestFile } from "../session.ts";
-import { type ClusterStatus, statusJson, statusLines, statusTable } from "../status-text.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import type { Asker } from "../cluster/admin-port.ts";
+import { followViews, orders } from "../cluster/follow.ts";
+import { missingQuorum } from "../cluster/serving.ts";
+import { knownView, newestFile } from "../cluster/session.ts";
+import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
+import {
+  type ClusterChoice,
+  chooseCluster,
+  type Format,
+  globalsOf,
+  helpTail,
+  requireFormat,
+} from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import { parseDurationMs } from "../terminal/duration.ts";
+import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 import { sizesOf } from "./init.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
@@ -77,10 +84,10 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const timeoutMs = globals.timeout ?? STATUS_TIMEOUT_MS;
       if (!options.watch) refuseWatchOptions(options);
       const known = await newestFile(choice);
-      const { askerFor } = await import("../admin-port.ts");
+      const { askerFor } = await import("../cluster/admin-port.ts");
       const asking = { timeoutMs, asker: await askerFor(globals, choice) };
       const first = await look(known, asking);
-      const { editedLines } = await import("../edited-file.ts");
+      const { editedLines } = await import("../cluster/edited-file.ts");
       for (const line of await editedLines(choice, first.replicas, asking)) io.stderr.write(`kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
       const file = await newestFile(choice);
@@ -112,7 +119,7 @@ function refuseWatchOptions({ interval, count }: StatusOptions): void {
 }
 
 async function look(file: ClusterFile, { timeoutMs, asker }: Asking): Promise<ClusterStatus> {
-  const { askReplicas } = await import("../replica-status.ts");
+  const { askReplicas } = await import("../cluster/replica-status.ts");
   const replicas = await askReplicas(file, timeoutMs, asker);
   const reachable = replicas.filter(({ status }) => status !== null).length;
   return { ...sizesOf(file), reachable, replicas };

@@ -3,16 +3,16 @@
  * or none of them.
  */
 import { Command } from "commander";
-import { refusal } from "../../client/results.ts";
-import type { NestedTxn } from "../../client/txn-types.ts";
-import { exactFileText } from "../../protocol/file-text.ts";
-import { jsonFaults } from "../../protocol/json-text.ts";
-import { EXIT, type ExitCode, usageError } from "../exit.ts";
-import { globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, readAll, writeOut } from "../io.ts";
-import { LINE_BYTES_MAX, LineError } from "../jsonl.ts";
-import { type BytesKv, withKv } from "../session.ts";
-import { settledWrite } from "../settled-write.ts";
+import { refusal } from "../../client/base/results.ts";
+import type { NestedTxn } from "../../client/commands/txn-types.ts";
+import { exactFileText } from "../../protocol/config/file-text.ts";
+import { jsonFaults } from "../../protocol/config/json-text.ts";
+import { type BytesKv, withKv } from "../cluster/session.ts";
+import { settledWrite } from "../cluster/settled-write.ts";
+import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { LINE_BYTES_MAX, LineError } from "../input/jsonl.ts";
+import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { type Io, readAll, writeOut } from "../terminal/io.ts";
 import { txnFrom } from "../txn/parts.ts";
 import { type Committed, committedText } from "../txn/results.ts";
 import { txnFromText } from "../txn/text.ts";

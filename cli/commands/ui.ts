@@ -6,10 +6,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { Command, Option } from "commander";
-import { chooseCluster, chooseIdentity, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { interruptible, whenAsked } from "../interrupt.ts";
-import { type Io, writeOut } from "../io.ts";
-import { integerIn } from "../numbers.ts";
+import { chooseCluster, chooseIdentity, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import { interruptible, whenAsked } from "../terminal/interrupt.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 
 interface UiOptions {
   readonly port: number;

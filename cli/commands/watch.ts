@@ -5,20 +5,20 @@
  * - The output of a command cannot control the terminal, because it may contain data from the store.
  */
 import { Command, Option } from "commander";
-import { onAbort } from "../../client/cancelling.ts";
-import { EMPTY } from "../../protocol/bytes.ts";
-import { changeJson, changeLine, type ShownChange } from "../change-text.ts";
-import { bytesArgument, bytesOption } from "../exact-arguments.ts";
-import { EXIT, usageError } from "../exit.ts";
-import { type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { whenAsked } from "../interrupt.ts";
-import { type Io, type OutputStream, writeOut } from "../io.ts";
-import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../keys.ts";
-import { withLastingKv } from "../lasting.ts";
-import { parseRevision } from "../numbers.ts";
-import { environmentOf, keyVariable, newTree, startCommand, wordsOf } from "../run-command.ts";
+import { onAbort } from "../../client/base/cancelling.ts";
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import { withLastingKv } from "../cluster/lasting.ts";
+import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
+import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
+import { parseRevision } from "../input/numbers.ts";
 import { endTree, killTree, send } from "../running/process-tree.ts";
-import { terminalText } from "../text.ts";
+import { environmentOf, keyVariable, newTree, startCommand, wordsOf } from "../running/run-command.ts";
+import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
+import { EXIT, usageError } from "../terminal/exit.ts";
+import { whenAsked } from "../terminal/interrupt.ts";
+import { type Io, type OutputStream, writeOut } from "../terminal/io.ts";
+import { terminalText } from "../terminal/text.ts";
 
 interface WatchCommandOptions extends ArgumentForm {
   readonly prefix?: string;

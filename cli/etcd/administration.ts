@@ -4,7 +4,7 @@
  */
 import { crc32 } from "node:zlib";
 import type Long from "long";
-import { encodeStoreResult, type StoreResultOf } from "../../protocol/store-commands.ts";
+import { encodeStoreResult, type StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
 import { authenticationOff, EtcdError, status } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";

@@ -8,8 +8,8 @@
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttp2Server, Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import { systemClock } from "../../client/clock.ts";
-import type { Kv } from "../../client/kv.ts";
+import { systemClock } from "../../client/base/clock.ts";
+import type { Kv } from "../../client/kv/kv.ts";
 import { type TlsFiles, tlsServer } from "./certificates.ts";
 import { grpcListener, isGrpc } from "./grpc.ts";
 import { JsonServer } from "./json.ts";

@@ -9,7 +9,7 @@ import querystring from "node:querystring";
 import { setTimeout as sleep } from "node:timers/promises";
 import type Long from "long";
 import type { Method } from "protobufjs";
-import { fromHex, hex } from "../../protocol/bytes.ts";
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { authenticationOff, EtcdError, status } from "./errors.ts";
 import { FrameReader, frameOf } from "./grpc-frames.ts";

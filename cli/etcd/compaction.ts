@@ -2,17 +2,17 @@
  * Where the history begins for etcd's clients. In etcd, the first revision can be read, and a watch can begin with its changes. The store
  * has the state of its oldest revision, but not its changes. So the first revision for etcd's clients is the one after the oldest.
  */
-import type { Clock } from "../../client/ports.ts";
-import { refusal } from "../../client/results.ts";
-import type { Wanted } from "../../client/watching/stream.ts";
-import type { Subscription } from "../../client/watching/watches.ts";
-import { EMPTY, sameBytes, utf8 } from "../../protocol/bytes.ts";
+import type { Clock } from "../../client/base/ports.ts";
+import { refusal } from "../../client/base/results.ts";
+import type { Wanted } from "../../client/watch/stream.ts";
+import type { Subscription } from "../../client/watch/watches.ts";
+import { EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import {
   encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
   type StoreResultOf,
-} from "../../protocol/store-commands.ts";
+} from "../../protocol/store/store-commands.ts";
 import { codeOf, compacted, futureRevision, timedOut } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
 

@@ -2,7 +2,7 @@
  * The errors of etcd's API. etcd's clients recognize an error by its text, so the texts and codes are exactly those of etcd
  * (api/v3rpc/rpctypes/error.go).
  */
-import type { ErrorCode } from "../../protocol/errors.ts";
+import type { ErrorCode } from "../../protocol/base/errors.ts";
 
 /** The status codes of gRPC. */
 export const status = {

@@ -1,7 +1,7 @@
 /** Serves the calls in services.ts as gRPC, each on a stream of HTTP/2. Other streams of the same connection may carry JSON. */
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { Type } from "protobufjs";
-import { REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
+import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { addressOf, type Call } from "./calls.ts";
 import { drained } from "./drained.ts";
 import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";

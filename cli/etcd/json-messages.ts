@@ -1,9 +1,9 @@
 /** Converts between etcd's messages and their JSON form. Guarantee: a number is read with all its digits, or refused. */
 import type { Field, Type } from "protobufjs";
 import { fromJson } from "protobufjs/ext/protojson.js";
-import { jsonFaults } from "../../protocol/json-text.ts";
-import { REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
-import { JsonObjects } from "../json-objects.ts";
+import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { jsonFaults } from "../../protocol/config/json-text.ts";
+import { JsonObjects } from "../input/json-objects.ts";
 import { EtcdError, status, tooLarge } from "./errors.ts";
 
 /** JSON contains bytes as base64, which needs a third more space than the bytes. Twice the limit of a request is enough for this. */

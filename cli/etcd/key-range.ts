@@ -1,6 +1,6 @@
 /** Converts the ranges of keys in etcd's requests to those of the store. */
-import { EMPTY, prefixEndBytes, sameBytes } from "../../protocol/bytes.ts";
-import { KEY_BYTES_MAX } from "../../protocol/limits.ts";
+import { EMPTY, prefixEndBytes, sameBytes } from "../../protocol/base/bytes.ts";
+import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { emptyKey, tooLarge } from "./errors.ts";
 import type { KeyRange } from "./messages.ts";
 

@@ -8,7 +8,7 @@ import {
   encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
-} from "../../protocol/store-commands.ts";
+} from "../../protocol/store/store-commands.ts";
 import type { StreamCall } from "./calls.ts";
 import { codeOf } from "./errors.ts";
 import { boundsOf } from "./key-range.ts";

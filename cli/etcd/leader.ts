@@ -2,7 +2,7 @@
  * What etcd calls "having a leader": a quorum of replicas answers this API server. Programs that ask for it (`hasleader`) get the error "no
  * leader" otherwise, and try another endpoint.
  */
-import type { Clock } from "../../client/ports.ts";
+import type { Clock } from "../../client/base/ports.ts";
 import { codeOf, noLeader } from "./errors.ts";
 import type { Store } from "./store.ts";
 

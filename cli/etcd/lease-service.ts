@@ -3,8 +3,8 @@
  * The API server itself renews no lease: its clients do this.
  */
 import type Long from "long";
-import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/limits.ts";
-import type { StoreResultOf } from "../../protocol/store-commands.ts";
+import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
+import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { StreamCall } from "./calls.ts";
 import { codeOf, leaseTooLong } from "./errors.ts";
 import type { Header } from "./messages.ts";

@@ -1,7 +1,7 @@
 /** etcd's services `Lock` and `Election` (queue.ts). */
 import type Long from "long";
-import { EMPTY } from "../../protocol/bytes.ts";
-import type { StoreEntry } from "../../protocol/store-commands.ts";
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import type { StoreEntry } from "../../protocol/store/store-commands.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import { EtcdError, status } from "./errors.ts";
 import { requireKey } from "./key-range.ts";

@@ -3,8 +3,8 @@
  * etcd expect all entries in one answer. So the API server reads the other entries afterwards, from the history of the store. Invariant:
  * all entries of an answer belong to the state that the operation saw.
  */
-import { RANGE_ENTRIES_MAX } from "../../protocol/limits.ts";
-import type { StoreEntry, StoreResultOf } from "../../protocol/store-commands.ts";
+import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
+import type { StoreEntry, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { type Bounds, compareBytes, contains } from "./key-range.ts";
 import { as, type ReadOptions, type Store } from "./store.ts";
 

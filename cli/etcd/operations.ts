@@ -2,9 +2,9 @@
  * Converts etcd's requests for keys to commands of the store, and the results of these commands to etcd's answers. An operation can be
  * executed alone or in a transaction.
  */
-import { EMPTY } from "../../protocol/bytes.ts";
-import { VALUE_BYTES_MAX } from "../../protocol/limits.ts";
-import type { StoreCommand, StoreEntry, StoreResult } from "../../protocol/store-commands.ts";
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { StoreCommand, StoreEntry, StoreResult } from "../../protocol/store/store-commands.ts";
 import { invalidSort, keyNotFound, leaseProvided, tooLarge, valueProvided } from "./errors.ts";
 import { type Bounds, boundsOf, compareBytes, isSingle, only, requireKey } from "./key-range.ts";
 import type {

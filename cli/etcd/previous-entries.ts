@@ -4,8 +4,8 @@
  * one before the change. To check this, the API server compares the versions: each put raises the version of the key by one. The entry
  * before a deletion always comes from the cluster.
  */
-import { keepable, latin1 } from "../../protocol/bytes.ts";
-import type { StoreEntry, WireChange } from "../../protocol/store-commands.ts";
+import { keepable, latin1 } from "../../protocol/base/bytes.ts";
+import type { StoreEntry, WireChange } from "../../protocol/store/store-commands.ts";
 
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 /** The approximate memory that an entry needs, without key and value. */

@@ -5,7 +5,7 @@
  */
 
 import Long from "long";
-import { concat, EMPTY, sameBytes, utf8 } from "../../protocol/bytes.ts";
+import { concat, EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import {
   decodeStoreResult,
   encodeStoreCommand,
@@ -14,7 +14,7 @@ import {
   type StoreEntry,
   type StoreResult,
   TARGETS,
-} from "../../protocol/store-commands.ts";
+} from "../../protocol/store/store-commands.ts";
 import { EtcdError, status } from "./errors.ts";
 import { type Bounds, below, only, requireKey } from "./key-range.ts";
 import { grantLease } from "./lease-service.ts";

@@ -4,8 +4,8 @@
  * the largest one of the correct replicas.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { credibleMaximum } from "../../client/quorum.ts";
-import type { View } from "../../protocol/view.ts";
+import { credibleMaximum } from "../../client/requests/quorum.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 
 /** The report of one replica. */
 export interface ReplicaReport {

@@ -4,17 +4,17 @@
  */
 import { randomBytes } from "node:crypto";
 import Long from "long";
-import { Commands } from "../../client/commands.ts";
-import type { Kv } from "../../client/kv.ts";
-import { LeaseGranting } from "../../client/lease-granting.ts";
-import type { Clock } from "../../client/ports.ts";
-import { refusal, unexpected } from "../../client/results.ts";
-import { waitUntilDeleted } from "../../client/wait-until-deleted.ts";
-import type { Wanted } from "../../client/watching/stream.ts";
-import type { Subscription } from "../../client/watching/watches.ts";
-import { bytesOf, fromHex } from "../../protocol/bytes.ts";
-import type { StoreCommand, StoreResult, StoreResultOf } from "../../protocol/store-commands.ts";
-import type { View } from "../../protocol/view.ts";
+import type { Clock } from "../../client/base/ports.ts";
+import { refusal, unexpected } from "../../client/base/results.ts";
+import { Commands } from "../../client/commands/commands.ts";
+import type { Kv } from "../../client/kv/kv.ts";
+import { LeaseGranting } from "../../client/leases/lease-granting.ts";
+import { waitUntilDeleted } from "../../client/locking/wait-until-deleted.ts";
+import type { Wanted } from "../../client/watch/stream.ts";
+import type { Subscription } from "../../client/watch/watches.ts";
+import { bytesOf, fromHex } from "../../protocol/base/bytes.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { StoreCommand, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";

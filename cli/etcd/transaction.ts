@@ -3,8 +3,8 @@
  * answer contains what each operation saw, also for ranges that are too large for the result of the store's transaction.
  */
 import Long from "long";
-import { EMPTY } from "../../protocol/bytes.ts";
-import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/limits.ts";
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
 import {
   type Comparison,
   decodeStoreResult,
@@ -13,7 +13,7 @@ import {
   type StoreCommandOf,
   type StoreResult,
   TARGETS,
-} from "../../protocol/store-commands.ts";
+} from "../../protocol/store/store-commands.ts";
 import { keyNotFound, tooManyOperations } from "./errors.ts";
 import { type Bounds, boundsOf } from "./key-range.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./messages.ts";

@@ -2,10 +2,10 @@
  * The connections for the watches of etcd's clients. One connection to the cluster can have 1,024 watches, so the API server opens further
  * connections when it needs them.
  */
-import type { ServiceProxy } from "../../client/service-proxy.ts";
-import type { Wanted } from "../../client/watching/stream.ts";
-import type { Subscription } from "../../client/watching/watches.ts";
-import { WATCH_RANGES_MAX } from "../../protocol/limits.ts";
+import type { ServiceProxy } from "../../client/session/service-proxy.ts";
+import type { Wanted } from "../../client/watch/stream.ts";
+import type { Subscription } from "../../client/watch/watches.ts";
+import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
 
 /** Half of the watches of a connection remain free, for waiting locks and for watches that begin again. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 2;

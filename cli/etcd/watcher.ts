@@ -3,9 +3,9 @@
  * this revision were sent.
  */
 import type Long from "long";
-import type { Wanted } from "../../client/watching/stream.ts";
-import type { Subscription } from "../../client/watching/watches.ts";
-import type { StoreEntry, WireChange } from "../../protocol/store-commands.ts";
+import type { Wanted } from "../../client/watch/stream.ts";
+import type { Subscription } from "../../client/watch/watches.ts";
+import type { StoreEntry, WireChange } from "../../protocol/store/store-commands.ts";
 import type { Store } from "./store.ts";
 import type { WatchPlace } from "./watch-connections.ts";
 

@@ -1,7 +1,7 @@
 /** What all kinds of import do alike: they begin above etcd's revision, and make no key with a lease permanent unless the user says so. */
-import { QuorateError } from "../../protocol/errors.ts";
-import type { Io } from "../io.ts";
-import type { BytesKv } from "../session.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { BytesKv } from "../cluster/session.ts";
+import type { Io } from "../terminal/io.ts";
 import { NamedKeys } from "./named-keys.ts";
 import type { RecordGroup } from "./records.ts";
 

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import type { EtcdClientOptions } from "../etcd/client.ts";
 import { type EtcdError, status } from "../etcd/errors.ts";
-import { CommandExit, EXIT, usageError } from "../exit.ts";
-import type { Io } from "../io.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
 
 export interface EtcdOptions {
   readonly etcdCacert?: string;

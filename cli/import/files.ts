@@ -1,8 +1,7 @@
 /** Reads the files of `kv import`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
-import { latin1 } from "../../protocol/bytes.ts";
-import { fileText } from "../../protocol/file-text.ts";
-import { usageError } from "../exit.ts";
-import { JsonObjects } from "../json-objects.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { JsonObjects } from "../input/json-objects.ts";
 import {
   checkedRecord,
   decodedPieces,
@@ -14,7 +13,8 @@ import {
   lineGroups,
   parseRecordLine,
   part,
-} from "../jsonl.ts";
+} from "../input/jsonl.ts";
+import { usageError } from "../terminal/exit.ts";
 import type { RecordGroup } from "./records.ts";
 
 export interface ImportFile {

@@ -4,16 +4,16 @@
  * - The keys of a lock's holder and waiters are created in the order in which etcd created them, so the lock keeps its holder.
  * - The copy succeeds only if a second reading of both sides finds each copied key equal.
  */
-import { bytesOf, hex, latin1, sameBytes } from "../../protocol/bytes.ts";
-import { entriesWithLeases } from "../entries-with-leases.ts";
+import { bytesOf, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
+import type { BytesKv } from "../cluster/session.ts";
 import type { EtcdClient, EtcdEntry } from "../etcd/client.ts";
 import type { Bounds } from "../etcd/key-range.ts";
-import { CommandExit, EXIT, usageError } from "../exit.ts";
-import type { Io } from "../io.ts";
-import { checkedRecord, type KeyValue, LineError } from "../jsonl.ts";
-import { progressOn } from "../progress.ts";
-import type { BytesKv } from "../session.ts";
-import { printable } from "../text.ts";
+import { checkedRecord, type KeyValue, LineError } from "../input/jsonl.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
+import { progressOn } from "../terminal/progress.ts";
+import { printable } from "../terminal/text.ts";
 import type { Arrival } from "./arrival.ts";
 import { CopiedLeases } from "./leases.ts";
 import { NamedKeys } from "./named-keys.ts";

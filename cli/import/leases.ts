@@ -2,13 +2,13 @@
  * Gives each lease of etcd a lease in the cluster, with the same time and, if possible, the same id. So its program can go on renewing it
  * through `kv etcd`. The import renews the leases while it runs.
  */
-import { systemClock } from "../../client/clock.ts";
-import { Commands } from "../../client/commands.ts";
-import { refusal } from "../../client/results.ts";
-import { fromHex, hex } from "../../protocol/bytes.ts";
-import { LEASE_SECONDS_MIN, LEASES_PER_COMMAND_MAX } from "../../protocol/limits.ts";
-import type { StoreCommand, StoreResult } from "../../protocol/store-commands.ts";
-import type { BytesKv } from "../session.ts";
+import { systemClock } from "../../client/base/clock.ts";
+import { refusal } from "../../client/base/results.ts";
+import { Commands } from "../../client/commands/commands.ts";
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { LEASE_SECONDS_MIN, LEASES_PER_COMMAND_MAX } from "../../protocol/base/limits.ts";
+import type { StoreCommand, StoreResult } from "../../protocol/store/store-commands.ts";
+import type { BytesKv } from "../cluster/session.ts";
 
 const LOOK_MS = 1_000;
 const AT_ONCE = 200;

@@ -1,5 +1,5 @@
 /** Counts keys, and names the first ones in a message. */
-import { printable } from "../text.ts";
+import { printable } from "../terminal/text.ts";
 
 const NAMED_MAX = 3;
 

@@ -6,13 +6,13 @@
  *   only if it was cancelled. If the cluster cannot tell, the import ends.
  * - If a record is wrong, all records before it are imported, and none after it.
  */
-import { UnknownOutcomeError } from "../../client/errors.ts";
-import { latin1 } from "../../protocol/bytes.ts";
-import { type ErrorCode, QuorateError } from "../../protocol/errors.ts";
-import { CommandExit, EXIT } from "../exit.ts";
-import { type KeyValue, LineError } from "../jsonl.ts";
-import type { Progress } from "../progress.ts";
-import type { BytesKv } from "../session.ts";
+import { UnknownOutcomeError } from "../../client/base/errors.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import type { BytesKv } from "../cluster/session.ts";
+import { type KeyValue, LineError } from "../input/jsonl.ts";
+import { CommandExit, EXIT } from "../terminal/exit.ts";
+import type { Progress } from "../terminal/progress.ts";
 
 export const RECORDS_IN_FLIGHT_MAX = 2_000;
 export const BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024;

@@ -6,14 +6,14 @@
  *   faulty-replica --config FILE --way lying       gives clients wrong answers to reads, and votes for batches that do not exist
  */
 import { parseArgs } from "node:util";
-import { latin1 } from "../../protocol/bytes.ts";
-import { encodeResult } from "../../protocol/commands.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import { decodeMessage, encodeMessage, type Message, writeStatement } from "../../protocol/messages.ts";
+import { decodeMessage, encodeMessage, type Message, writeStatement } from "../../protocol/ordering/messages.ts";
+import { encodeResult } from "../../protocol/store/commands.ts";
 import { KvService, kvService, loadServerConfig, type ServerConfig } from "../../server/index.ts";
-import type { Links } from "../../server/network/contract.ts";
-import { openTcpLinks } from "../../server/network/tcp-links.ts";
+import type { Links } from "../../server/network/base/contract.ts";
+import { openTcpLinks } from "../../server/network/links/tcp-links.ts";
 import { openLogger } from "../../server/process/open-logger.ts";
 import { type ServerParts, startServer } from "../../server/process/server.ts";
 import { stopRequest } from "../../server/process/stop-request.ts";

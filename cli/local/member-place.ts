@@ -1,10 +1,10 @@
 /**
  * Chooses the id and the address of a replica that will join. This module refuses an id or an address that the next view could not contain.
  */
-import { addressUsed } from "../../protocol/next-view.ts";
-import type { Address } from "../../protocol/reconfiguration.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import { usageError } from "../exit.ts";
+import { addressUsed } from "../../protocol/membership/next-view.ts";
+import type { Address } from "../../protocol/membership/reconfiguration.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { usageError } from "../terminal/exit.ts";
 
 export interface WantedPlace {
   /** The id that the user wants for the replica. By default the lowest id that was never used. */

@@ -4,8 +4,8 @@
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { QuorateError } from "../../protocol/errors.ts";
-import { inScratchFolder } from "../scratch-folder.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { inScratchFolder } from "./scratch-folder.ts";
 
 /** A new file system may already contain this folder. A directory with only this folder counts as empty. */
 const FROM_THE_START = "lost+found";

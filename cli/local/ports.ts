@@ -1,6 +1,6 @@
 /** Finds out which ports of a cluster are taken on this machine, before any replica is started. */
 import { createServer } from "node:net";
-import type { Member } from "../../protocol/view.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
 
 export interface Address {
   readonly host: string;

@@ -5,7 +5,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { QuorateError } from "../../protocol/errors.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { isLocked, NOT_REPORTED } from "../../server/config.ts";
 import { giveToOwnerOf } from "./owner.ts";
 

@@ -1,13 +1,13 @@
 /**
- * Asks replicas for data that only clients with read rights may get. Each request is signed and encrypted (cli/admin-port.ts). Guarantee:
+ * Asks replicas for data that only clients with read rights may get. Each request is signed and encrypted (cli/cluster/admin-port.ts). Guarantee:
  * an answer has a limited size and the expected type. The caller must verify the content of the answer.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { type Digest, hex } from "../../protocol/bytes.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import { FRAME_BYTES_MAX } from "../../protocol/limits.ts";
-import { decodeMessage, type MessageOf } from "../../protocol/messages.ts";
-import { type AdminAddress, type Asker, adminGet } from "../admin-port.ts";
+import { type Digest, hex } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
+import { type AdminAddress, type Asker, adminGet } from "../cluster/admin-port.ts";
 
 const BUSY_MS = 250;
 const BUSY_TRIES_MAX = 40;

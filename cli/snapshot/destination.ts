@@ -7,9 +7,9 @@ import { rename } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { usageError } from "../exit.ts";
-import { type Io, writeOut } from "../io.ts";
-import { inScratchFolder } from "../scratch-folder.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 
 export type Destination =
   /** The path of the file to write. If the user gives a symbolic link, this is the path of the file to which the link leads. */

@@ -3,13 +3,13 @@
  * offers of the replicas: each replica lists the checkpoints, the log and the roots that it can send. A plan may fail because a replica
  * lied. Then `kv` tries the next plan, until one plan has enough roots from honest replicas.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { certificateChecksAt, isVerified } from "../../protocol/certificate.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type ImageHeader, rootOf, rootStatement } from "../../protocol/image.ts";
-import type { MessageOf } from "../../protocol/messages.ts";
-import { memberOf, type View } from "../../protocol/view.ts";
-import type { ViewChain } from "../../protocol/view-chain.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { certificateChecksAt, isVerified } from "../../protocol/ordering/certificate.ts";
+import { type ImageHeader, rootOf, rootStatement } from "../../protocol/ordering/image.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
 
 /**

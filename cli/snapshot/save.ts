@@ -4,15 +4,15 @@
  */
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { hex, utf8 } from "../../protocol/bytes.ts";
-import { type ClusterFile, clusterFileText } from "../../protocol/cluster.ts";
-import { encode } from "../../protocol/codec.ts";
+import { hex, utf8 } from "../../protocol/base/bytes.ts";
+import { encode } from "../../protocol/base/codec.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection, QuorateError } from "../../protocol/errors.ts";
-import { type ChunkSummary, decodeManifest } from "../../protocol/image.ts";
-import { encodeMessage, imageHeaderSchema, type MessageOf } from "../../protocol/messages.ts";
-import { type Member, memberOf, type View } from "../../protocol/view.ts";
-import { encodeLink, type ViewChain } from "../../protocol/view-chain.ts";
+import { type ClusterFile, clusterFileText } from "../../protocol/membership/cluster.ts";
+import { encodeLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { type ChunkSummary, decodeManifest } from "../../protocol/ordering/image.ts";
+import { encodeMessage, imageHeaderSchema, type MessageOf } from "../../protocol/ordering/messages.ts";
+import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
 import { SnapshotWriter } from "../../server/snapshot/file.ts";
 import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
 import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";

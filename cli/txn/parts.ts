@@ -10,14 +10,14 @@
  * }
  * ```
  */
-import type { Key } from "../../client/kv-types.ts";
-import { compare, op } from "../../client/operations.ts";
-import type { Condition, NestedTxn, Operation, Relation } from "../../client/txn-types.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { RELATIONS } from "../../protocol/store-commands.ts";
-import { CommandExit } from "../exit.ts";
-import { LineError, part } from "../jsonl.ts";
-import { checkKey, checkValue, prefixToDelete } from "../keys.ts";
+import type { Key } from "../../client/base/kv-types.ts";
+import type { Condition, NestedTxn, Operation, Relation } from "../../client/commands/txn-types.ts";
+import { compare, op } from "../../client/kv/operations.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { RELATIONS } from "../../protocol/store/store-commands.ts";
+import { LineError, part } from "../input/jsonl.ts";
+import { checkKey, checkValue, prefixToDelete } from "../input/keys.ts";
+import { CommandExit } from "../terminal/exit.ts";
 import type { Fields } from "./text.ts";
 
 const BOUNDS = ["prefix", "prefixBase64", "from", "fromBase64", "to", "toBase64"];

@@ -2,13 +2,13 @@
  * Formats the result of a transaction for `kv txn`. In JSON, the result of each operation has the same form as in the output of the command
  * with the same name.
  */
-import type { Deleted, Entry, Key, KeyEntry, Page, Written } from "../../client/kv-types.ts";
-import type { DeletedRange } from "../../client/store-types.ts";
-import type { Counted, NestedTxn, Operation } from "../../client/txn-types.ts";
-import { utf8 } from "../../protocol/bytes.ts";
+import type { Deleted, Entry, Key, KeyEntry, Page, Written } from "../../client/base/kv-types.ts";
+import type { DeletedRange } from "../../client/base/store-types.ts";
+import type { Counted, NestedTxn, Operation } from "../../client/commands/txn-types.ts";
+import { utf8 } from "../../protocol/base/bytes.ts";
 import { deletedRangeText, deletedText, entryJson, type ShownEntry } from "../commands/get.ts";
 import { writtenText } from "../commands/put.ts";
-import { printable, tableText } from "../text.ts";
+import { printable, tableText } from "../terminal/text.ts";
 
 type Value = Uint8Array;
 

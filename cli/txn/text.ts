@@ -13,8 +13,8 @@
  * A word in double quotes is a string as in JSON, and a word in single quotes is taken as it is. The result is the JSON form of the same
  * transaction, in which options are named fields. So parts.ts can check the content for both forms.
  */
-import { jsonFaults } from "../../protocol/json-text.ts";
-import { LineError } from "../jsonl.ts";
+import { jsonFaults } from "../../protocol/config/json-text.ts";
+import { LineError } from "../input/jsonl.ts";
 
 export type Fields = Record<string, unknown>;
 

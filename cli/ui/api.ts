@@ -1,6 +1,6 @@
 /** The messages between the page of `kv ui` and its local server, as JSON. */
-import type { ClusterFile } from "../../protocol/cluster.ts";
-import type { StatusAnswer } from "../replica-status.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import type { StatusAnswer } from "../cluster/replica-status.ts";
 
 /** Answer to GET /api/cluster: what the page needs to connect to the replicas itself. */
 export interface ClusterAnswer {

@@ -5,14 +5,14 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { isIPv6 } from "node:net";
-import { readIdentityFile } from "../../client/identity-file.ts";
-import type { ViewStore } from "../../client/view-follower.ts";
-import { fileText } from "../../protocol/file-text.ts";
-import { type Asker, askerOf } from "../admin-port.ts";
-import type { ClusterChoice } from "../globals.ts";
-import { isSecure } from "../network.ts";
-import { askReplicas } from "../replica-status.ts";
-import { knownMembers, newestFile, viewStoreOf } from "../session.ts";
+import type { ViewStore } from "../../client/connections/view-follower.ts";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { type Asker, askerOf } from "../cluster/admin-port.ts";
+import { isSecure } from "../cluster/network.ts";
+import { askReplicas } from "../cluster/replica-status.ts";
+import { knownMembers, newestFile, viewStoreOf } from "../cluster/session.ts";
+import type { ClusterChoice } from "../input/globals.ts";
 import type { ClusterAnswer, StatusReport } from "./api.ts";
 import { answerChange, type DevControl, findDevControl } from "./dev-control.ts";
 import { type GuardedServer, json, LOOPBACK, openGuarded, text } from "./guarded-server.ts";

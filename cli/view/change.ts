@@ -2,18 +2,17 @@
 
 import { createInterface } from "node:readline/promises";
 import { Command } from "commander";
-import type { ViewAdministration } from "../../client/view-administration.ts";
-import { reachedView } from "../../protocol/address-list.ts";
-import { clusterOf } from "../../protocol/cluster.ts";
+import type { ViewAdministration } from "../../client/admin/view-administration.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import type { Change, Ready } from "../../protocol/reconfiguration.ts";
-import { shellPath } from "../../protocol/shell-words.ts";
-import { type Member, memberOf, type View } from "../../protocol/view.ts";
-import { askerOf } from "../admin-port.ts";
-import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "../administrators.ts";
-import { parseDurationMs } from "../duration.ts";
-import { usageError } from "../exit.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import type { Change, Ready } from "../../protocol/membership/reconfiguration.ts";
+import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
+import { askerOf } from "../cluster/admin-port.ts";
+import { networkOf } from "../cluster/network.ts";
+import { viewStoreOf } from "../cluster/session.ts";
 import {
   type ClusterChoice,
   chooseCluster,
@@ -23,13 +22,14 @@ import {
   globalsOf,
   helpTail,
   requireFormat,
-} from "../globals.ts";
-import { type Io, type Network, writeOut } from "../io.ts";
-import { networkOf } from "../network.ts";
-import { HANDED_ROUND_MS, writeOrderFile } from "../order-file.ts";
-import { programWord, sameCluster } from "../pasted.ts";
-import { lineOn } from "../progress.ts";
-import { viewStoreOf } from "../session.ts";
+} from "../input/globals.ts";
+import { programWord, sameCluster } from "../input/pasted.ts";
+import { parseDurationMs } from "../terminal/duration.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, type Network, writeOut } from "../terminal/io.ts";
+import { lineOn } from "../terminal/progress.ts";
+import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
+import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
 import { type Plan, planOf, planText } from "./plan.ts";
 import { viewText } from "./text.ts";
 
@@ -263,9 +263,9 @@ export async function administrationOf(options: {
   const { globals, cluster, network, partial } = options;
   const { adminKey, validFor = partial ? HANDED_ROUND_MS : VALID_MS } = options.options;
   const administrators = options.administrators ?? (await administratorsOf(cluster, adminKey));
-  const { ViewAdministration } = await import("../../client/view-administration.ts");
-  const { systemClock } = await import("../../client/clock.ts");
-  const { SessionNumbers } = await import("../../client/session-numbers.ts");
+  const { ViewAdministration } = await import("../../client/admin/view-administration.ts");
+  const { systemClock } = await import("../../client/base/clock.ts");
+  const { SessionNumbers } = await import("../../client/requests/session-numbers.ts");
   return await ViewAdministration.open({
     cluster: clusterOf(nodeCrypto, cluster.file),
     administrators,

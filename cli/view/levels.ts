@@ -2,10 +2,10 @@
  * Reads the levels that members report at their admin ports. These reports show whether `kv view upgrade` can succeed, but they do not
  * prove it.
  */
-import { QuorateError } from "../../protocol/errors.ts";
-import type { Member, ReplicaId, View } from "../../protocol/view.ts";
-import type { Network } from "../io.ts";
-import { levelInForce, levelsIn, type ReplicaStatus } from "../replica-status.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { levelInForce, levelsIn, type ReplicaStatus } from "../cluster/replica-status.ts";
+import type { Network } from "../terminal/io.ts";
 import { statusAt } from "./readiness.ts";
 
 export interface Levels {

@@ -2,9 +2,9 @@
  * Shows which clients connect without encryption, as the members of the cluster report it (docs/operations.md, "Encryption"). Each replica
  * reports only what it has seen since its last start, and a faulty replica may send a false report.
  */
-import type { View } from "../../protocol/view.ts";
-import type { ReplicaStatus } from "../replica-status.ts";
-import { tableText } from "../text.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { ReplicaStatus } from "../cluster/replica-status.ts";
+import { tableText } from "../terminal/text.ts";
 
 export interface PlainClients {
   /** True if the cluster refuses clients that do not encrypt. */

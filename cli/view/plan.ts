@@ -4,16 +4,23 @@
  * cannot notice a wrong READY message, because that message does not exist yet.
  */
 
-import { type KnownAddresses, reachedMembers } from "../../protocol/address-list.ts";
-import { hex, sameBytes } from "../../protocol/bytes.ts";
+import { hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
+import { REPLICAS_MAX } from "../../protocol/base/limits.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assertNever, QuorateError } from "../../protocol/errors.ts";
-import { hostPort } from "../../protocol/host-name.ts";
-import { REPLICAS_MAX } from "../../protocol/limits.ts";
-import { changedView, REFUSALS } from "../../protocol/next-view.ts";
-import { type Address, type Change, sameAddress } from "../../protocol/reconfiguration.ts";
-import { faultsTolerated, type Member, memberOf, quorumOf, replicasFor, type View } from "../../protocol/view.ts";
-import { tableText } from "../text.ts";
+import { type KnownAddresses, reachedMembers } from "../../protocol/membership/address-list.ts";
+import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
+import { type Address, type Change, sameAddress } from "../../protocol/membership/reconfiguration.ts";
+import {
+  faultsTolerated,
+  type Member,
+  memberOf,
+  quorumOf,
+  replicasFor,
+  type View,
+} from "../../protocol/ordering/view.ts";
+import { tableText } from "../terminal/text.ts";
 
 export interface Sizes {
   readonly n: number;

@@ -8,15 +8,15 @@
  */
 
 import { setTimeout as pause } from "node:timers/promises";
-import { QuorateError } from "../../protocol/errors.ts";
-import { hostPort } from "../../protocol/host-name.ts";
-import { parseReady, type ReadyAnswer } from "../../protocol/member-file.ts";
-import type { Ready } from "../../protocol/reconfiguration.ts";
-import type { Member, View } from "../../protocol/view.ts";
-import { adminGet, adminUrl } from "../admin-port.ts";
-import type { Network } from "../io.ts";
-import { parseStatus, type ReplicaStatus } from "../replica-status.ts";
-import { recoveryText } from "../status-text.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
+import { parseReady, type ReadyAnswer } from "../../protocol/config/member-file.ts";
+import type { Ready } from "../../protocol/membership/reconfiguration.ts";
+import type { Member, View } from "../../protocol/ordering/view.ts";
+import { adminGet, adminUrl } from "../cluster/admin-port.ts";
+import { parseStatus, type ReplicaStatus } from "../cluster/replica-status.ts";
+import { recoveryText } from "../cluster/status-text.ts";
+import type { Network } from "../terminal/io.ts";
 
 const POLL_MS = 500;
 const LOOK_EVERY_MS = 5_000;

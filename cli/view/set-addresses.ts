@@ -5,9 +5,12 @@
  */
 
 import { Command, Option } from "commander";
-import { requireAdministrators, signersOf } from "../../client/statements.ts";
-import { addressesBeside } from "../../client/view-file.ts";
+import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { addressesBeside } from "../../client/files/view-file.ts";
 import { systemCause } from "../../files/system-cause.ts";
+import { hostFault } from "../../protocol/config/host-name.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import {
   encodeAddressFile,
   type KnownAddresses,
@@ -15,24 +18,28 @@ import {
   reachedMembers,
   type SignedAddressList,
   signAddressList,
-} from "../../protocol/address-list.ts";
-import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { hostFault } from "../../protocol/host-name.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { addressUsed } from "../../protocol/next-view.ts";
-import { type Address, isAddress, sameAddress } from "../../protocol/reconfiguration.ts";
-import { type Member, memberOf, type ReplicaId } from "../../protocol/view.ts";
-import type { ViewChain } from "../../protocol/view-chain.ts";
-import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "../administrators.ts";
-import { usageError } from "../exit.ts";
-import { followViews } from "../follow.ts";
-import { type ClusterChoice, chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { plainHost } from "../hosts.ts";
-import { type Io, writeOut } from "../io.ts";
-import { writeOrderFile } from "../order-file.ts";
-import { programWord, sameCluster } from "../pasted.ts";
-import { knownAddresses, viewStoreOf } from "../session.ts";
+} from "../../protocol/membership/address-list.ts";
+import { addressUsed } from "../../protocol/membership/next-view.ts";
+import { type Address, isAddress, sameAddress } from "../../protocol/membership/reconfiguration.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { type Member, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
+import { followViews } from "../cluster/follow.ts";
+import { knownAddresses, viewStoreOf } from "../cluster/session.ts";
+import {
+  type ClusterChoice,
+  chooseCluster,
+  type Globals,
+  globalsOf,
+  helpTail,
+  requireFormat,
+} from "../input/globals.ts";
+import { plainHost } from "../input/hosts.ts";
+import { programWord, sameCluster } from "../input/pasted.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
 import { handedOnText } from "./change.ts";
+import { writeOrderFile } from "./order-file.ts";
 
 interface Options {
   readonly adminKey?: readonly string[];

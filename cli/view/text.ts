@@ -1,9 +1,9 @@
 /** Formats a view for `kv view`. */
 
-import type { ReplicaState } from "../../client/replicas.ts";
-import { hex } from "../../protocol/bytes.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
-import { tableText } from "../text.ts";
+import type { ReplicaState } from "../../client/connections/replicas.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { tableText } from "../terminal/text.ts";
 import type { Levels } from "./levels.ts";
 import { type PlainClients, plainClientsJson, plainClientsText } from "./plain-clients.ts";
 

@@ -5,19 +5,19 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { Command, Option } from "commander";
-import { reachedView } from "../../protocol/address-list.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import { askerFor } from "../admin-port.ts";
-import { ADMIN_KEY_OPTION, administered } from "../administrators.ts";
-import { usageError } from "../exit.ts";
-import { followViews } from "../follow.ts";
-import { chooseCluster, DEFAULT_TIMEOUT_MS, globalsOf, helpTail, requireFormat } from "../globals.ts";
-import { type Io, type Network, writeOut } from "../io.ts";
-import { networkOf } from "../network.ts";
-import { integerIn } from "../numbers.ts";
-import { knownAddresses } from "../session.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { askerFor } from "../cluster/admin-port.ts";
+import { followViews } from "../cluster/follow.ts";
+import { networkOf } from "../cluster/network.ts";
+import { knownAddresses } from "../cluster/session.ts";
+import { chooseCluster, DEFAULT_TIMEOUT_MS, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, type Network, writeOut } from "../terminal/io.ts";
+import { ADMIN_KEY_OPTION, administered } from "./administrators.ts";
 import { ask } from "./change.ts";
 import { type Levels, levelsOf } from "./levels.ts";
 

@@ -4,19 +4,19 @@
  * Invariants: 1. A caller gets the lock only after a read has shown its key, and no key before it. 2. The key of a caller that does not wait
  * any more is deleted, as soon as the cluster can be reached.
  */
-import { concat, fromHex, hex, latin1, utf8 } from "../../protocol/bytes.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { KEY_BYTES_MAX } from "../../protocol/limits.ts";
-import { aborted, onAbort } from "../cancelling.ts";
-import type { Commands } from "../commands.ts";
-import { ConflictError, type RequestId } from "../errors.ts";
-import type { Lease, Leases } from "../leases.ts";
-import type { Place as HeldPlace, Holding, LockOptions } from "../lock.ts";
-import { pause } from "../pause.ts";
-import { guarded } from "../quorum-news.ts";
-import { deletedOf, readResult, writtenOf } from "../results.ts";
-import { waitUntilDeleted } from "../wait-until-deleted.ts";
+import { concat, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { aborted, onAbort } from "../base/cancelling.ts";
+import { ConflictError, type RequestId } from "../base/errors.ts";
+import { pause } from "../base/pause.ts";
+import { guarded } from "../base/quorum-news.ts";
+import { deletedOf, readResult, writtenOf } from "../base/results.ts";
+import type { Commands } from "../commands/commands.ts";
+import type { Lease, Leases } from "../leases/leases.ts";
+import type { Place as HeldPlace, Holding, LockOptions } from "./lock.ts";
 import { Queue, readQueue } from "./queue.ts";
+import { waitUntilDeleted } from "./wait-until-deleted.ts";
 
 /** The duration of the lease of a lock, if the caller gives no lease. If the holder crashes, other clients wait this long for the lock. */
 const LOCK_SECONDS = 30;

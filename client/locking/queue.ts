@@ -4,17 +4,17 @@
  *
  * Nobody gets into the queue before a key that exists. So one read shows everybody who can ever be ahead of the keys in it.
  */
-import { hex, latin1, prefixEndBytes } from "../../protocol/bytes.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { RANGE_ENTRIES_MAX } from "../../protocol/limits.ts";
-import type { StoreEntry, StoreResultOf } from "../../protocol/store-commands.ts";
-import { aborted, onAbort } from "../cancelling.ts";
-import { bytes } from "../codecs.ts";
-import type { Commands } from "../commands.ts";
-import { entryAtOf, getAtCommand } from "../history.ts";
-import type { ReadOptions } from "../kv-types.ts";
-import { refusal } from "../results.ts";
-import { Scope } from "../scope.ts";
+import { hex, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
+import type { StoreEntry, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import { aborted, onAbort } from "../base/cancelling.ts";
+import { bytes } from "../base/codecs.ts";
+import type { ReadOptions } from "../base/kv-types.ts";
+import { refusal } from "../base/results.ts";
+import type { Commands } from "../commands/commands.ts";
+import { entryAtOf, getAtCommand } from "../commands/history.ts";
+import { Scope } from "../commands/scope.ts";
 
 const WHOLE_PAGE = { limit: RANGE_ENTRIES_MAX, reverse: false, keysOnly: true } as const;
 /** This scope adds no prefix to keys. It is for complete keys in the store. */

@@ -3,7 +3,7 @@
  * tweetnacl, @noble/hashes and @noble/ciphers, and the simulator with a fast keyed hash. All functions are synchronous.
  * `server/ports/verifier.ts` verifies signatures outside the event loop.
  */
-import type { Digest } from "../bytes.ts";
+import type { Digest } from "../base/bytes.ts";
 
 /**
  * A prepared HMAC-SHA-256 key. Each implementation stores here the values that it computes only once for each key. With these values, a MAC

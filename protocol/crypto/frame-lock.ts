@@ -3,7 +3,7 @@
  * opens a frame only if it is the next one and nobody changed it. `open` never throws.
  */
 
-import { allocate } from "../bytes.ts";
+import { allocate } from "../base/bytes.ts";
 import type { Crypto } from "./contract.ts";
 import { type FrameKeys, frameKeys, GCM_BYTES_MIN, GCM_MARK, gcmInput, type NoiseKeys } from "./noise.ts";
 import { PIECE_BYTES, piecesOf } from "./pieces.ts";

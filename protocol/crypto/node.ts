@@ -19,8 +19,8 @@ import {
   sign,
   verify,
 } from "node:crypto";
-import { type Digest, latin1, writeLatin1 } from "../bytes.ts";
-import { QuorateError } from "../errors.ts";
+import { type Digest, latin1, writeLatin1 } from "../base/bytes.ts";
+import { QuorateError } from "../base/errors.ts";
 import type { Crypto, MacKey, SealedParts, SealedWith, Signer } from "./contract.ts";
 import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
 import { PIECE_BYTES, piecesOf } from "./pieces.ts";

@@ -12,9 +12,9 @@
  * 2. The keys depend on ephemeral secrets, which exist only during the handshake. So nobody can compute them later from the static keys.
  * 3. `read` returns null for every wrong message and never throws. After that the handshake cannot continue.
  */
-import { bytesOf, concat, copyOf, EMPTY, utf8 } from "../bytes.ts";
-import { assert, QuorateError } from "../errors.ts";
-import { Writer } from "../layout.ts";
+import { bytesOf, concat, copyOf, EMPTY, utf8 } from "../base/bytes.ts";
+import { assert, QuorateError } from "../base/errors.ts";
+import { Writer } from "../base/layout.ts";
 import type { Crypto, KeyStream, MacKey, SealedWith } from "./contract.ts";
 
 const KEY_BYTES = 32;

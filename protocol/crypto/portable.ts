@@ -6,9 +6,9 @@ import { hkdf } from "@noble/hashes/hkdf.js";
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import nacl from "tweetnacl";
-import { concat, EMPTY, latin1 } from "../bytes.ts";
-import { QuorateError } from "../errors.ts";
-import { Writer } from "../layout.ts";
+import { concat, EMPTY, latin1 } from "../base/bytes.ts";
+import { QuorateError } from "../base/errors.ts";
+import { Writer } from "../base/layout.ts";
 import type { Crypto, KeyStream } from "./contract.ts";
 import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
 

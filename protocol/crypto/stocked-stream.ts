@@ -3,7 +3,7 @@
  * loop over a short frame. So this code takes the key stream in advance, for many short frames at once. Guarantee: the results are the
  * same as those of the original stream.
  */
-import { allocate, copyOf, EMPTY } from "../bytes.ts";
+import { allocate, copyOf, EMPTY } from "../base/bytes.ts";
 import type { KeyStream } from "./contract.ts";
 
 /** The *stock* is the part of the key stream that is taken in advance. */

@@ -3,13 +3,14 @@
  * and its checkpoints to replicas that are behind. The replica compares the roots of its states with the roots of the other members. The
  * scrub reads the disk of this replica to find damage.
  */
-import { certificateChecksAt } from "../../protocol/certificate.ts";
+
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
-import type { Certificate, Message, MessageOf, SignedRoot } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
-import type { ViewChain } from "../../protocol/view-chain.ts";
-import type { StateSnapshot, Storage } from "../../storage/contract.ts";
-import type { ImageRequest, OfferFacts } from "../consensus/contract.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { certificateChecksAt } from "../../protocol/ordering/certificate.ts";
+import type { Certificate, Message, MessageOf, SignedRoot } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { StateSnapshot, Storage } from "../../storage/base/contract.ts";
+import type { ImageRequest, OfferFacts } from "../consensus/state/contract.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverObserver } from "../ports/observer.ts";

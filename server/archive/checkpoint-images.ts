@@ -4,9 +4,9 @@
  * as long as the receiver makes progress. The pin ends if the receiver requests no new chunk for a minute, if two newer checkpoints are
  * pinned, or if the transfer is so slow that the receiver could never catch up.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { StateSnapshot } from "../../storage/contract.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Image } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 

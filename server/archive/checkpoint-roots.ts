@@ -4,12 +4,12 @@
  *
  * Layout of the note: u32 count, then for each root u8 kind, u53 instance, root (32), signature (64).
  */
-import { copyOf, type Digest } from "../../protocol/bytes.ts";
-import { Malformed } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
-import { ROOTS_KEPT } from "../../protocol/limits.ts";
-import type { SignedRoot } from "../../protocol/messages.ts";
-import { SIGNATURE_BYTES } from "../../protocol/request.ts";
+import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
+import { Malformed } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { ROOTS_KEPT } from "../../protocol/base/limits.ts";
+import type { SignedRoot } from "../../protocol/ordering/messages.ts";
+import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
 /**
  * The reason why a root was computed. "common": all replicas compute a root at this instance, to compare their states. "checkpoint": it was

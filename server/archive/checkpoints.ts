@@ -7,14 +7,14 @@
  * signs, stores and announces its root, and deletes old parts of the log. The log always contains all instances after the second-newest
  * completed checkpoint, unless `renew` has shortened it, and after every checkpoint that this replica offers.
  */
-import { type Digest, hex } from "../../protocol/bytes.ts";
+import { type Digest, hex } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { CHUNKS_MAX, LOG_BYTES_MAX, OFFERED_CHECKPOINTS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import { type ImageHeader, rootStatement } from "../../protocol/image.ts";
-import { CHUNKS_MAX, LOG_BYTES_MAX, OFFERED_CHECKPOINTS_MAX } from "../../protocol/limits.ts";
-import type { SignedRoot } from "../../protocol/messages.ts";
-import { positionOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import type { Journal, StateSnapshot, StateStore } from "../../storage/contract.ts";
+import { type ImageHeader, rootStatement } from "../../protocol/ordering/image.ts";
+import type { SignedRoot } from "../../protocol/ordering/messages.ts";
+import { positionOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { Journal, StateSnapshot, StateStore } from "../../storage/base/contract.ts";
 import { checkpointDue, commonRootDue } from "../recovery/schedule.ts";
 import { HeldImage, HeldImages } from "./checkpoint-images.ts";
 import { decodeRoots, encodeRoots, logNeededFrom, type OwnRoot, type RootKind, withRoot } from "./checkpoint-roots.ts";

@@ -1,11 +1,11 @@
 /**
- * Computes the image of a state (protocol/image.ts) from a snapshot, in the background (docs/protocol.md section 6). The class
+ * Computes the image of a state (protocol/ordering/image.ts) from a snapshot, in the background (docs/protocol.md section 6). The class
  * `ImageBuilder` computes one image at a time, and works in short slices of a few milliseconds. While this replica has requests to serve,
  * each slice is followed by a pause that is as long as the slice.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assert } from "../../protocol/errors.ts";
 import {
   ChunkBuilder,
   type ChunkSummary,
@@ -13,9 +13,9 @@ import {
   type ImageHeader,
   imageHeader,
   rootOf,
-} from "../../protocol/image.ts";
-import type { View } from "../../protocol/view.ts";
-import type { StateSnapshot } from "../../storage/contract.ts";
+} from "../../protocol/ordering/image.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { StateSnapshot } from "../../storage/base/contract.ts";
 import { type PaceClock, pause } from "./pause.ts";
 
 /** The image is computed in short slices. A slice ends after this time, or after this many bytes. */

@@ -4,13 +4,13 @@
  * requests are dropped, and the receiver sends them again. While this replica has clients' requests to serve, the rate for all receivers
  * together is limited.
  */
-import { copyOf, EMPTY } from "../../protocol/bytes.ts";
-import { assert } from "../../protocol/errors.ts";
-import { ChunkBuilder } from "../../protocol/image.ts";
-import { CHUNK_BYTES_MAX, CHUNKS_MAX } from "../../protocol/limits.ts";
-import type { Message, MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { ImageRequest } from "../consensus/contract.ts";
+import { copyOf, EMPTY } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
+import { CHUNK_BYTES_MAX, CHUNKS_MAX } from "../../protocol/base/limits.ts";
+import { ChunkBuilder } from "../../protocol/ordering/image.ts";
+import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { ImageRequest } from "../consensus/state/contract.ts";
 import type { HeldImage, HeldImages } from "./checkpoint-images.ts";
 import { KEYS_END } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";

@@ -3,12 +3,13 @@
  * single batch with a given digest. While an answer for a replica is being prepared, further requests from that replica are dropped. That
  * replica sends them again later.
  */
-import { holdsUpgrade, isOutlined } from "../../protocol/batch.ts";
-import type { Digest } from "../../protocol/bytes.ts";
-import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/limits.ts";
-import type { Certificate, HistoryProof, Message, MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { InstanceRecord, Journal } from "../../storage/contract.ts";
+
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { holdsUpgrade, isOutlined } from "../../protocol/ordering/batch.ts";
+import type { Certificate, HistoryProof, Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { InstanceRecord, Journal } from "../../storage/base/contract.ts";
 
 /**
  * To find a certificate that proves a range of records, at most this many records after the range are read. Some records have no

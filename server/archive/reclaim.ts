@@ -3,7 +3,7 @@
  * log, in the files that the newest checkpoint holds on to, and in LevelDB's tables. A *pass* frees all three. It reads and rewrites the
  * whole state, so it runs only for a reason, and only if it frees enough.
  */
-import type { Storage } from "../../storage/contract.ts";
+import type { Storage } from "../../storage/base/contract.ts";
 import type { ServiceSpaceUse } from "../service/contract.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import type { PaceClock } from "./pause.ts";

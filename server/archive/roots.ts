@@ -5,11 +5,11 @@
  * and requests a repair, only if a quorum of other members has one common root that differs from its own. So f faulty replicas cannot cause
  * a repair.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { rootStatement } from "../../protocol/image.ts";
-import { ROOTS_KEPT } from "../../protocol/limits.ts";
-import type { SignedRoot } from "../../protocol/messages.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { ROOTS_KEPT } from "../../protocol/base/limits.ts";
+import { rootStatement } from "../../protocol/ordering/image.ts";
+import type { SignedRoot } from "../../protocol/ordering/messages.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { Verifier } from "../ports/verifier.ts";
 

@@ -5,11 +5,11 @@
  * is in progress.
  */
 
-import { batchDigestOf, historyDigest } from "../../protocol/batch.ts";
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import type { InstanceRecord, Journal, StateStore } from "../../storage/contract.ts";
+import { batchDigestOf, historyDigest } from "../../protocol/ordering/batch.ts";
+import type { InstanceRecord, Journal, StateStore } from "../../storage/base/contract.ts";
 import { KEYS_END } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 

@@ -6,16 +6,16 @@
  * Invariant: a replica does not get the same answer more often than a correct replica would ask for it, because a question is small and its
  * answer is large.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { Message, MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { CoreContext } from "./context.ts";
-import type { OfferFacts } from "./contract.ts";
-import type { Ordering } from "./ordering.ts";
-import type { Recollection } from "./recollection.ts";
-import type { Regency } from "./regency.ts";
-import { BATCH_FETCH_RETRY_US } from "./running-instance.ts";
-import type { Synchronization } from "./synchronization.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Synchronization } from "./leader-change/synchronization.ts";
+import type { Ordering } from "./ordering/ordering.ts";
+import type { Recollection } from "./ordering/vote-recovery.ts";
+import type { CoreContext } from "./state/context.ts";
+import type { OfferFacts } from "./state/contract.ts";
+import type { Regency } from "./state/regency.ts";
+import { BATCH_FETCH_RETRY_US } from "./state/running-instance.ts";
 
 /** The shortest time between two OFFERs to the same replica. */
 const OFFER_INTERVAL_US = 100_000;

@@ -3,7 +3,7 @@
  * The agreed time is the timestamp of the newest decided batch. The times are checked once a second, so that an alarm can say when the
  * problem began.
  */
-import type { AgreedTime } from "../consensus/agreed-time.ts";
+import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 

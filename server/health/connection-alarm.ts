@@ -3,7 +3,7 @@
  * reason to the program that it refuses, so operators need this alarm.
  */
 
-import type { SocketBudget } from "../network/socket-budget.ts";
+import type { SocketBudget } from "../network/base/socket-budget.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 

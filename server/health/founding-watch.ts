@@ -3,9 +3,9 @@
  * others what they remember of its votes. Other replicas that have also lost their journal do not answer. If too few replicas can answer,
  * the cluster cannot begin. This happens at a first start without the data directories that kv init made, or when no disk was mounted.
  */
-import { isRejection, QuorateError } from "../../protocol/errors.ts";
-import { decodeMessage } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { decodeMessage } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { CoreState } from "../replica/core.ts";
 import type { HostView } from "./host-view.ts";
 

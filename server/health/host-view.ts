@@ -1,7 +1,7 @@
 /** The part of the host (process/host.ts) that health checks and reports use. The host runs one stage after the other. */
-import type { DiskUse, Storage } from "../../storage/contract.ts";
+import type { DiskUse, Storage } from "../../storage/base/contract.ts";
 import type { Views } from "../membership/views.ts";
-import type { Gateway, Links } from "../network/contract.ts";
+import type { Gateway, Links } from "../network/base/contract.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { Driver } from "../replica/driver.ts";
 import type { Executor } from "../service/executor.ts";

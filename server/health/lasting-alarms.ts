@@ -1,6 +1,6 @@
 /** Alarms that stay when the stage that raised them ends. Most of them last until the process ends. */
-import type { Repair } from "../../storage/contract.ts";
-import { KEPT_HISTORY_NOTE, type KeptHistory } from "../../storage/kept-history.ts";
+import type { Repair } from "../../storage/base/contract.ts";
+import { KEPT_HISTORY_NOTE, type KeptHistory } from "../../storage/base/kept-history.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { OtherHistory } from "../recovery/other-histories.ts";
 

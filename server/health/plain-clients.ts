@@ -2,7 +2,7 @@
  * Remembers which clients connect without encryption. Administrators look at this list before they forbid such connections, because these
  * clients would then be refused (docs/operations.md, "Encryption"). The list has a limit, and is empty after a restart.
  */
-import { bytesOf, type Digest, hex } from "../../protocol/bytes.ts";
+import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
 
 const DAY_MS = 86_400_000;
 /** A client that has not connected without encryption for this time is forgotten. */

@@ -1,5 +1,5 @@
 /** The state of a replica in one word, as `/status` and `kv status` show it (ARCHITECTURE.md, "The states of a replica"). */
-import { assertNever } from "../../protocol/errors.ts";
+import { assertNever } from "../../protocol/base/errors.ts";
 import type { Driver } from "../replica/driver.ts";
 import type { Stage } from "./host-view.ts";
 

@@ -1,12 +1,12 @@
 /** What a replica reports over admin HTTP: health checks, metrics, and the /status document. */
-import { bytesOf, hex } from "../../protocol/bytes.ts";
+import { bytesOf, hex } from "../../protocol/base/bytes.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { readyText } from "../../protocol/config/member-file.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { readyText } from "../../protocol/member-file.ts";
-import { readyStatement } from "../../protocol/reconfiguration.ts";
-import { memberOf, type View } from "../../protocol/view.ts";
-import type { DiskUse } from "../../storage/contract.ts";
+import { readyStatement } from "../../protocol/membership/reconfiguration.ts";
+import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import type { DiskUse } from "../../storage/base/contract.ts";
 import type { ServerConfig } from "../config.ts";
 import type {
   AdminRoutes,
@@ -14,9 +14,9 @@ import type {
   Health as HealthReport,
   SnapshotAnswer,
   SnapshotRequest,
-} from "../network/admin.ts";
-import type { Links } from "../network/contract.ts";
-import type { Metrics } from "../network/metrics.ts";
+} from "../network/admin/admin.ts";
+import type { Metrics } from "../network/admin/metrics.ts";
+import type { Links } from "../network/base/contract.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import { standardError } from "../ports/log-output.ts";
 import { abstentionIn } from "../recovery/claims.ts";

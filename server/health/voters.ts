@@ -5,12 +5,12 @@
  * Only health checks use this. A liar can claim that it votes, or that it does not, but each member speaks only for itself.
  */
 
-import { bytesOf } from "../../protocol/bytes.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import { Reader } from "../../protocol/layout.ts";
-import { decodeMessage, encodeMessage } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { Links } from "../network/contract.ts";
+import { bytesOf } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { Reader } from "../../protocol/base/layout.ts";
+import { decodeMessage, encodeMessage } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Links } from "../network/base/contract.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { CoreState } from "../replica/core.ts";
 import type { HostView, Stage } from "./host-view.ts";

@@ -4,11 +4,11 @@
  * Invariant: apart from view links, a removed member gets nothing that depends on an instance after its last one.
  */
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
-import { type Message, type MessageOf, statusStatement } from "../../protocol/messages.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import { decidedBy, type ViewChain } from "../../protocol/view-chain.ts";
-import type { Links } from "../network/contract.ts";
-import { say } from "../network/say.ts";
+import { decidedBy, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { type Message, type MessageOf, statusStatement } from "../../protocol/ordering/messages.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { Links } from "../network/base/contract.ts";
+import { say } from "../network/links/say.ts";
 import { type Removal, removalsUpTo } from "./retirement.ts";
 
 interface Parts {

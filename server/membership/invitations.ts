@@ -8,13 +8,14 @@
  *    invitation names. An invitation ends early if too few of its signers are still administrators, or if a view has used its id.
  * 2. There are at most `INVITED_MAX` invited replicas at a time. No earlier member had the id of an invited replica.
  */
-import { administered, administratorsOf, decodeSignedStatement } from "../../protocol/administration.ts";
-import { type Digest, sameBytes } from "../../protocol/bytes.ts";
-import { isVerified } from "../../protocol/certificate.ts";
+
+import { type Digest, sameBytes } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import { decodeInvitation } from "../../protocol/reconfiguration.ts";
-import type { Member, ReplicaId, View } from "../../protocol/view.ts";
+import { decodeInvitation } from "../../protocol/membership/reconfiguration.ts";
+import { administered, administratorsOf, decodeSignedStatement } from "../../protocol/ordering/administration.ts";
+import { isVerified } from "../../protocol/ordering/certificate.ts";
+import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 const INVITED_MAX = 16;
 

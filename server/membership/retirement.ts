@@ -4,9 +4,10 @@
  * replica any more. If a replica was down when the cluster removed it, it learns of its removal after it has started again.
  * If it cannot get the log up to its removal, it retires without this log.
  */
-import type { Message } from "../../protocol/messages.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import type { Link, ViewChain } from "../../protocol/view-chain.ts";
+
+import type { Link, ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Clock } from "../ports/clock.ts";
 
 const INTERVAL_US = 500_000;

@@ -1,7 +1,7 @@
 /**
  * This file moves a replica from one view to the next (docs/protocol.md section 7). A view is over for a replica once the replica has
  * executed the last batch of the view and knows the view link. A member that votes on the last batch makes the view link itself
- * (consensus/view-end.ts, `adopt`). Every other replica, such as a new one that joins, takes these steps:
+ * (consensus/ordering/view-end.ts, `adopt`). Every other replica, such as a new one that joins, takes these steps:
  *  1. It gets the view link from a replica that knows the next view, and verifies it (`receive`, views.ts).
  *  2. The view link becomes an input of the core (`follow`).
  *  3. The core fetches the log of the view up to the last batch. It takes that batch from the view link (replica/proven-end.ts).
@@ -10,10 +10,11 @@
  *
  * If step 3 takes too long, the replica fetches a checkpoint from the members of the newest view instead (`#giveUpLog`).
  */
-import type { Message } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
-import type { Link } from "../../protocol/view-chain.ts";
-import type { InputOf } from "../consensus/contract.ts";
+
+import type { Link } from "../../protocol/membership/view-chain.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { InputOf } from "../consensus/state/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Executor } from "../service/executor.ts";
 import type { Views } from "./views.ts";

@@ -9,14 +9,14 @@
  * 3. Messages of other replicas about views cause only a bounded number of signature checks.
  */
 
-import { sameBytes } from "../../protocol/bytes.ts";
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { LINKS_PER_ANSWER_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import { LINKS_PER_ANSWER_MAX } from "../../protocol/limits.ts";
-import type { Message, MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
-import { decodeLink, encodeLink, followed, type Link, ViewChain } from "../../protocol/view-chain.ts";
-import type { StateStore } from "../../storage/contract.ts";
+import { decodeLink, encodeLink, followed, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { StateStore } from "../../storage/base/contract.ts";
 
 /**
  * This replica sends view links to the same replica at most once in this time. It also asks the same replica for view links at most once in

@@ -1,6 +1,6 @@
 /** What a running replica reports. The metrics registry and the checkers of the simulator receive these reports. */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 
 export interface DriverObserver {
   decided(batch: { instance: number; requests: number; bytes: number; digest: Digest }): void;

@@ -3,9 +3,9 @@
  * verifier. `protocol/crypto/ed25519.ts` decides which signatures are valid.
  */
 import { verify } from "node:crypto";
-import { isVerified, type SignatureCheck } from "../../protocol/certificate.ts";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { verifyKeyOf } from "../../protocol/crypto/node.ts";
+import { isVerified, type SignatureCheck } from "../../protocol/ordering/certificate.ts";
 import { serverCrypto } from "./sodium.ts";
 
 /**

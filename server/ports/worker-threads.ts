@@ -1,6 +1,6 @@
 /** What all worker threads of a replica have in common. build/bundle.ts must list the program of each thread. */
 import type { Worker } from "node:worker_threads";
-import { InvariantViolation } from "../../protocol/errors.ts";
+import { InvariantViolation } from "../../protocol/base/errors.ts";
 
 /**
  * Returns the program `worker` in the folder of the module with this URL. In the compiled package it is `worker.js`. The TypeScript source

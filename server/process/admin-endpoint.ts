@@ -5,9 +5,9 @@
  * Before the first successful open, no port answers, because this machine perhaps does not have the address yet.
  */
 
-import { hostPort } from "../../protocol/host-name.ts";
-import { isAwaited } from "../network/address-wait.ts";
-import { type Admin, type AdminOptions, openAdmin } from "../network/admin.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
+import { type Admin, type AdminOptions, openAdmin } from "../network/admin/admin.ts";
+import { isAwaited } from "../network/base/address-wait.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 type Listen = AdminOptions["listen"];

@@ -3,14 +3,14 @@
  * replica (replica/driver.ts). The gateway passes each request of a client to the replica with `onRequest`.
  */
 
-import { ADDRESSES_ASKED, encodeAddressList } from "../../protocol/address-list.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import { ADDRESSES_ASKED, encodeAddressList } from "../../protocol/membership/address-list.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ServerConfig } from "../config.ts";
 import type { ConnectionAlarm } from "../health/connection-alarm.ts";
 import type { PlainClients } from "../health/plain-clients.ts";
-import type { Certificate } from "../network/certificate.ts";
-import type { FaultLog } from "../network/fault-log.ts";
-import type { GatewayOptions } from "../network/gateway.ts";
+import type { FaultLog } from "../network/base/fault-log.ts";
+import type { Certificate } from "../network/gateway/certificate.ts";
+import type { GatewayOptions } from "../network/gateway/gateway.ts";
 import { serverCrypto } from "../ports/sodium.ts";
 import type { Driver } from "../replica/driver.ts";
 import type { AtView } from "./replica-links.ts";

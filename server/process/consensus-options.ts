@@ -1,7 +1,7 @@
 /** The settings with which a server runs its core: some come from node.yaml, and the others are fixed. */
-import { BATCH_BYTES_MAX, STATUS_INTERVAL_MS } from "../../protocol/limits.ts";
+import { BATCH_BYTES_MAX, STATUS_INTERVAL_MS } from "../../protocol/base/limits.ts";
 import type { ServerConfig } from "../config.ts";
-import type { ConsensusOptions } from "../consensus/contract.ts";
+import type { ConsensusOptions } from "../consensus/state/contract.ts";
 
 const BATCH_WAIT_US = 40_000;
 const CLOCK_DRIFT_MS = 5_000;

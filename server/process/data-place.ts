@@ -6,8 +6,8 @@
 import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { systemCause } from "../../files/system-cause.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { shellPath } from "../../protocol/shell-words.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
 
 type Access = (path: string, mode: number) => void;
 

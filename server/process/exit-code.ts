@@ -2,7 +2,7 @@
  * Chooses the exit code of kv-server after an error (docs/operations.md). Service managers start kv-server again after exit code 1, but not
  * after exit code 2.
  */
-import { type ErrorCode, QuorateError } from "../../protocol/errors.ts";
+import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 
 const START_AGAIN = 1;
 const NEEDS_OPERATOR = 2;

@@ -4,10 +4,10 @@
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { clusterFileText } from "../../protocol/cluster.ts";
-import { editsOf } from "../../protocol/cluster-edits.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { clusterFileFrom } from "../../protocol/file-text.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { clusterFileFrom } from "../../protocol/config/file-text.ts";
+import { clusterFileText } from "../../protocol/membership/cluster.ts";
+import { editsOf } from "../../protocol/membership/cluster-edits.ts";
 import type { ServerConfig } from "../config.ts";
 
 const COPY = "founded-with.json";

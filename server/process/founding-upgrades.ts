@@ -8,6 +8,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { systemCause } from "../../files/system-cause.ts";
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, type Identity } from "../../protocol/crypto/identity.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   administratorsOf,
   encodeSignedStatement,
@@ -15,13 +20,8 @@ import {
   isAdministered,
   signStatement,
   upgradeIn,
-} from "../../protocol/administration.ts";
-import { fromHex, hex } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection, QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf, type Identity } from "../../protocol/identity.ts";
-import { decodeRequest, encodeRequest, type Request } from "../../protocol/request.ts";
+} from "../../protocol/ordering/administration.ts";
+import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Executor } from "../service/executor.ts";
 
 /** The name of the file with the UPGRADEs, in the data directory. */

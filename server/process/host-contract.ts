@@ -1,13 +1,14 @@
 /** The types of a host (host.ts): its parts, the events that its stages receive, and how a stage ends. */
-import type { Cluster } from "../../protocol/cluster.ts";
+
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import type { Request } from "../../protocol/request.ts";
-import type { Member, ReplicaId, View } from "../../protocol/view.ts";
-import type { OpenStorage, Storage } from "../../storage/contract.ts";
-import type { ConsensusOptions } from "../consensus/contract.ts";
-import type { Forgotten } from "../consensus/restart.ts";
-import type { Gateway, Links } from "../network/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
+import type { ConsensusOptions } from "../consensus/state/contract.ts";
+import type { Forgotten } from "../consensus/state/restart.ts";
+import type { Gateway, Links } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { DriverObserver } from "../ports/observer.ts";

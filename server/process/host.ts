@@ -17,11 +17,11 @@
  * 3. A problem that the host cannot repair ends the process: a failed sync, a broken invariant, repeated damage.
  */
 
-import { type Digest, sameBytes } from "../../protocol/bytes.ts";
-import { assertNever, QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf, type PublicKeys } from "../../protocol/identity.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import type { DiskUse, Repair, Storage } from "../../storage/contract.ts";
+import { type Digest, sameBytes } from "../../protocol/base/bytes.ts";
+import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
+import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { DiskUse, Repair, Storage } from "../../storage/base/contract.ts";
 import { DiskWatch, ROOM_INTERVAL_US } from "../health/disk-watch.ts";
 import type { HostView, Stage } from "../health/host-view.ts";
 import { LastingAlarms, otherHistoryText } from "../health/lasting-alarms.ts";

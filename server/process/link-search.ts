@@ -3,12 +3,12 @@
  * links were lost with the old state. The members of the rebuilt state's view still have them. Until they arrive, this replica takes no
  * part in a view that is older than the newest view in its journal.
  */
-import { keepable } from "../../protocol/bytes.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import { decodeMessage } from "../../protocol/messages.ts";
-import type { View } from "../../protocol/view.ts";
+import { keepable } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { decodeMessage } from "../../protocol/ordering/messages.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import type { Views } from "../membership/views.ts";
-import { say } from "../network/say.ts";
+import { say } from "../network/links/say.ts";
 import type { HostParts } from "./host-contract.ts";
 
 /** How often this replica asks for missing view links. */

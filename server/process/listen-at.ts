@@ -2,11 +2,11 @@
  * Finds the address at which a replica listens in a view. This address may have changed since the cluster file was written
  * (docs/protocol.md section 7).
  */
-import { reachedAt } from "../../protocol/address-list.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import type { ViewChain } from "../../protocol/view-chain.ts";
+import { reachedAt } from "../../protocol/membership/address-list.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { type ListenAddresses, listenOf, type ServerConfig } from "../config.ts";
-import type { PeerAddress } from "../network/presentation.ts";
+import type { PeerAddress } from "../network/links/presentation.ts";
 
 /** At most this many former addresses of one replica are used. */
 const FORMER_ADDRESSES_MAX = 16;

@@ -1,7 +1,7 @@
 /** Takes the reports of a running replica: counts them in the metrics, and logs the important ones. */
-import { shortId } from "../../protocol/cluster.ts";
-import type { FaultLog } from "../network/fault-log.ts";
-import type { Metrics } from "../network/metrics.ts";
+import { shortId } from "../../protocol/membership/cluster.ts";
+import type { Metrics } from "../network/admin/metrics.ts";
+import type { FaultLog } from "../network/base/fault-log.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 

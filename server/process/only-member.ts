@@ -2,9 +2,9 @@
  * The only member of a view cannot replace a lost journal, because nobody else remembers its votes (docs/protocol.md section 4, "Lost
  * journal"). But the view links may have been lost with the journal, and the cluster may have grown since. Its members then bring the links.
  */
-import { QuorateError } from "../../protocol/errors.ts";
-import { memberOf } from "../../protocol/view.ts";
-import type { Storage } from "../../storage/contract.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { memberOf } from "../../protocol/ordering/view.ts";
+import type { Storage } from "../../storage/base/contract.ts";
 import type { Views } from "../membership/views.ts";
 import type { HostParts } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";

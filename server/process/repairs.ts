@@ -6,8 +6,8 @@
  * 1. Every repair is reported once, with its cause: as an alarm, as a log line and in the metrics.
  * 2. After `REPAIRS_MAX` repairs the disk counts as unusable. The next repair closes the directory and throws its cause instead.
  */
-import { QuorateError } from "../../protocol/errors.ts";
-import type { Repair, Storage } from "../../storage/contract.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Repair, Storage } from "../../storage/base/contract.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { HostParts } from "./host-contract.ts";
 

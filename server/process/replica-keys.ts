@@ -4,10 +4,10 @@
  * uses them, and the file `.next` replaces the key file.
  */
 import { existsSync, renameSync, writeFileSync } from "node:fs";
-import { sameBytes } from "../../protocol/bytes.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { ROTATED_SUFFIX, readKeyFile } from "../config.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 

@@ -3,15 +3,15 @@
  * messages, faults and lost links.
  */
 
-import { overruled } from "../../protocol/address-list.ts";
-import { encodeMessage } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { overruled } from "../../protocol/membership/address-list.ts";
+import { encodeMessage } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
 import type { FoundingWatch } from "../health/founding-watch.ts";
 import type { Voters } from "../health/voters.ts";
 import type { Views } from "../membership/views.ts";
-import type { ChainPort } from "../network/presentation.ts";
-import type { TcpLinksOptions } from "../network/tcp-links.ts";
+import type { ChainPort } from "../network/links/presentation.ts";
+import type { TcpLinksOptions } from "../network/links/tcp-links.ts";
 import { serverCrypto } from "../ports/sodium.ts";
 import type { LinkListener, Peers } from "./host-contract.ts";
 import { dialledAt, formerAddresses } from "./listen-at.ts";

@@ -2,9 +2,9 @@
  * The stage in which a replica runs (docs/protocol.md section 6). It begins with the state in the data directory, or with the state of the
  * view that just ended. When the stage ends for any reason, the links, the gateway and the intake are closed.
  */
-import type { Cluster } from "../../protocol/cluster.ts";
-import type { View } from "../../protocol/view.ts";
-import type { Storage } from "../../storage/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { Storage } from "../../storage/base/contract.ts";
 import {
   type Forgotten,
   forgottenAfter,
@@ -12,12 +12,12 @@ import {
   regenciesIn,
   type Start,
   startInView,
-} from "../consensus/restart.ts";
+} from "../consensus/state/restart.ts";
 import type { DiskWatch } from "../health/disk-watch.ts";
 import type { Stage } from "../health/host-view.ts";
 import { removalsUpTo, retireWhenDone } from "../membership/retirement.ts";
 import type { Views } from "../membership/views.ts";
-import type { Gateway, Links } from "../network/contract.ts";
+import type { Gateway, Links } from "../network/base/contract.ts";
 import { Driver } from "../replica/driver.ts";
 import { type Recovered, recover } from "../replica/recover.ts";
 import { settledFrom } from "../replica/settled.ts";

@@ -4,8 +4,8 @@
  * may fail, and the other replica may be gone when the directory is opened again. So the next stage of this process writes the record
  * before it does anything else.
  */
-import type { Storage } from "../../storage/contract.ts";
-import type { Forgotten } from "../consensus/restart.ts";
+import type { Storage } from "../../storage/base/contract.ts";
+import type { Forgotten } from "../consensus/state/restart.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 

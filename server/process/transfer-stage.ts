@@ -2,17 +2,17 @@
  * The stage in which a replica fetches a state from the members of the newest view that it knows (docs/protocol.md section 6). During this
  * stage, the replica answers others only with what they need for their start: what it remembers of their votes, and view links.
  */
-import { keepable } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { decodeMessage, type Message } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { Storage } from "../../storage/contract.ts";
+import { keepable } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { decodeMessage, type Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Storage } from "../../storage/base/contract.ts";
 import { removalsUpTo, retirementWithoutState } from "../membership/retirement.ts";
 import type { Views } from "../membership/views.ts";
-import type { Links } from "../network/contract.ts";
-import { say } from "../network/say.ts";
+import type { Links } from "../network/base/contract.ts";
+import { say } from "../network/links/say.ts";
 import { storedLevel } from "../service/level.ts";
 import { memoryOf } from "../transfer/memory.ts";
 import { Transfer } from "../transfer/transfer.ts";

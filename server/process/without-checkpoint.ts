@@ -2,7 +2,7 @@
  * Chooses the options of a replica that fetches the missing log, because a transfer ended without a checkpoint (docs/protocol.md section 6,
  * "Large gap").
  */
-import type { ConsensusOptions } from "../consensus/contract.ts";
+import type { ConsensusOptions } from "../consensus/state/contract.ts";
 
 /**
  * If no other replica has the missing log for this long, this replica asks for a checkpoint again. This time doubles with every attempt, up

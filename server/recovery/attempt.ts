@@ -8,12 +8,12 @@
  *  2. Until the state is `believed`, batches are executed only up to the next instance for which a member has a root. So no root is
  *     skipped.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type ImageHeader, rootOf } from "../../protocol/image.ts";
-import type { MessageOf } from "../../protocol/messages.ts";
-import type { Position } from "../../protocol/position.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { CheckpointFetch, type FetchFailure } from "./checkpoint-fetch.ts";
 import type { DonorChoice } from "./donor-choice.ts";
 import type { DonorSearch } from "./donor-search.ts";

@@ -16,13 +16,13 @@
  *  1. Batches are learned in order, and only with a verified proof.
  *  2. The size of the batches that wait to be learned is limited.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { certificateChecksAt, type SignatureCheck, type ViewAt } from "../../protocol/certificate.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { type Rejection, reject } from "../../protocol/base/errors.ts";
+import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type Rejection, reject } from "../../protocol/errors.ts";
-import type { Certificate, Message, MessageOf } from "../../protocol/messages.ts";
-import type { HistoryPoint } from "../../protocol/position.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { certificateChecksAt, type SignatureCheck, type ViewAt } from "../../protocol/ordering/certificate.ts";
+import type { Certificate, Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { Claims, type Status } from "./claims.ts";
 import { type Course, GapPace, type LogProgress } from "./log-progress.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";

@@ -9,12 +9,12 @@
  *  3. Chunks are identified by their digests. A chunk that is already staged is not fetched again, even if another donor sent it, or if it
  *     was fetched before a restart.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import { type ChunkSummary, decodeChunk, decodeManifest, type ImageHeader } from "../../protocol/image.ts";
-import type { MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import { type ChunkSummary, decodeChunk, decodeManifest, type ImageHeader } from "../../protocol/ordering/image.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { TransferPort, VerifiedChunk } from "./transfer-contract.ts";
 
 /** At most this many chunks are asked for at the same time. */

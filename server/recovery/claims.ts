@@ -2,8 +2,8 @@
  * Remembers how far each member claims to be (docs/protocol.md section 4.7). The claims come from the member's STATUS, whose signature is
  * not verified, and from the member's other messages.
  */
-import type { MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 export type Status = MessageOf<"STATUS">;
 

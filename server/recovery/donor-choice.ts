@@ -3,10 +3,10 @@
  * protects this replica from f lying members: they cannot make this replica fetch unlimited data, and they cannot prevent it from finding a
  * donor that works.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { ImageHeader } from "../../protocol/image.ts";
-import { CHUNKS_MAX } from "../../protocol/limits.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { CHUNKS_MAX } from "../../protocol/base/limits.ts";
+import type { ImageHeader } from "../../protocol/ordering/image.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 /** If the log above a checkpoint has fewer bytes than this, executing it is faster than waiting for a newer checkpoint. */
 const STALE_BYTES = 32 * 1024 * 1024;

@@ -2,10 +2,10 @@
  * Decides from which member to fetch a checkpoint, and how long to wait for a better checkpoint (docs/protocol.md section 6). While a
  * transfer runs, this class repeats the choice of donor-choice.ts with everything that this replica has learned about the members so far.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { rootOf } from "../../protocol/image.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { rootOf } from "../../protocol/ordering/image.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offers } from "./offers.ts";
 

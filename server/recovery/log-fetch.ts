@@ -7,10 +7,11 @@
  *  1. The donor is busy sending chunks. So this replica asks the donor only for log that no other member can send.
  *  2. A member that sent a segment which contradicts its own proof is not asked again.
  */
-import { certificateChecksAt, type ViewAt } from "../../protocol/certificate.ts";
+
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Certificate, MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { certificateChecksAt, type ViewAt } from "../../protocol/ordering/certificate.ts";
+import type { Certificate, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
 import type { Offers } from "./offers.ts";
 import type { ProvenLog } from "./proven-log.ts";

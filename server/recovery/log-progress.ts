@@ -2,7 +2,7 @@
  * Describes how much of the missing log this replica has fetched (docs/protocol.md section 6, "Small gap"), while W members claim to be far
  * ahead of this replica.
  */
-import type { ReplicaId } from "../../protocol/view.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 
 export interface LogProgress {
   /**

@@ -6,8 +6,8 @@
  *  1. Each member has at most one open request.
  *  2. A member that does not deliver is not asked again for a while.
  */
-import type { Message } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Range } from "./segments.ts";
 
 /** The number of instances that this replica requests from one member at a time. */

@@ -7,12 +7,12 @@
  *  2. At most `OFFERED_ROOTS_MAX` roots are kept per member.
  *  3. A member that signed two roots for one instance, or sent a false signature, is no witness any more: its roots do not count.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { certificateChecksAt, type ViewAt } from "../../protocol/certificate.ts";
-import { rootStatement } from "../../protocol/image.ts";
-import { OFFERED_ROOTS_MAX } from "../../protocol/limits.ts";
-import type { Certificate, MessageOf, SignedRoot } from "../../protocol/messages.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { OFFERED_ROOTS_MAX } from "../../protocol/base/limits.ts";
+import { certificateChecksAt, type ViewAt } from "../../protocol/ordering/certificate.ts";
+import { rootStatement } from "../../protocol/ordering/image.ts";
+import type { Certificate, MessageOf, SignedRoot } from "../../protocol/ordering/messages.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { TransferPort } from "./transfer-contract.ts";
 
 export type Offer = MessageOf<"OFFER">;

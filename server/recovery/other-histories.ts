@@ -3,9 +3,9 @@
  * members are needed as evidence, so f lying members cannot make a correct replica doubt its own history. If Q such members share one
  * history, they can continue without this replica.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { HistoryPoint } from "../../protocol/position.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { HistoryPoint } from "../../protocol/base/position.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { Status } from "./claims.ts";
 
 /**

@@ -6,7 +6,7 @@
  *  1. The buffer contains only proven batches, and each instance only once.
  *  2. When the buffer has reached its size limit, it takes only the batches directly above the base, because the execution waits for them.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ProvenBatch, Range, Segment } from "./segments.ts";
 
 /** How much memory a buffered batch needs in addition to its bytes. */

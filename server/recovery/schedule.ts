@@ -3,8 +3,8 @@
  * of them has this work at a time. Once in `COMMON_ROOT_PERIODS` checkpoint periods, all members compute a root at the same instance, and
  * these roots are compared.
  */
-import { assert } from "../../protocol/errors.ts";
-import { COMMON_ROOT_PERIODS } from "../../protocol/limits.ts";
+import { assert } from "../../protocol/base/errors.ts";
+import { COMMON_ROOT_PERIODS } from "../../protocol/base/limits.ts";
 
 /**
  * Returns the shortest allowed checkpoint period, in instances. If a period had fewer than two instances per member, a member might have to

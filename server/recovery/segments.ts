@@ -5,13 +5,14 @@
  * digest is a hash that also includes the digest before it. So the certificate proves the whole segment, including the digest that the
  * sender named.
  */
-import { type BatchDigests, hashBatch, historyDigest } from "../../protocol/batch.ts";
-import type { Digest } from "../../protocol/bytes.ts";
-import type { SignatureCheck } from "../../protocol/certificate.ts";
+
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { Reader } from "../../protocol/layout.ts";
-import { type HistoryProof, type MessageOf, statusStatement } from "../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { type BatchDigests, hashBatch, historyDigest } from "../../protocol/ordering/batch.ts";
+import type { SignatureCheck } from "../../protocol/ordering/certificate.ts";
+import { type HistoryProof, type MessageOf, statusStatement } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 /**
  * One batch of a segment. `digest` is h(instance), the history digest that this replica has computed for the batch. The batch is proven

@@ -19,12 +19,12 @@
  * Invariant: a donor is dropped permanently only if there is proof against it. The proof is that the donor's bytes contradict themselves or
  * the proven history, or that W others have other roots. attempt.ts has the invariants of steps 3 to 7.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { SignatureCheck, ViewAt } from "../../protocol/certificate.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { assertNever, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assertNever, type QuorateError } from "../../protocol/errors.ts";
-import type { Message } from "../../protocol/messages.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
+import type { SignatureCheck, ViewAt } from "../../protocol/ordering/certificate.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { Attempt, type Ending } from "./attempt.ts";
 import type { DonorChoice } from "./donor-choice.ts";
 import { DonorSearch } from "./donor-search.ts";

@@ -2,13 +2,13 @@
  * The inputs and the effects of the pure part of a state transfer (docs/protocol.md section 6). The folder `server/transfer/` gives the
  * inputs and performs the effects, both in order.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { SignatureCheck } from "../../protocol/certificate.ts";
-import type { QuorateError } from "../../protocol/errors.ts";
-import type { ImageHeader } from "../../protocol/image.ts";
-import type { Certificate, Message } from "../../protocol/messages.ts";
-import type { Position } from "../../protocol/position.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { QuorateError } from "../../protocol/base/errors.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { SignatureCheck } from "../../protocol/ordering/certificate.ts";
+import type { ImageHeader } from "../../protocol/ordering/image.ts";
+import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ProvenBatch } from "./segments.ts";
 
 export type { ProvenBatch } from "./segments.ts";

@@ -11,12 +11,12 @@
  *  2. A batch is tried only if it continues the history of the state, and if its time is not earlier than the time of the state. So if a
  *     correct member has the same root afterwards, this root confirms both the batch and the state.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import type { MessageOf } from "../../protocol/messages.ts";
-import type { Position } from "../../protocol/position.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { type ProvenBatch, segmentOf, timestampMsOf } from "./segments.ts";
 import type { TransferPort } from "./transfer-contract.ts";
 import type { Witnesses } from "./witnesses.ts";

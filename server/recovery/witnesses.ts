@@ -9,8 +9,8 @@
  *     member counts for or against the state, even if the member sends other roots meanwhile. So liars cannot cause more computations than
  *     there are members.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { Roots } from "./offers.ts";
 
 export interface WitnessesOptions {

@@ -2,14 +2,15 @@
  * The parts of a running replica, and how it may end (ARCHITECTURE.md, "The core's ports"). The replica reaches everything outside itself
  * only through these parts, so the simulator can run the same driver.
  */
-import type { Cluster } from "../../protocol/cluster.ts";
+
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import type { Request } from "../../protocol/request.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { Storage } from "../../storage/contract.ts";
-import type { ConsensusOptions } from "../consensus/contract.ts";
-import type { Start } from "../consensus/restart.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Storage } from "../../storage/base/contract.ts";
+import type { ConsensusOptions } from "../consensus/state/contract.ts";
+import type { Start } from "../consensus/state/restart.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -48,7 +49,7 @@ export interface ReplicaParts {
   readonly observer: DriverObserver;
   /** P, the number of instances between two checkpoints. */
   readonly checkpointPeriod: number;
-  /** The time until which this replica is careful as a leader (consensus/care.ts). */
+  /** The time until which this replica is careful as a leader (consensus/forwarding/caution.ts). */
   readonly carefulUntilUs: number;
   /** UPGRADEs that a new cluster orders before anything else, so that it begins with a newer level. */
   readonly foundingUpgrades: readonly Request[];

@@ -3,35 +3,36 @@
  * only entry is the synchronous function `step(input) -> effects` (docs/protocol.md section 4). Only the driver calls it, in real replicas
  * and in simulated ones.
  */
-import { holdsUpgrade } from "../../protocol/batch.ts";
-import { assert, assertNever, type Rejection, reject } from "../../protocol/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/levels.ts";
-import { STATUS_INSTANCES_MAX } from "../../protocol/limits.ts";
-import type { Message, MessageOf } from "../../protocol/messages.ts";
-import type { Position } from "../../protocol/position.ts";
-import { memberOf, type ReplicaId } from "../../protocol/view.ts";
-import type { AgreedTime } from "../consensus/agreed-time.ts";
-import { Care } from "../consensus/care.ts";
-import { type ContextOptions, CoreContext } from "../consensus/context.ts";
-import type { Effect, Input, OfferFacts } from "../consensus/contract.ts";
-import type { ElapsedTime } from "../consensus/elapsed-time.ts";
-import { Forwarding } from "../consensus/forwarding.ts";
-import { LeaderRecord, type LedInstance } from "../consensus/leader-record.ts";
-import { LeaderWatch } from "../consensus/leader-watch.ts";
-import { Milestones } from "../consensus/milestones.ts";
-import { Ordering } from "../consensus/ordering.ts";
-import { Recollection } from "../consensus/recollection.ts";
-import { statusMessage } from "../consensus/records.ts";
-import { Regency } from "../consensus/regency.ts";
-import { Relay } from "../consensus/relay.ts";
-import { RequestQueue } from "../consensus/request-queue.ts";
-import type { Forgotten, Start } from "../consensus/restart.ts";
+
+import { assert, assertNever, type Rejection, reject } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { STATUS_INSTANCES_MAX } from "../../protocol/base/limits.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import { holdsUpgrade } from "../../protocol/ordering/batch.ts";
+import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import { memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
+import { Care } from "../consensus/forwarding/caution.ts";
+import { Forwarding } from "../consensus/forwarding/forwarding.ts";
+import { Relay } from "../consensus/forwarding/relay.ts";
+import { Vouching } from "../consensus/forwarding/vouching.ts";
+import { LeaderWatch } from "../consensus/leader-change/leader-watch.ts";
+import { Synchronization } from "../consensus/leader-change/synchronization.ts";
+import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
+import type { ElapsedTime } from "../consensus/ordering/elapsed-time.ts";
+import { Ordering } from "../consensus/ordering/ordering.ts";
+import { Recollection } from "../consensus/ordering/vote-recovery.ts";
+import { WakeTime } from "../consensus/ordering/wake-time.ts";
+import { Voices } from "../consensus/queue/holders.ts";
+import { RequestQueue } from "../consensus/queue/request-queue.ts";
 import { Serving } from "../consensus/serving.ts";
-import { Suspicion } from "../consensus/suspicion.ts";
-import { Synchronization } from "../consensus/synchronization.ts";
-import { Voices } from "../consensus/voices.ts";
-import { Vouching } from "../consensus/vouching.ts";
-import { WakeTime } from "../consensus/wake-time.ts";
+import { type ContextOptions, CoreContext } from "../consensus/state/context.ts";
+import type { Effect, Input, OfferFacts } from "../consensus/state/contract.ts";
+import { Milestones } from "../consensus/state/milestones.ts";
+import { statusMessage } from "../consensus/state/records.ts";
+import { Regency } from "../consensus/state/regency.ts";
+import type { Forgotten, Start } from "../consensus/state/restart.ts";
+import { LeaderRecord, type LedInstance } from "../consensus/suspicion/leader-record.ts";
+import { Suspicion } from "../consensus/suspicion/suspicion.ts";
 import { CatchUp } from "../recovery/catch-up.ts";
 import type { LogProgress } from "../recovery/log-progress.ts";
 import type { OtherHistory } from "../recovery/other-histories.ts";
@@ -438,7 +439,7 @@ export class Core {
     return rejection;
   }
 
-  /** The time until which this replica is careful as a leader (consensus/care.ts). */
+  /** The time until which this replica is careful as a leader (consensus/forwarding/caution.ts). */
   get carefulUntilUs(): number {
     return this.#care.untilUs;
   }
@@ -523,7 +524,7 @@ export class Core {
     this.#synchronization.progress();
   }
 
-  /** Called when this replica may send votes that had to wait for the answers of other members (consensus/recollection.ts). */
+  /** Called when this replica may send votes that had to wait for the answers of other members (consensus/ordering/vote-recovery.ts). */
   #onAllowed(): void {
     this.#ordering.progress();
     this.#synchronization.allowed();

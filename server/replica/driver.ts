@@ -9,19 +9,19 @@
  * There are separate classes for the intake of requests, the execution, the archive (the data for other replicas), the change of the view
  * and the end of the stage. Each of these classes calls this driver directly, through an interface that lists what the class needs.
  */
-import { type Digest, keepable } from "../../protocol/bytes.ts";
-import type { CollectorHint } from "../../protocol/collector-hint.ts";
-import { assertNever, isRejection, QuorateError } from "../../protocol/errors.ts";
-import { ENCRYPTION_LEVEL } from "../../protocol/levels.ts";
-import { decodeMessage, type Message, type MessageOf } from "../../protocol/messages.ts";
-import { leaderOf, memberOf, type ReplicaId } from "../../protocol/view.ts";
-import type { StateSnapshot } from "../../storage/contract.ts";
+import { type Digest, keepable } from "../../protocol/base/bytes.ts";
+import { assertNever, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { ENCRYPTION_LEVEL } from "../../protocol/base/levels.ts";
+import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
+import { decodeMessage, type Message, type MessageOf } from "../../protocol/ordering/messages.ts";
+import { leaderOf, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
+import type { StateSnapshot } from "../../storage/base/contract.ts";
 import { Archive } from "../archive/archive.ts";
-import type { Authenticate, CoreRecord, Effect, Input, Ticket } from "../consensus/contract.ts";
-import { resultCosts } from "../consensus/debts.ts";
+import { resultCosts } from "../consensus/queue/debts.ts";
+import type { Authenticate, CoreRecord, Effect, Input, Ticket } from "../consensus/state/contract.ts";
 import { Audience } from "../membership/audience.ts";
 import { ViewChange } from "../membership/view-change.ts";
-import type { ClientConnection, Gateway, Links } from "../network/contract.ts";
+import type { ClientConnection, Gateway, Links } from "../network/base/contract.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
 import { Room } from "../requests/room.ts";

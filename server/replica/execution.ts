@@ -6,9 +6,9 @@
  *    This rule delays no reply, because replies must wait for the journal anyway.
  * 2. The state of a view does not reach the disk before the view link to that view. Otherwise the next start could not prove this view.
  */
-import type { Batch } from "../../protocol/batch.ts";
-import type { StateSnapshot } from "../../storage/contract.ts";
-import type { Decision } from "../consensus/contract.ts";
+import type { Batch } from "../../protocol/ordering/batch.ts";
+import type { StateSnapshot } from "../../storage/base/contract.ts";
+import type { Decision } from "../consensus/state/contract.ts";
 import type { OrderedReply } from "../service/executor.ts";
 import type { ReplicaParts } from "./contract.ts";
 import { WriteBehind, type WritingReplica } from "./write-behind.ts";

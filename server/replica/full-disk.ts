@@ -4,7 +4,7 @@
  * a quorum has journaled a batch, a quorum can also answer reads that must see this batch. The replica with the full disk requests nothing
  * from the others.
  */
-import type { Effect } from "../consensus/contract.ts";
+import type { Effect } from "../consensus/state/contract.ts";
 
 export function possibleOnFullDisk(effect: Effect): boolean {
   switch (effect.type) {

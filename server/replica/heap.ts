@@ -6,7 +6,7 @@
  */
 import { constants, PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
-import { QuorateError } from "../../protocol/errors.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import { Garbage } from "./garbage.ts";
 

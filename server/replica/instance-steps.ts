@@ -6,10 +6,10 @@
  * These records have no influence on the protocol. No message can make them grow: there are `SLOTS` running and `KEPT` kept records, with
  * at most one entry for each member and step.
  */
-import { bytesOf, type Digest, hex } from "../../protocol/bytes.ts";
-import type { Message } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { Decision } from "../consensus/contract.ts";
+import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Decision } from "../consensus/state/contract.ts";
 
 /**
  * `SLOTS` is how many instances can be recorded at the same time. It is above 1, because messages of the next instances can arrive before

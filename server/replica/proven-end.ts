@@ -5,10 +5,10 @@
  *
  * Invariant: a view link that waits here is verified, and its instance is not decided here yet.
  */
-import { decidedBy, type Link } from "../../protocol/view-chain.ts";
-import type { CoreContext } from "../consensus/context.ts";
-import type { Ordering } from "../consensus/ordering.ts";
-import type { Synchronization } from "../consensus/synchronization.ts";
+import { decidedBy, type Link } from "../../protocol/membership/view-chain.ts";
+import type { Synchronization } from "../consensus/leader-change/synchronization.ts";
+import type { Ordering } from "../consensus/ordering/ordering.ts";
+import type { CoreContext } from "../consensus/state/context.ts";
 import type { CatchUp } from "../recovery/catch-up.ts";
 
 export class ProvenEnd {

@@ -1,7 +1,7 @@
 /** Keeps the names of the core's last inputs. They are logged when a replica halts. */
-import type { Message } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { Input } from "../consensus/contract.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Input } from "../consensus/state/contract.ts";
 
 const KEPT = 32;
 

@@ -2,18 +2,19 @@
  * Prepares a replica from an open data directory. This module loads the stored state, executes the batches in the journal that the state
  * store lacks, and applies the restart rules (docs/protocol.md sections 4 and 6).
  */
-import { decodeBatch } from "../../protocol/batch.ts";
-import { certificateChecks, isVerified } from "../../protocol/certificate.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { HISTORY_BATCHES_MAX } from "../../protocol/base/limits.ts";
+import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection, QuorateError } from "../../protocol/errors.ts";
-import { LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { HISTORY_BATCHES_MAX } from "../../protocol/limits.ts";
-import type { Certificate } from "../../protocol/messages.ts";
-import type { Position } from "../../protocol/position.ts";
-import type { View } from "../../protocol/view.ts";
-import type { InstanceRecord, Storage } from "../../storage/contract.ts";
-import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/restart.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import { certificateChecks, isVerified } from "../../protocol/ordering/certificate.ts";
+import type { Certificate } from "../../protocol/ordering/messages.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { InstanceRecord, Storage } from "../../storage/base/contract.ts";
+import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/state/restart.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
 import type { Heap } from "./heap.ts";

@@ -3,9 +3,9 @@
  * (`StateStore.note`) contains the number of the instance after which the state is certainly right. Until the replica has executed this
  * instance, it answers no reads from the state, sends no results, and signs no roots of the state.
  */
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
-import type { StateStore } from "../../storage/contract.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
+import type { StateStore } from "../../storage/base/contract.ts";
 
 const NOTE = "settled";
 

@@ -5,8 +5,8 @@
  *   the durable batches and writes the state.
  * - `halt` and `finish` end the replica immediately, and write nothing. They are used after a failure, such as a full disk or a bug.
  */
-import { encodeMessage, type Message } from "../../protocol/messages.ts";
-import type { InputOf } from "../consensus/contract.ts";
+import { encodeMessage, type Message } from "../../protocol/ordering/messages.ts";
+import type { InputOf } from "../consensus/state/contract.ts";
 import type { Ending, ReplicaParts } from "./contract.ts";
 
 /** The parts of the running replica (driver.ts) that `Shutdown` uses. */

@@ -6,8 +6,8 @@
  * A *cut* ends a group early, at exactly the instance that was just executed. It provides a snapshot of the state on disk after that
  * instance. A checkpoint begins with a cut.
  */
-import { assert } from "../../protocol/errors.ts";
-import type { StateSnapshot, StateStore } from "../../storage/contract.ts";
+import { assert } from "../../protocol/base/errors.ts";
+import type { StateSnapshot, StateStore } from "../../storage/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 import type { Executor, Group } from "../service/executor.ts";

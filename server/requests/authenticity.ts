@@ -10,12 +10,12 @@
  * The rights of a client are not checked here, but at execution. Otherwise a request that the client sent before its rights were revoked
  * would look forged to a replica that has already executed the revocation.
  */
-import { copyOf, type Digest } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { MUST_SIGN_MAX } from "../../protocol/base/limits.ts";
 import { type Crypto, equalMacs } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { MUST_SIGN_MAX } from "../../protocol/limits.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   AUTHENTICATOR_BYTES,
   decodeEnvelope,
@@ -23,9 +23,9 @@ import {
   macAt,
   type Request,
   requestStatement,
-} from "../../protocol/request.ts";
-import { positionOf, type ReplicaId } from "../../protocol/view.ts";
-import type { Authentication } from "../consensus/contract.ts";
+} from "../../protocol/ordering/request.ts";
+import { positionOf, type ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Authentication } from "../consensus/state/contract.ts";
 import { ClientKeyring, type ClientKeys } from "./client-keyring.ts";
 
 /** The public keys of clients in the replicated state. */

@@ -3,8 +3,8 @@
  * send a frame. If every rejected request got a BUSY, too little time would be left for the accepted requests. One BUSY is enough to make a
  * client pause.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { BUSY_MAX, BUSY_PER_CLIENT_MAX, BUSY_WINDOW_US } from "../../protocol/limits.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { BUSY_MAX, BUSY_PER_CLIENT_MAX, BUSY_WINDOW_US } from "../../protocol/base/limits.ts";
 
 export class BusyAllowance {
   readonly #said = new Map<Digest, number>();

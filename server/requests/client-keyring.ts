@@ -3,11 +3,17 @@
  * memory, for a limited number of clients. A client id is a hash of the client's public keys, so the id itself proves which keys belong to
  * the client.
  */
-import { copyOf, type Digest } from "../../protocol/bytes.ts";
+import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto, MacKey } from "../../protocol/crypto/contract.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf, type Identity, type PublicKeys, publicKeysFrom, sharedMacKey } from "../../protocol/identity.ts";
-import type { ClientConnection } from "../network/contract.ts";
+import {
+  clientIdOf,
+  type Identity,
+  type PublicKeys,
+  publicKeysFrom,
+  sharedMacKey,
+} from "../../protocol/crypto/identity.ts";
+import type { ClientConnection } from "../network/base/contract.ts";
 
 const CLIENTS_KEPT_MAX = 20_000;
 

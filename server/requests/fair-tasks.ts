@@ -2,14 +2,14 @@
  * A queue of clients' tasks (docs/protocol.md section 8). The number of tasks is limited, per client and in total. Clients take turns, and
  * each gets the same amount of work (cost) per round. So a client with many tasks delays other clients by at most one round.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import {
   INTAKE_BYTES_PER_CLIENT_MAX,
   WAITING_BYTES_MAX,
   WAITING_MAX,
   WAITING_PER_CLIENT_MAX,
-} from "../../protocol/limits.ts";
-import { type Lane, takeRoundRobin } from "../consensus/round-robin.ts";
+} from "../../protocol/base/limits.ts";
+import { type Lane, takeRoundRobin } from "../consensus/queue/round-robin.ts";
 
 interface Waiting<T> {
   readonly task: T;

@@ -7,12 +7,12 @@
  * 4. The consensus core gets the request together with its original bytes, so that nobody has to encode it again.
  */
 
-import { type Digest, EMPTY, utf8 } from "../../protocol/bytes.ts";
-import { CLOSE_CODES, type ReplyStatus } from "../../protocol/client-frames.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import { type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
+import { assertNever, decoded, isRejection, type Rejection, reject } from "../../protocol/base/errors.ts";
+import { READS_TURN_COST } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assertNever, decoded, isRejection, type Rejection, reject } from "../../protocol/errors.ts";
-import { READS_TURN_COST } from "../../protocol/limits.ts";
+import { CLOSE_CODES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   decodeRequest,
   type Envelope,
@@ -21,13 +21,13 @@ import {
   glance,
   LOCAL_READ,
   type Request,
-} from "../../protocol/request.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import { lotOf, requestCost } from "../consensus/admission.ts";
-import { costOf, sourceOf } from "../consensus/client-queue.ts";
-import type { InputOf } from "../consensus/contract.ts";
-import type { RequestQueue } from "../consensus/request-queue.ts";
-import type { ClientConnection } from "../network/contract.ts";
+} from "../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { lotOf, requestCost } from "../consensus/queue/admission.ts";
+import { costOf, sourceOf } from "../consensus/queue/client-queue.ts";
+import type { RequestQueue } from "../consensus/queue/request-queue.ts";
+import type { InputOf } from "../consensus/state/contract.ts";
+import type { ClientConnection } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 import type { Verifier } from "../ports/verifier.ts";

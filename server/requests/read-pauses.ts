@@ -7,8 +7,8 @@
  *  1. A client pauses only if another one was served just before, with an ordered request or a much smaller read.
  *  2. Then its large reads take at most 1 / (1 + `PAUSE_TIMES`) of this replica's time.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/limits.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import type { Clock } from "../ports/clock.ts";
 
 const PAUSE_TIMES = 6;

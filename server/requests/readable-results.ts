@@ -1,9 +1,10 @@
-/** Replaces results that a client of a released package cannot decode by an error that names the cause (protocol/large-values.ts). */
-import { decodeResults, encodeResults } from "../../protocol/commands.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import { hasLargeValue, isLarge, UNREADABLE_VALUE } from "../../protocol/large-values.ts";
-import { REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
-import { decodeStoreResult, encodeStoreResult } from "../../protocol/store-commands.ts";
+/** Replaces results that a client of a released package cannot decode by an error that names the cause (protocol/store/large-values.ts). */
+
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { decodeResults, encodeResults } from "../../protocol/store/commands.ts";
+import { hasLargeValue, isLarge, UNREADABLE_VALUE } from "../../protocol/store/large-values.ts";
+import { decodeStoreResult, encodeStoreResult } from "../../protocol/store/store-commands.ts";
 
 /** Returns null if the client can read all results of the request. All replicas return the same bytes, so they still form a quorum. */
 export function readableResults(encoded: Uint8Array): Uint8Array | null {

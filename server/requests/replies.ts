@@ -2,7 +2,9 @@
  * Sends the answers to clients' requests (docs/protocol.md section 3). Each answer contains the digest of its request, and a MAC for its
  * client.
  */
-import { type Digest, EMPTY } from "../../protocol/bytes.ts";
+import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
+import { CACHED_REPLY_BYTES_MAX, LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   encodeCollectedReply,
   encodeReply,
@@ -11,16 +13,14 @@ import {
   type ReplyBody,
   type ReplyFields,
   type ReplyStatus,
-} from "../../protocol/client-frames.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { expiryReport } from "../../protocol/expiry-report.ts";
-import { isLarge } from "../../protocol/large-values.ts";
-import { CACHED_REPLY_BYTES_MAX, LARGE_RESULT_BYTES } from "../../protocol/limits.ts";
-import { asksCollector, COLLECTOR, EVERYBODY, type Request } from "../../protocol/request.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { RequestQueue } from "../consensus/request-queue.ts";
-import type { ClientConnection, Gateway } from "../network/contract.ts";
+} from "../../protocol/gateway/client-frames.ts";
+import { expiryReport } from "../../protocol/gateway/expiry-report.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { asksCollector, COLLECTOR, EVERYBODY, type Request } from "../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { isLarge } from "../../protocol/store/large-values.ts";
+import type { RequestQueue } from "../consensus/queue/request-queue.ts";
+import type { ClientConnection, Gateway } from "../network/base/contract.ts";
 import type { Executor, OrderedReply } from "../service/executor.ts";
 import type { Authenticity } from "./authenticity.ts";
 import { readableResults } from "./readable-results.ts";

@@ -8,9 +8,9 @@
  * - The memory for replies and MACs is limited. If a reply is dropped to free memory, the client must send its request again, to all
  *   replicas.
  */
-import { allocate, type Digest, writeLatin1 } from "../../protocol/bytes.ts";
-import { AUTHENTICATOR_BYTES } from "../../protocol/request.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
+import { allocate, type Digest, writeLatin1 } from "../../protocol/base/bytes.ts";
+import { AUTHENTICATOR_BYTES } from "../../protocol/ordering/request.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OrderedReply } from "../service/executor.ts";
 
 /** The leader collects replies and MACs for at most this many instances at the same time. */

@@ -4,12 +4,12 @@
  * safety. If the other replicas order a request that this replica refuses, this replica executes it like any other request. A reply that is
  * not sent has the same effect as a lost reply (docs/protocol.md section 4, rule 2).
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { ReplyStatus } from "../../protocol/client-frames.ts";
-import { decodeResults } from "../../protocol/commands.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import type { Request } from "../../protocol/request.ts";
-import type { Authenticate } from "../consensus/contract.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { decodeResults } from "../../protocol/store/commands.ts";
+import type { Authenticate } from "../consensus/state/contract.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { OrderedReply } from "../service/executor.ts";
 

@@ -4,7 +4,7 @@
  *
  * Invariant: a kept digest is used only for a result with exactly the same bytes. So writes need not remove anything here.
  */
-import { type Digest, latin1, sameBytes } from "../../protocol/bytes.ts";
+import { type Digest, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 
 const RESULT_BYTES_MIN = 8 * 1024;

@@ -2,7 +2,7 @@
  * Knows whether disk space or memory is scarce, and decides which requests the replica refuses for that reason (docs/protocol.md section 8,
  * "Memory", "Full disks").
  */
-import type { Request } from "../../protocol/request.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Executor } from "../service/executor.ts";
 

@@ -11,26 +11,27 @@
  * The client table is not used for statements. Any client may send a statement: the signatures show that it is genuine, and its number
  * shows whether it is new.
  */
+
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { decoded, type ErrorCode, isRejection } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { ENCRYPTION_LEVEL, FOUNDING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type {
   AdministrationResult,
   Administrators,
   SignedStatement,
   Statement,
   StatementType,
-} from "../../protocol/administration.ts";
+} from "../../protocol/ordering/administration.ts";
 import {
   decodeSignedStatement,
   encodeAdministrationResult,
   isAdministered,
   statementBytes,
-} from "../../protocol/administration.ts";
-import type { Digest } from "../../protocol/bytes.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, type ErrorCode, isRejection } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
-import { ENCRYPTION_LEVEL, FOUNDING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../../protocol/levels.ts";
-import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/limits.ts";
-import type { Request } from "../../protocol/request.ts";
+} from "../../protocol/ordering/administration.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
 import type { BatchPlace } from "./client-records.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 
@@ -63,7 +64,7 @@ export interface AdministrationOptions {
   /** The administrators in force at the instance that is being executed. */
   readonly administrators: () => Administrators;
   readonly carryOut: CarryOut;
-  /** The level in force (protocol/levels.ts). */
+  /** The level in force (protocol/base/levels.ts). */
   readonly level: () => number;
 }
 

@@ -4,9 +4,10 @@
  *
  *   mencryption -> u8 (1: clients must encrypt)
  */
-import type { AdministrationResult } from "../../protocol/administration.ts";
-import { decodeClientEncryption, encodeClientEncryption } from "../../protocol/client-encryption.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
+
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import type { AdministrationResult } from "../../protocol/ordering/administration.ts";
+import { decodeClientEncryption, encodeClientEncryption } from "../../protocol/ordering/client-encryption.ts";
 import { administrationRefused } from "./administration.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 

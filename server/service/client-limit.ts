@@ -6,10 +6,11 @@
  *
  *   mmaxClients -> u32
  */
-import type { AdministrationResult } from "../../protocol/administration.ts";
-import { decoded, isRejection, Malformed } from "../../protocol/errors.ts";
-import { decodeClientLimit } from "../../protocol/grants.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
+
+import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
+import type { AdministrationResult } from "../../protocol/ordering/administration.ts";
+import { decodeClientLimit } from "../../protocol/ordering/grants.ts";
 import { administrationRefused } from "./administration.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 

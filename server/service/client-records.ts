@@ -9,10 +9,10 @@
  *
  * `client` has 32 bytes, and numbers in keys have 8 bytes, big-endian. So keys sort by client, session and sequence.
  */
-import { type Digest, EMPTY, latin1Part } from "../../protocol/bytes.ts";
-import type { ReplyStatus } from "../../protocol/client-frames.ts";
-import { Malformed } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
+import { type Digest, EMPTY, latin1Part } from "../../protocol/base/bytes.ts";
+import { Malformed } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
+import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import { CLIENT_SPACE, SEQUENCE_SPACE } from "./state.ts";
 
 /** The answer to a request. `result` is null if the request was executed, but its result is not stored any more. */

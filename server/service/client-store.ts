@@ -4,9 +4,9 @@
  * each request. So a record that changed a thousand times since the last group is written only once. A record that was added and removed
  * since the last group is not written at all. client-table.ts explains *base*, *watermark* and *floor*.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { assert, Malformed } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert, Malformed } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
 import {
   type BatchPlace,
   type Client,

@@ -28,12 +28,9 @@
  * - A client counts as *used* each time one of its requests is judged in a session that is in the table, even if the request is a
  *   duplicate.
  */
-import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/bytes.ts";
-import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/client-frames.ts";
-import { encodeResolution, type Resolution } from "../../protocol/commands.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assert, Malformed } from "../../protocol/errors.ts";
-import { HARDENING_LEVEL, REPAIRS_LEVEL } from "../../protocol/levels.ts";
+import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
+import { assert, Malformed } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL, REPAIRS_LEVEL } from "../../protocol/base/levels.ts";
 import {
   CACHED_REPLIES_BYTES_MAX,
   CACHED_REPLY_BYTES_MAX,
@@ -52,8 +49,11 @@ import {
   SESSION_AHEAD_MS_MAX,
   SESSION_WINDOW,
   SESSIONS_MAX,
-} from "../../protocol/limits.ts";
-import { decodeResolve, type Request, type ResolveTarget, SESSION_END } from "../../protocol/request.ts";
+} from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import { decodeResolve, type Request, type ResolveTarget, SESSION_END } from "../../protocol/ordering/request.ts";
+import { encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import {
   type Answer,
   type BatchPlace,
@@ -159,7 +159,7 @@ export interface ClientTableOptions {
   readonly limits: Omit<ClientTableLimits, "maxClients">;
   /** The greatest number of clients. Administrators may change it (client-limit.ts). */
   readonly maxClients: () => number;
-  /** The level in force (protocol/levels.ts). */
+  /** The level in force (protocol/base/levels.ts). */
   readonly level: () => number;
 }
 

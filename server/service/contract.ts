@@ -2,9 +2,9 @@
  * The interfaces between the library and a replicated service (docs/library.md). A service must be deterministic: its results and its
  * changes of the state may depend only on the state, the commands and the context (docs/protocol.md section 6, "Under the state root").
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { KeyRange } from "../../protocol/key-ranges.ts";
-import type { Retention } from "../../protocol/retention.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Retention } from "../../protocol/ordering/retention.ts";
+import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 
 /** Reads and writes entries of the replicated state by their full names. A full name is the name space (one character), then the key. */
 export interface NamedEntries {
@@ -165,7 +165,7 @@ export interface Service {
   /** Answers one command from the last executed state, or returns null when the command is not a query. Changes nothing. */
   query(command: Uint8Array): Uint8Array | null;
   /**
-   * The cost of the last call of `query`, in the unit of `REQUEST_COST` (protocol/limits.ts). A service needs this property only if a small
+   * The cost of the last call of `query`, in the unit of `REQUEST_COST` (protocol/base/limits.ts). A service needs this property only if a small
    * query with a small result can cause much work. By default, only the size of the result counts.
    */
   readonly queryCost?: number | undefined;
@@ -202,7 +202,7 @@ export interface Service {
   readonly revision?: number | undefined;
   /**
    * The changes that clients may watch (docs/store.md, "Watches"). If this property exists, the library itself answers each unordered
-   * request whose only command is a `watch` or an `unwatch` (protocol/store-commands.ts). The service never gets these requests. The
+   * request whose only command is a `watch` or an `unwatch` (protocol/store/store-commands.ts). The service never gets these requests. The
    * library reads this property again for each such request, because some services have a history only from a certain level on.
    */
   readonly history?: StoreHistory | undefined;

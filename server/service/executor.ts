@@ -3,27 +3,35 @@
  * table decides whether it must be executed. The service executes it at most once. Every request gets an answer. The same history gives the
  * same state, byte for byte, on every replica and after every restart, no matter how the instances were divided into groups.
  */
+
+import { type Digest, latin1Part } from "../../protocol/base/bytes.ts";
+import {
+  assert,
+  assertNever,
+  decoded,
+  InvariantViolation,
+  Malformed,
+  QuorateError,
+} from "../../protocol/base/errors.ts";
+import { ENCRYPTION_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   type AdministrationResult,
   administratorsOf,
   decodeUpgrade,
   reconfigures,
   type Statement,
-} from "../../protocol/administration.ts";
-import type { Batch } from "../../protocol/batch.ts";
-import { type Digest, latin1Part } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
-import { uncountedCommands } from "../../protocol/command-count.ts";
-import { encodeResults } from "../../protocol/commands.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
-import { assert, assertNever, decoded, InvariantViolation, Malformed, QuorateError } from "../../protocol/errors.ts";
-import { ALL_RIGHTS, type Rights } from "../../protocol/grants.ts";
-import { ENCRYPTION_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/levels.ts";
-import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/limits.ts";
-import type { Position } from "../../protocol/position.ts";
-import type { Request } from "../../protocol/request.ts";
-import type { View } from "../../protocol/view.ts";
+} from "../../protocol/ordering/administration.ts";
+import type { Batch } from "../../protocol/ordering/batch.ts";
+import { uncountedCommands } from "../../protocol/ordering/command-count.ts";
+import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { encodeResults } from "../../protocol/store/commands.ts";
 import { ADMINISTRATION_KEY, Administration, administrationRefused } from "./administration.ts";
 import { CLIENT_ENCRYPTION_KEY, ClientEncryption } from "./client-encryption.ts";
 import { CLIENT_LIMIT_KEY, ClientLimit } from "./client-limit.ts";

@@ -12,9 +12,9 @@
  *
  *   c client -> watermark u53, lastMs u53, sinceMs u53, next u53 (0: it cannot continue its session), u8 regular
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { Malformed } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { Malformed } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { Ranking } from "./ranking.ts";
 import { CLIENT_SPACE, type ReplicatedState } from "./state.ts";
 

@@ -11,10 +11,13 @@
  *
  *   g client  -> form u8 (1 granted, 2 revoked), body of the GRANT
  */
-import type { AdministrationResult } from "../../protocol/administration.ts";
-import { bytesOf, copyOf, type Digest, latin1Part } from "../../protocol/bytes.ts";
+
+import { bytesOf, copyOf, type Digest, latin1Part } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
+import { GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection, Malformed } from "../../protocol/errors.ts";
+import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import type { AdministrationResult } from "../../protocol/ordering/administration.ts";
 import {
   ALL_RIGHTS,
   decodeGrant,
@@ -25,10 +28,8 @@ import {
   type Grant,
   type ListedClient,
   type Rights,
-} from "../../protocol/grants.ts";
-import { clientIdOf, publicKeysFrom } from "../../protocol/identity.ts";
-import { covers, EVERY_KEY } from "../../protocol/key-ranges.ts";
-import { GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../protocol/limits.ts";
+} from "../../protocol/ordering/grants.ts";
+import { covers, EVERY_KEY } from "../../protocol/store/key-ranges.ts";
 import { administrationRefused } from "./administration.ts";
 import type { Access } from "./contract.ts";
 import { GRANT_SPACE, type ReplicatedState } from "./state.ts";
@@ -50,7 +51,7 @@ export interface GrantsOptions {
   readonly crypto: Crypto;
   readonly clients: "open" | ReadonlySet<Digest>;
   readonly maxClients: () => number;
-  /** The level in force (protocol/levels.ts). */
+  /** The level in force (protocol/base/levels.ts). */
   readonly level: () => number;
 }
 

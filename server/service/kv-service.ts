@@ -1,11 +1,21 @@
 /**
- * The key-value service: executes commands (protocol/commands.ts) on the store (store/kv-store.ts). Each command that changes keys raises
+ * The key-value service: executes commands (protocol/store/commands.ts) on the store (store/kv-store.ts). Each command that changes keys raises
  * the *revision* of the store by one. Every key has a createRevision (the revision at which it was created), a modRevision (the revision of
  * its last change) and a version (how often it was written since it was created).
  *
  * `FurtherCommands` executes the commands that exist only from level 2 on.
  */
-import { bytesOf, latin1 } from "../../protocol/bytes.ts";
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
+import { STORE_LEVEL } from "../../protocol/base/levels.ts";
+import {
+  ENTRY_COST,
+  KEY_COST,
+  RANGE_BYTES_MAX,
+  RANGE_ENTRIES_MAX,
+  REQUEST_BYTES_MAX,
+} from "../../protocol/base/limits.ts";
+import type { Retention } from "../../protocol/ordering/retention.ts";
 import {
   type Command,
   decodeCommand,
@@ -14,17 +24,13 @@ import {
   NO_COMMAND,
   type Result,
   type WireEntry,
-} from "../../protocol/commands.ts";
-import { assertNever, decoded, isRejection } from "../../protocol/errors.ts";
-import { STORE_LEVEL } from "../../protocol/levels.ts";
-import { ENTRY_COST, KEY_COST, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX, REQUEST_BYTES_MAX } from "../../protocol/limits.ts";
-import type { Retention } from "../../protocol/retention.ts";
+} from "../../protocol/store/commands.ts";
 import {
   decodeStoreCommand,
   encodeStoreResult,
   levelOfStoreCommand,
   type StoreCommand,
-} from "../../protocol/store-commands.ts";
+} from "../../protocol/store/store-commands.ts";
 import type {
   AccessRules,
   ExecutionContext,

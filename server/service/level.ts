@@ -9,10 +9,11 @@
  *
  * The state contains the level in the entry `mlevel` (u32). This entry exists only if the level is above 0.
  */
-import type { AdministrationResult } from "../../protocol/administration.ts";
-import { Malformed, QuorateError } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
-import { FOUNDING_LEVEL, LEVEL_ENTRY, levelUnknown } from "../../protocol/levels.ts";
+
+import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY, levelUnknown } from "../../protocol/base/levels.ts";
+import type { AdministrationResult } from "../../protocol/ordering/administration.ts";
 import { administrationRefused } from "./administration.ts";
 import type { StoredState } from "./contract.ts";
 import type { ReplicatedState } from "./state.ts";

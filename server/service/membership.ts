@@ -6,19 +6,20 @@
  * The state contains the view in the entry `mview`. This entry exists only after the first change of the view. It contains three fields:
  * the view (`bytes`); the digest of the statement that made this view (32 bytes); the result of this statement (`bytes`).
  */
+
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { nextView, reconfigurationResult } from "../../protocol/membership/next-view.ts";
 import {
   type AdministrationResult,
   encodeAdministrationResult,
   statementBytes,
-} from "../../protocol/administration.ts";
-import type { Batch } from "../../protocol/batch.ts";
-import type { Digest } from "../../protocol/bytes.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
-import { STATEMENT_BODY_BYTES_MAX } from "../../protocol/limits.ts";
-import { nextView, reconfigurationResult } from "../../protocol/next-view.ts";
-import type { Request } from "../../protocol/request.ts";
-import { decodeView, encodeView, type View } from "../../protocol/view.ts";
+} from "../../protocol/ordering/administration.ts";
+import type { Batch } from "../../protocol/ordering/batch.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { decodeView, encodeView, type View } from "../../protocol/ordering/view.ts";
 import { statementOf } from "./administration.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 

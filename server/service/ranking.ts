@@ -2,7 +2,7 @@
  * A sorted list of items. Each item contains the id of a client. The items are sorted by a number (the rank). Items with the same rank are
  * sorted by the client's id. The order is the same on every replica.
  */
-import type { Digest } from "../../protocol/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import { numberKey } from "./client-records.ts";
 import { newTree } from "./sorted-tree.ts";
 

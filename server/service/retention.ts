@@ -6,11 +6,12 @@
  *
  *   mhistory -> seconds, changes, bytes (u53 each)
  */
-import type { AdministrationResult } from "../../protocol/administration.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
-import { ETCD_LEVEL } from "../../protocol/levels.ts";
-import { HISTORY_LIMITS } from "../../protocol/limits.ts";
-import { decodeRetention, encodeRetention, type Retention } from "../../protocol/retention.ts";
+
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { ETCD_LEVEL } from "../../protocol/base/levels.ts";
+import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
+import type { AdministrationResult } from "../../protocol/ordering/administration.ts";
+import { decodeRetention, encodeRetention, type Retention } from "../../protocol/ordering/retention.ts";
 import { administrationRefused } from "./administration.ts";
 import type { Service } from "./contract.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";

@@ -8,9 +8,9 @@
  *
  * Entries: the key "" contains the length of the snapshot (u53). Each chunk has its number as key (4 bytes, big-endian).
  */
-import { concat, sameBytes } from "../../protocol/bytes.ts";
-import { Malformed, QuorateError } from "../../protocol/errors.ts";
-import { Reader, Writer } from "../../protocol/layout.ts";
+import { concat, sameBytes } from "../../protocol/base/bytes.ts";
+import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../protocol/base/layout.ts";
 import type {
   AccessRules,
   ExecutionContext,

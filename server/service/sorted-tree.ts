@@ -1,6 +1,6 @@
 /** A sorted map from byte strings (as latin1) to values of type `V`. It uses the package sorted-btree, and compares keys byte by byte. */
 import sortedBtree from "sorted-btree";
-import { assert } from "../../protocol/errors.ts";
+import { assert } from "../../protocol/base/errors.ts";
 
 export type Tree<V> = sortedBtree.default<string, V>;
 type TreeClass = typeof sortedBtree.default;

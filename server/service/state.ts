@@ -5,7 +5,7 @@
  *
  * Keys are latin1 strings. The first character is the name space.
  */
-import { assert } from "../../protocol/errors.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import type { NamedEntries, ServiceState, StoredState } from "./contract.ts";
 import { Arena, ValueCache } from "./value-cache.ts";
 

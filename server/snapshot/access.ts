@@ -5,14 +5,14 @@
  * at the same time.
  */
 
-import { refusalOf } from "../../protocol/admin-request.ts";
-import { type Digest, fromHex, latin1, utf8 } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import { type Digest, fromHex, latin1, utf8 } from "../../protocol/base/bytes.ts";
+import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { clientIdOf } from "../../protocol/identity.ts";
-import { FRAME_BYTES_MAX } from "../../protocol/limits.ts";
-import { encodeMessage, type MessageOf } from "../../protocol/messages.ts";
-import type { SnapshotAnswer, SnapshotRequest } from "../network/admin.ts";
+import { clientIdOf } from "../../protocol/crypto/identity.ts";
+import { refusalOf } from "../../protocol/gateway/admin-request.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
+import type { SnapshotAnswer, SnapshotRequest } from "../network/admin/admin.ts";
 
 export const ANSWERS_AT_ONCE = 2;
 

@@ -7,9 +7,9 @@ import { createHash, type Hash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
 import { syncFile } from "../../files/sync.ts";
 import { systemCause } from "../../files/system-cause.ts";
-import { type Digest, sameBytes, utf8 } from "../../protocol/bytes.ts";
-import { bytes, encode, list, record, u32, u53 } from "../../protocol/codec.ts";
-import { QuorateError } from "../../protocol/errors.ts";
+import { type Digest, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { bytes, encode, list, record, u32, u53 } from "../../protocol/base/codec.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import {
   CHUNK_BYTES_MAX,
   FRAME_BYTES_MAX,
@@ -17,9 +17,9 @@ import {
   MANIFEST_BYTES_MAX,
   REPLICAS_MAX,
   ROOTS_KEPT,
-} from "../../protocol/limits.ts";
-import { digest } from "../../protocol/messages.ts";
-import { SIGNATURE_BYTES } from "../../protocol/request.ts";
+} from "../../protocol/base/limits.ts";
+import { digest } from "../../protocol/ordering/messages.ts";
+import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
 /** The name of the snapshot file in the data directory of a replica whose first state comes from this snapshot. */
 export const SNAPSHOT_FILE = "snapshot";

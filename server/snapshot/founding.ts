@@ -12,12 +12,12 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Digest, fromHex, hex, sameBytes } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import { type Digest, fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assert, QuorateError } from "../../protocol/errors.ts";
-import { ChunkBuilder } from "../../protocol/image.ts";
-import type { StagedChunk, StagedState, StateStore, Storage } from "../../storage/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { ChunkBuilder } from "../../protocol/ordering/image.ts";
+import type { StagedChunk, StagedState, StateStore, Storage } from "../../storage/base/contract.ts";
 import { SNAPSHOT_FILE } from "./file.ts";
 import { newestEntries } from "./newest-entries.ts";
 import { isOrigin, verifySnapshot } from "./verify.ts";

@@ -3,11 +3,12 @@
  * history digest before its first batch. The digests of its batches continue from there. The certificate in the message proves all batches
  * before its own instance.
  */
-import { batchDigestOf } from "../../protocol/batch.ts";
-import { certificateChecksAt, isVerified } from "../../protocol/certificate.ts";
+
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { MessageOf } from "../../protocol/messages.ts";
-import type { ViewChain } from "../../protocol/view-chain.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { batchDigestOf } from "../../protocol/ordering/batch.ts";
+import { certificateChecksAt, isVerified } from "../../protocol/ordering/certificate.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { type ProvenBatch, provenCount, segmentOf } from "../recovery/segments.ts";
 
 /**

@@ -4,9 +4,9 @@
  * leases. The new cluster does not get them, and it does not get keys that have a lease (docs/store.md, "History"). It gets the level.
  * From level 6 on it also gets the number of lease ids that the replicas counted below that level, so that nobody can choose these ids.
  */
-import { latin1Part } from "../../protocol/bytes.ts";
-import { Writer } from "../../protocol/layout.ts";
-import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/levels.ts";
+import { latin1Part } from "../../protocol/base/bytes.ts";
+import { Writer } from "../../protocol/base/layout.ts";
+import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { isStoreEntry, SERVICE_SPACE } from "../service/state.ts";
 import { CountedEntries } from "../service/store/counted-entries.ts";
 import { numberName, SUMMARY_SPACE, writeSummary } from "../service/store/entries.ts";

@@ -5,10 +5,10 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
-import { bytesOf, latin1 } from "../../protocol/bytes.ts";
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { ChunkBuilder, type ChunkSummary, type ImageHeader, imageHeader } from "../../protocol/image.ts";
-import type { Position } from "../../protocol/position.ts";
+import { ChunkBuilder, type ChunkSummary, type ImageHeader, imageHeader } from "../../protocol/ordering/image.ts";
 import type { StoredState } from "../service/contract.ts";
 
 type Database = Level<Uint8Array, Uint8Array>;

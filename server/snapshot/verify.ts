@@ -6,8 +6,11 @@
  * Only the state at the end of the log is proven. The state in the chunks is only a claim of the replica that sent them.
  */
 
-import { decodeBatch } from "../../protocol/batch.ts";
-import { type Digest, hex, textOf } from "../../protocol/bytes.ts";
+import { type Digest, hex, textOf } from "../../protocol/base/bytes.ts";
+import { decode } from "../../protocol/base/codec.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { isLevelUnknown } from "../../protocol/base/levels.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   type Cluster,
   type ClusterFile,
@@ -15,11 +18,10 @@ import {
   clusterOf,
   parseClusterFile,
   shortId,
-} from "../../protocol/cluster.ts";
-import { editsOf } from "../../protocol/cluster-edits.ts";
-import { decode } from "../../protocol/codec.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decoded, isRejection, QuorateError } from "../../protocol/errors.ts";
+} from "../../protocol/membership/cluster.ts";
+import { editsOf } from "../../protocol/membership/cluster-edits.ts";
+import { followed, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import {
   type ChunkSummary,
   decodeChunk,
@@ -27,11 +29,9 @@ import {
   type ImageHeader,
   rootOf,
   rootStatement,
-} from "../../protocol/image.ts";
-import { isLevelUnknown } from "../../protocol/levels.ts";
-import { decodeMessage, imageHeaderSchema } from "../../protocol/messages.ts";
-import { memberOf } from "../../protocol/view.ts";
-import { followed, ViewChain } from "../../protocol/view-chain.ts";
+} from "../../protocol/ordering/image.ts";
+import { decodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
+import { memberOf } from "../../protocol/ordering/view.ts";
 import { Executor, foundingOf } from "../service/executor.ts";
 import { KvService } from "../service/kv-service.ts";
 import { SERVICE_SPACE } from "../service/state.ts";

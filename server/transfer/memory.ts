@@ -3,13 +3,14 @@
  * (docs/protocol.md section 4, "Lost journal"). During the transfer this replica does not vote, but it still knows the votes in its
  * journal. So the other replicas need not wait until the state is fetched. If this replica has lost its own journal, it cannot answer.
  */
-import type { Cluster } from "../../protocol/cluster.ts";
+
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { MessageOf } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { Storage } from "../../storage/contract.ts";
-import { regenciesIn } from "../consensus/restart.ts";
-import { isNewer } from "../consensus/selection.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Storage } from "../../storage/base/contract.ts";
+import { regenciesIn } from "../consensus/state/restart.ts";
+import { isNewer } from "../consensus/state/selection.ts";
 import { acceptedIn } from "../replica/recover.ts";
 
 export type Memory = (asker: ReplicaId) => MessageOf<"OFFER">;

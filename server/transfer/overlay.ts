@@ -1,5 +1,5 @@
 /** Combines a snapshot with a group of changes that are not written to disk. The result is the state as it would be after these changes. */
-import type { StateSnapshot } from "../../storage/contract.ts";
+import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Group } from "../service/executor.ts";
 
 type Entry = readonly [key: string, value: Uint8Array];

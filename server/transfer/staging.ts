@@ -10,14 +10,15 @@
  * - A level that this release does not know is no replica's fault, because the donor may run a later release. If the proven log raises the
  *   state to that level, the promise rejects.
  */
-import { decodeBatch } from "../../protocol/batch.ts";
-import type { Digest } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
+import { isLevelUnknown } from "../../protocol/base/levels.ts";
+import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assert } from "../../protocol/errors.ts";
-import { isLevelUnknown } from "../../protocol/levels.ts";
-import type { Position } from "../../protocol/position.ts";
-import type { StagedChunk, StagedState, StateSnapshot, StateStore, Storage } from "../../storage/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import type { StagedChunk, StagedState, StateSnapshot, StateStore, Storage } from "../../storage/base/contract.ts";
 import { ImageBuilder } from "../archive/image-builder.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";

@@ -4,13 +4,14 @@
  * `Staging` carry out one step after another. During a transfer, this replica neither votes nor answers reads, and its current journal and
  * state do not change.
  */
-import type { Cluster } from "../../protocol/cluster.ts";
+
+import { assertNever } from "../../protocol/base/errors.ts";
+import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { assertNever } from "../../protocol/errors.ts";
-import type { Certificate, Message } from "../../protocol/messages.ts";
-import type { Position } from "../../protocol/position.ts";
-import type { ReplicaId, View } from "../../protocol/view.ts";
-import type { Storage } from "../../storage/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { Storage } from "../../storage/base/contract.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";

@@ -3,7 +3,7 @@
  * record, its value the stanza's bytes as they are; keys are unique.
  */
 import { execFileSync, spawn } from "node:child_process";
-import type { KeyValue } from "../../cli/jsonl.ts";
+import type { KeyValue } from "../../cli/input/jsonl.ts";
 
 /** Splits text (latin1: a character per byte) at blank lines. */
 export async function* stanzas(chunks: AsyncIterable<string>): AsyncGenerator<string> {

@@ -10,7 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { finished } from "node:stream/promises";
 import { pathToFileURL } from "node:url";
-import { type KeyValue, lineGroups, parseRecordLine, recordLine } from "../../cli/jsonl.ts";
+import { askReplicas } from "../../cli/cluster/replica-status.ts";
+import { type KeyValue, lineGroups, parseRecordLine, recordLine } from "../../cli/input/jsonl.ts";
 import { addressesOf, firstTaken } from "../../cli/local/ports.ts";
 import {
   isExit,
@@ -19,8 +20,7 @@ import {
   type ReplicaProcess,
   startReplica,
 } from "../../cli/local/replica-process.ts";
-import { askReplicas } from "../../cli/replica-status.ts";
-import type { ClusterFile } from "../../protocol/cluster.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { readClusterFile } from "../../server/config.ts";
 import { debianRecords } from "./debian-index.ts";
 

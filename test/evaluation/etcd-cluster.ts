@@ -9,8 +9,8 @@ import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from "nod
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join, resolve } from "node:path";
 import type { Readable } from "node:stream";
-import { httpBytes } from "../../cli/admin-port.ts";
 import { cpuUsOfStat } from "../../cli/bench/cpu.ts";
+import { httpBytes } from "../../cli/cluster/admin-port.ts";
 import { firstTaken } from "../../cli/local/ports.ts";
 import { type EtcdFigures, type EtcdLoad, loadFromNode } from "./etcd-load.ts";
 import { untilFound } from "./local-cluster.ts";

@@ -1,6 +1,6 @@
 /** What an evaluation required and what it saw, line by line, and whether that is enough. */
 import { parseArgs } from "node:util";
-import { tableText } from "../../cli/text.ts";
+import { tableText } from "../../cli/terminal/text.ts";
 
 export interface Finding {
   readonly what: string;

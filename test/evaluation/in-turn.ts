@@ -5,7 +5,7 @@
  *   changes from round to round.
  */
 import { median } from "../../cli/bench/report.ts";
-import { tableText } from "../../cli/text.ts";
+import { tableText } from "../../cli/terminal/text.ts";
 import type { Measured } from "./bench-once.ts";
 
 export interface Case<T> {

@@ -7,17 +7,17 @@
  *   npm run bench:intake -- --signed 6000 --maced 40000 --large 2000 --rounds 5
  */
 import { readFileSync } from "node:fs";
-import { tableText } from "../../cli/text.ts";
-import { Credentials } from "../../client/credentials.ts";
+import { tableText } from "../../cli/terminal/text.ts";
+import { Credentials } from "../../client/connections/credentials.ts";
 import { newIdentity } from "../../client/index.ts";
-import type { Digest } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { encodeEnvelope, encodeRequest, macAt } from "../../protocol/request.ts";
-import { viewOf } from "../../protocol/view.ts";
-import type { SignatureCheck } from "../../server/consensus/contract.ts";
-import type { ClientConnection } from "../../server/network/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { encodeEnvelope, encodeRequest, macAt } from "../../protocol/ordering/request.ts";
+import { viewOf } from "../../protocol/ordering/view.ts";
+import type { SignatureCheck } from "../../server/consensus/state/contract.ts";
+import type { ClientConnection } from "../../server/network/base/contract.ts";
 import { threadPoolVerifier } from "../../server/ports/verifier.ts";
 import { Authenticity } from "../../server/requests/authenticity.ts";
 import { Intake } from "../../server/requests/intake.ts";

@@ -11,7 +11,7 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { timelineText } from "../../cli/bench/report.ts";
 import type { Interval } from "../../cli/bench/timeline.ts";
-import { tableText } from "../../cli/text.ts";
+import { tableText } from "../../cli/terminal/text.ts";
 import { connect } from "../../client/index.ts";
 import { RecordedLoad } from "../integration/recorded-load.ts";
 import { BenchRun } from "./bench-run.ts";

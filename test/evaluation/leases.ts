@@ -9,13 +9,13 @@
 import { readFileSync } from "node:fs";
 import { CpuMeter, type CpuSnapshot } from "../../cli/bench/cpu.ts";
 import { connect, type Kv } from "../../client/index.ts";
-import { fromHex, hex } from "../../protocol/bytes.ts";
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import {
   decodeStoreResult,
   encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
-} from "../../protocol/store-commands.ts";
+} from "../../protocol/store/store-commands.ts";
 import { compiled } from "../integration/programs.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "./findings.ts";
 import { LocalCluster } from "./local-cluster.ts";

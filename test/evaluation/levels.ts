@@ -5,7 +5,7 @@
  *   npm run bench:levels -- --seconds 5 --rounds 5
  */
 import { median } from "../../cli/bench/report.ts";
-import { REPAIRS_LEVEL, STORE_LEVEL } from "../../protocol/levels.ts";
+import { REPAIRS_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { compiled } from "../integration/programs.ts";
 import { type Measured, measuredBy } from "./bench-once.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "./findings.ts";

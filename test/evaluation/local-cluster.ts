@@ -7,6 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
+import { adminText, askReplicas, type ReplicaStatus } from "../../cli/cluster/replica-status.ts";
 import { addressesOf, firstTaken } from "../../cli/local/ports.ts";
 import {
   isExit,
@@ -17,10 +18,9 @@ import {
 } from "../../cli/local/replica-process.ts";
 import { type NewCluster, writeCluster } from "../../cli/local/write-cluster.ts";
 import { JOIN_FILE } from "../../cli/local/write-member.ts";
-import { adminText, askReplicas, type ReplicaStatus } from "../../cli/replica-status.ts";
-import { type ClusterFile, clusterOf, memberSchema } from "../../protocol/cluster.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import type { Mode } from "../../protocol/view.ts";
+import { type ClusterFile, clusterOf, memberSchema } from "../../protocol/membership/cluster.ts";
+import type { Mode } from "../../protocol/ordering/view.ts";
 import type { NodeFile } from "../../server/config.ts";
 import type { TransferProgress } from "../../server/transfer/transfer.ts";
 import { run } from "../integration/programs.ts";

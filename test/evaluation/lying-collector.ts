@@ -5,11 +5,11 @@
  *   lying-collector.ts --config FILE --way slow|lying [--delay-ms MS]
  */
 import { parseArgs } from "node:util";
-import { decodeGatewayFrame } from "../../protocol/client-frames.ts";
-import { isRejection } from "../../protocol/errors.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { decodeGatewayFrame } from "../../protocol/gateway/client-frames.ts";
 import { loadServerConfig } from "../../server/config.ts";
-import type { ClientConnection, Gateway } from "../../server/network/contract.ts";
-import { type GatewayOptions, openGateway } from "../../server/network/gateway.ts";
+import type { ClientConnection, Gateway } from "../../server/network/base/contract.ts";
+import { type GatewayOptions, openGateway } from "../../server/network/gateway/gateway.ts";
 import { openLogger } from "../../server/process/open-logger.ts";
 import { startServer } from "../../server/process/server.ts";
 import { collectLessOften } from "../../server/replica/garbage-limit.ts";

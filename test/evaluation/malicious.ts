@@ -11,7 +11,7 @@ import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { parseArgs, promisify } from "node:util";
 import { programCommand } from "../../cli/local/replica-process.ts";
-import { tableText } from "../../cli/text.ts";
+import { tableText } from "../../cli/terminal/text.ts";
 import { programsIn } from "./demo-debian.ts";
 import { LocalCluster, type LocalClusterOptions } from "./local-cluster.ts";
 

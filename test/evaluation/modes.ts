@@ -7,8 +7,8 @@
  */
 import { existsSync } from "node:fs";
 import { median } from "../../cli/bench/report.ts";
-import { tableText } from "../../cli/text.ts";
-import type { Mode } from "../../protocol/view.ts";
+import { tableText } from "../../cli/terminal/text.ts";
+import type { Mode } from "../../protocol/ordering/view.ts";
 import { type Load, type Measured, measuredBy } from "./bench-once.ts";
 import { programsIn } from "./demo-debian.ts";
 import { evaluate, numbersFrom } from "./findings.ts";

@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
-import { tableText } from "../../cli/text.ts";
+import { tableText } from "../../cli/terminal/text.ts";
 import { bytes, connect, type Kv, newIdentity, QuorateError } from "../../client/index.ts";
 import { programsIn } from "./demo-debian.ts";
 import { LocalCluster } from "./local-cluster.ts";

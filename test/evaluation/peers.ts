@@ -10,7 +10,7 @@
  */
 import { existsSync } from "node:fs";
 import { median } from "../../cli/bench/report.ts";
-import type { Mode } from "../../protocol/view.ts";
+import type { Mode } from "../../protocol/ordering/view.ts";
 import { measuredBy } from "./bench-once.ts";
 import { programsIn } from "./demo-debian.ts";
 import { EtcdCluster, type EtcdPrograms, findEtcd, HOW_TO_BUILD } from "./etcd-cluster.ts";

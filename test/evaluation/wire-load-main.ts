@@ -1,6 +1,7 @@
 /** A load generator in a process of its own: takes one task after the other, says when it begins, and then what it measured. */
-import { type ClusterFile, clusterOf } from "../../protocol/cluster.ts";
+
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { serveTasks } from "../simulation/pool.ts";
 import { WireLoad, type WireLoadOptions, type WireResult } from "./wire-load.ts";
 

@@ -3,9 +3,10 @@
  * then, so that a stall is seen by everything that was due during it (no coordinated omission). Closed: so many are under way;
  * one that W replicas call BUSY is tried again after a pause, as the SDK does. A put is answered when Q replicas say OK.
  */
-import type { Cluster } from "../../protocol/cluster.ts";
+
+import { newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { newIdentity } from "../../protocol/identity.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { MadeFrames } from "./made-frames.ts";
 import { BUSY, OK, type WireEvents, WireSession } from "./wire-session.ts";
 

@@ -6,15 +6,15 @@
  */
 import { randomBytes } from "node:crypto";
 import { connect, type Socket } from "node:net";
-import { Credentials } from "../../client/credentials.ts";
-import { decodeGatewayFrame, encodeRequestFrame, REPLY_STATUSES } from "../../protocol/client-frames.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
-import { type Command, encodeCommand } from "../../protocol/commands.ts";
+import { Credentials } from "../../client/connections/credentials.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { EVERYBODY, encodeEnvelope, encodeRequest } from "../../protocol/request.ts";
-import type { Member } from "../../protocol/view.ts";
+import { decodeGatewayFrame, encodeRequestFrame, REPLY_STATUSES } from "../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { EVERYBODY, encodeEnvelope, encodeRequest } from "../../protocol/ordering/request.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import { type Command, encodeCommand } from "../../protocol/store/commands.ts";
 
 const BINARY = 0x82;
 const MASKED = 0x80;

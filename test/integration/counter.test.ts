@@ -1,7 +1,7 @@
 /** The counter of examples/, as its README section starts it: four processes, of which one is killed and one loses its disk. */
 import { expect, onTestFinished, test } from "vitest";
 import { connectService, newIdentity, type ServiceProxy } from "../../client/index.ts";
-import { textOf, utf8 } from "../../protocol/bytes.ts";
+import { textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { bundled } from "./bundled.ts";
 import { TestCluster, until } from "./cluster.ts";
 import { fetched, rob, SHORT_PERIOD, votes } from "./lost-data.ts";

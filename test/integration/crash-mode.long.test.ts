@@ -1,7 +1,7 @@
 /** A cluster in crash mode (docs/protocol.md section 4, "Crash mode"), with real processes: three replicas stand one crash. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { LEVEL_NEWEST } from "../../protocol/levels.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { isBack, leadership, leadershipFrom } from "./leadership.ts";
 import { expectRecords, fetched, filledCluster, rob, votes, write } from "./lost-data.ts";
 import { underLoad } from "./under-load.ts";

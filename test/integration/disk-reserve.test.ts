@@ -3,9 +3,9 @@ import { randomUUID } from "node:crypto";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { RequestId } from "../../client/errors.ts";
-import { utf8 } from "../../protocol/bytes.ts";
-import { encodeStoreCommand } from "../../protocol/store-commands.ts";
+import type { RequestId } from "../../client/base/errors.ts";
+import { utf8 } from "../../protocol/base/bytes.ts";
+import { encodeStoreCommand } from "../../protocol/store/store-commands.ts";
 import { PATIENT, TestCluster, until } from "./cluster.ts";
 
 function fillDisk(cluster: TestCluster, replica: number): void {

@@ -4,9 +4,9 @@
  */
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import type { Transport } from "../../client/base/ports.ts";
 import * as today from "../../client/index.ts";
-import type { Transport } from "../../client/ports.ts";
-import { webSockets, wsTransport } from "../../client/transport-ws.ts";
+import { webSockets, wsTransport } from "../../client/transports/transport-ws.ts";
 import { bundled } from "./bundled.ts";
 import { TestCluster, temporaryFolder, until } from "./cluster.ts";
 import { MISSING, RELEASES, type Release, SKIPPED, unpackedPackage } from "./released-package.ts";

@@ -4,7 +4,12 @@
  */
 import { expect, test } from "vitest";
 import { newIdentity } from "../../client/index.ts";
-import { PENDING_BYTES_MAX, PENDING_PER_CLIENT_MAX, QUEUE_COST_START, WAITING_MAX } from "../../protocol/limits.ts";
+import {
+  PENDING_BYTES_MAX,
+  PENDING_PER_CLIENT_MAX,
+  QUEUE_COST_START,
+  WAITING_MAX,
+} from "../../protocol/base/limits.ts";
 import { wireLoad } from "../evaluation/wire-load-process.ts";
 import { type Status, TestCluster } from "./cluster.ts";
 import { Load } from "./load.ts";

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { clusterFileText } from "../../protocol/cluster.ts";
+import { clusterFileText } from "../../protocol/membership/cluster.ts";
 import { TestCluster } from "./cluster.ts";
 import { change } from "./joining.ts";
 

@@ -1,6 +1,6 @@
 /** Import of many records with a replica killed half-way, exported and compared: as `npm run demo:debian`, with generated records. */
 import { expect, test } from "vitest";
-import { utf8 } from "../../protocol/bytes.ts";
+import { utf8 } from "../../protocol/base/bytes.ts";
 import { runImportDemo } from "../evaluation/demo-debian.ts";
 import { compiled } from "./programs.ts";
 

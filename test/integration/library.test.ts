@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { writeCluster } from "../../cli/local/write-cluster.ts";
 import { connectService, newIdentity, type ReplicaReply, type ServiceProxy } from "../../client/index.ts";
 import { Counter } from "../../examples/counter/counter.ts";
-import { textOf, utf8 } from "../../protocol/bytes.ts";
+import { textOf, utf8 } from "../../protocol/base/bytes.ts";
 import {
   loadServerConfig,
   Replica,

@@ -9,9 +9,10 @@
  *   root      roots signed for states that nobody had, where it has right ones and where it stands
  *   offer     a certificate and roots whose signatures are false
  */
-import { copyOf, type Digest, latin1 } from "../../protocol/bytes.ts";
+import { copyOf, type Digest, latin1 } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { OFFERED_ROOTS_MAX } from "../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { isRejection } from "../../protocol/errors.ts";
 import {
   type ChunkSummary,
   decodeManifest,
@@ -20,18 +21,17 @@ import {
   imageHeader,
   rootOf,
   rootStatement,
-} from "../../protocol/image.ts";
-import { OFFERED_ROOTS_MAX } from "../../protocol/limits.ts";
+} from "../../protocol/ordering/image.ts";
 import {
   decodeMessage,
   encodeMessage,
   type Message,
   type MessageOf,
   type SignedRoot,
-} from "../../protocol/messages.ts";
+} from "../../protocol/ordering/messages.ts";
 import type { ServerConfig } from "../../server/config.ts";
-import type { Links } from "../../server/network/contract.ts";
-import { openTcpLinks, type TcpLinksOptions } from "../../server/network/tcp-links.ts";
+import type { Links } from "../../server/network/base/contract.ts";
+import { openTcpLinks, type TcpLinksOptions } from "../../server/network/links/tcp-links.ts";
 import { WrappedLinks } from "./wrapped-links.ts";
 
 export const DONOR_WAYS = ["state", "chunk", "manifest", "history", "root", "offer"] as const;

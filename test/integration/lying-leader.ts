@@ -11,10 +11,10 @@
  * In no way does it help to replace itself: it sends no STOP and no STOPDATA.
  */
 import { parseArgs } from "node:util";
-import { batchDigestOf, decodeBatch, encodeBatch, historyDigest } from "../../protocol/batch.ts";
-import { type Digest, fromHex, latin1 } from "../../protocol/bytes.ts";
+import { type Digest, fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { isRejection } from "../../protocol/errors.ts";
+import { batchDigestOf, decodeBatch, encodeBatch, historyDigest } from "../../protocol/ordering/batch.ts";
 import {
   decodeMessage,
   encodeMessage,
@@ -22,12 +22,12 @@ import {
   type MessageOf,
   type WriteStatement,
   writeStatement,
-} from "../../protocol/messages.ts";
-import { COLLECTOR, decodeEnvelope, decodeRequest, encodeEnvelope } from "../../protocol/request.ts";
+} from "../../protocol/ordering/messages.ts";
+import { COLLECTOR, decodeEnvelope, decodeRequest, encodeEnvelope } from "../../protocol/ordering/request.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
-import type { Links } from "../../server/network/contract.ts";
-import { openGateway } from "../../server/network/gateway.ts";
-import { openTcpLinks } from "../../server/network/tcp-links.ts";
+import type { Links } from "../../server/network/base/contract.ts";
+import { openGateway } from "../../server/network/gateway/gateway.ts";
+import { openTcpLinks } from "../../server/network/links/tcp-links.ts";
 import { openLogger } from "../../server/process/open-logger.ts";
 import { type RunningServer, type ServerParts, startServer } from "../../server/process/server.ts";
 import { kvService } from "../../server/service/kv-service.ts";

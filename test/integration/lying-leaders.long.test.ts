@@ -5,9 +5,9 @@
 
 import { expect, test } from "vitest";
 import { newIdentity } from "../../client/index.ts";
-import { hex } from "../../protocol/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { clientIdOf } from "../../protocol/identity.ts";
 import { bundled } from "./bundled.ts";
 import { leadershipFrom } from "./leadership.ts";
 import { Load } from "./load.ts";

@@ -7,9 +7,9 @@
  * With `--lies donor` it lies to whoever fetches the state, in the way that `--donor-way` names (lying-donor.ts).
  */
 import { parseArgs } from "node:util";
-import { latin1 } from "../../protocol/bytes.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { isRejection } from "../../protocol/errors.ts";
 import {
   decodeMessage,
   encodeMessage,
@@ -17,13 +17,13 @@ import {
   type MessageOf,
   statusStatement,
   writeStatement,
-} from "../../protocol/messages.ts";
-import type { Retention } from "../../protocol/retention.ts";
-import { decodeStoreResult, encodeStoreResult, type StoreResult } from "../../protocol/store-commands.ts";
+} from "../../protocol/ordering/messages.ts";
+import type { Retention } from "../../protocol/ordering/retention.ts";
+import { decodeStoreResult, encodeStoreResult, type StoreResult } from "../../protocol/store/store-commands.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
-import type { ClientConnection, Gateway, Links } from "../../server/network/contract.ts";
-import { type GatewayOptions, openGateway } from "../../server/network/gateway.ts";
-import { openTcpLinks, type TcpLinksOptions } from "../../server/network/tcp-links.ts";
+import type { ClientConnection, Gateway, Links } from "../../server/network/base/contract.ts";
+import { type GatewayOptions, openGateway } from "../../server/network/gateway/gateway.ts";
+import { openTcpLinks, type TcpLinksOptions } from "../../server/network/links/tcp-links.ts";
 import { openLogger } from "../../server/process/open-logger.ts";
 import { type ServerParts, startServer } from "../../server/process/server.ts";
 import type {

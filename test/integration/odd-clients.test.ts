@@ -3,8 +3,8 @@
  * processes: the honest writes go on, after one change of leader at most for each replica that has such a request waiting.
  */
 import { afterEach, expect, test } from "vitest";
+import { type Identity, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { type Identity, newIdentity } from "../../protocol/identity.ts";
 import { sleep, TestCluster } from "./cluster.ts";
 import { Load } from "./load.ts";
 import { WireClient } from "./wire.ts";

@@ -7,7 +7,7 @@ import { createServer } from "node:tls";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { connectAdministration } from "../../client/index.ts";
-import { clusterFileText } from "../../protocol/cluster.ts";
+import { clusterFileText } from "../../protocol/membership/cluster.ts";
 import { madeCertificate } from "../unit/network/certificates.ts";
 import { freeBasePort, PROXY_WORKS, TestCluster, temporaryFolder } from "./cluster.ts";
 import { compiled, Program, run } from "./programs.ts";

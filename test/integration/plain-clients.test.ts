@@ -3,9 +3,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { bytesOf, hex } from "../../protocol/bytes.ts";
+import { bytesOf, hex } from "../../protocol/base/bytes.ts";
+import { clientIdOf, parseKeyFile } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { clientIdOf, parseKeyFile } from "../../protocol/identity.ts";
 import { TestCluster, until } from "./cluster.ts";
 import { isBack } from "./leadership.ts";
 import { releasedPrograms } from "./released.ts";

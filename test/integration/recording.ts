@@ -4,12 +4,12 @@
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { concat, type Digest, EMPTY } from "../../protocol/bytes.ts";
-import { CLIENT_HANDSHAKE, GATEWAY_HANDSHAKE, handshakePrologue } from "../../protocol/client-handshake.ts";
+import { concat, type Digest, EMPTY } from "../../protocol/base/bytes.ts";
+import { Writer } from "../../protocol/base/layout.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type BoxKeys, NOISE_KK, NOISE_NK, NoiseHandshake, type NoisePattern } from "../../protocol/crypto/noise.ts";
-import { Writer } from "../../protocol/layout.ts";
-import { writeTag } from "../../protocol/view.ts";
+import { CLIENT_HANDSHAKE, GATEWAY_HANDSHAKE, handshakePrologue } from "../../protocol/gateway/client-handshake.ts";
+import { writeTag } from "../../protocol/ordering/view.ts";
 
 export const KINDS = ["link", "client", "admin port"] as const;
 

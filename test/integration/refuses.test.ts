@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, wri
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { newIdentity } from "../../client/index.ts";
-import { hex } from "../../protocol/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { occupy, TestCluster, temporaryFolder } from "./cluster.ts";
 import { compiled, type Ended, run } from "./programs.ts";
 

@@ -1,8 +1,8 @@
 /** Level 6 protects the leases of the last released SDK (docs/store.md, "Ids of leases"). */
 import { expect, onTestFinished, test } from "vitest";
 import type { connect } from "../../client/index.ts";
-import { fromHex } from "../../protocol/bytes.ts";
-import { decodeStoreResult, encodeStoreCommand } from "../../protocol/store-commands.ts";
+import { fromHex } from "../../protocol/base/bytes.ts";
+import { decodeStoreResult, encodeStoreCommand } from "../../protocol/store/store-commands.ts";
 import { TestCluster } from "./cluster.ts";
 import { releasedPrograms } from "./released.ts";
 import { MISSING, SKIPPED } from "./released-package.ts";

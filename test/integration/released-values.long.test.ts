@@ -1,7 +1,7 @@
 /** Values that level 6 allows and released clients cannot decode (docs/store.md, "Large values"). */
 import { expect, onTestFinished, test } from "vitest";
 import { type connect, op } from "../../client/index.ts";
-import { VALUE_BYTES_MAX } from "../../protocol/limits.ts";
+import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { TestCluster } from "./cluster.ts";
 import { releasedPrograms } from "./released.ts";
 import { MISSING, SKIPPED } from "./released-package.ts";

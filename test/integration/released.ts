@@ -1,7 +1,7 @@
 /** Clusters and clients of the released packages, for tests of upgrades. Everything started or unpacked ends with the test. */
 import { renameSync } from "node:fs";
 import { join } from "node:path";
-import type { Mode } from "../../protocol/view.ts";
+import type { Mode } from "../../protocol/ordering/view.ts";
 import { occupy, TestCluster, temporaryFolder, until } from "./cluster.ts";
 import { Program, run } from "./programs.ts";
 import { RELEASED, type Release, type ReleasedPrograms, unpack, unpackedPackage } from "./released-package.ts";

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Kv, newIdentity, UnknownOutcomeError } from "../../client/index.ts";
-import type { Reply } from "../../protocol/client-frames.ts";
-import { decodeResult, decodeResults } from "../../protocol/commands.ts";
+import type { Reply } from "../../protocol/gateway/client-frames.ts";
+import { decodeResult, decodeResults } from "../../protocol/store/commands.ts";
 import { TestCluster, until } from "./cluster.ts";
 import { compiled, run } from "./programs.ts";
 import { WireClient } from "./wire.ts";

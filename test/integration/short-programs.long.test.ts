@@ -1,7 +1,7 @@
 /** Programs that connect for one call, beside a service with the same key (docs/protocol.md section 3, "The end of a session"). */
 import { expect, test } from "vitest";
 import { connect, newIdentity } from "../../client/index.ts";
-import { SESSIONS_MAX } from "../../protocol/limits.ts";
+import { SESSIONS_MAX } from "../../protocol/base/limits.ts";
 import { TestCluster } from "./cluster.ts";
 import { WireClient } from "./wire.ts";
 

@@ -3,7 +3,7 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { LEVEL_NEWEST } from "../../protocol/levels.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { TestCluster } from "./cluster.ts";
 import { isBack } from "./leadership.ts";
 import { storedCluster } from "./released.ts";

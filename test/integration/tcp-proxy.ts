@@ -4,7 +4,7 @@
  * connection of which bytes were swallowed does not survive the healing, since its stream has a hole.
  *
  * One listener stands in front of each replica. Who dials is read from the HELLO, which is not encrypted
- * (server/network/handshake.ts); the lower id dials, so of each pair one connection carries both directions.
+ * (server/network/links/handshake.ts); the lower id dials, so of each pair one connection carries both directions.
  */
 import { type AddressInfo, createServer, connect as dialTcp, type Server, type Socket } from "node:net";
 

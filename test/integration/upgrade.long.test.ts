@@ -1,7 +1,7 @@
 /** From each released package to today's, one replica at a time and under load, with programs of both (docs/operations.md). */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { LEVEL_NEWEST } from "../../protocol/levels.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { freeBasePort, sleep, type TestCluster, until } from "./cluster.ts";
 import { isBack } from "./leadership.ts";
 import { Load } from "./load.ts";

@@ -1,13 +1,17 @@
 /** A client that speaks the wire format itself, for what the SDK would never send: one authenticated connection to one replica. */
 import { WebSocket } from "ws";
-import { Credentials } from "../../client/credentials.ts";
-import { gatewayUrl } from "../../client/gateway-url.ts";
-import { decodeGatewayFrame, encodeRequestFrame, type Hello, type Reply } from "../../protocol/client-frames.ts";
-import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/cluster.ts";
-import { type Command, encodeCommand } from "../../protocol/commands.ts";
+import { Credentials } from "../../client/connections/credentials.ts";
+import { gatewayUrl } from "../../client/transports/gateway-url.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import type { Identity } from "../../protocol/identity.ts";
+import {
+  decodeGatewayFrame,
+  encodeRequestFrame,
+  type Hello,
+  type Reply,
+} from "../../protocol/gateway/client-frames.ts";
+import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import {
   decodeRequest,
   EVERYBODY,
@@ -15,8 +19,9 @@ import {
   encodeRequest,
   macAt,
   type Request,
-} from "../../protocol/request.ts";
-import { memberOf } from "../../protocol/view.ts";
+} from "../../protocol/ordering/request.ts";
+import { memberOf } from "../../protocol/ordering/view.ts";
+import { type Command, encodeCommand } from "../../protocol/store/commands.ts";
 
 const WAIT_MS = 20_000;
 

@@ -4,11 +4,11 @@
  */
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../client/index.ts";
-import { latin1 } from "../../protocol/bytes.ts";
-import { encodeRequestFrame } from "../../protocol/client-frames.ts";
-import type { Command } from "../../protocol/commands.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { EVERYBODY, encodeEnvelope, macAt } from "../../protocol/request.ts";
+import { encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
+import { EVERYBODY, encodeEnvelope, macAt } from "../../protocol/ordering/request.ts";
+import type { Command } from "../../protocol/store/commands.ts";
 import { TestCluster } from "./cluster.ts";
 import { change } from "./joining.ts";
 import { Load } from "./load.ts";

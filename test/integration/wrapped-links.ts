@@ -1,6 +1,6 @@
 /** Real links with somebody in between who decides what leaves; all else goes through. */
-import type { MessageType } from "../../protocol/messages.ts";
-import type { Links } from "../../server/network/contract.ts";
+import type { MessageType } from "../../protocol/ordering/messages.ts";
+import type { Links } from "../../server/network/base/contract.ts";
 
 export abstract class WrappedLinks implements Links {
   readonly port: number;

@@ -1,13 +1,14 @@
 /** What a Byzantine replica says: messages made by hand, signed with its own key, out of statements really made by others. */
-import { encodeBatch } from "../../protocol/batch.ts";
-import { utf8 } from "../../protocol/bytes.ts";
+
+import { utf8 } from "../../protocol/base/bytes.ts";
+import { encodeBatch } from "../../protocol/ordering/batch.ts";
 import {
   type Certificate,
   type Message,
   type StopData,
   stopDataStatement,
   writeStatement,
-} from "../../protocol/messages.ts";
+} from "../../protocol/ordering/messages.ts";
 import { CLUSTER, ENVELOPE, signerOf } from "../simulation/core-cluster.ts";
 import type { NamedBatch } from "./names.ts";
 import { after, numbers, type Place, placeOf, ScriptError, setting } from "./script.ts";

@@ -2,9 +2,10 @@
  * Names for what has only a digest: a batch is called after its requests, "[a b]", and so is the history that ends with
  * it. Another batch of the same requests at the same instance is "[a b]'".
  */
-import { batchDigestOf, decodeBatch, historyDigest } from "../../protocol/batch.ts";
-import { type Digest, hex, utf8 } from "../../protocol/bytes.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
+
+import { type Digest, hex, utf8 } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { batchDigestOf, decodeBatch, historyDigest } from "../../protocol/ordering/batch.ts";
 import { CLUSTER, GENESIS } from "../simulation/core-cluster.ts";
 import { fastCrypto } from "../simulation/fast-crypto.ts";
 

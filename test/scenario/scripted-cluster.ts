@@ -2,12 +2,12 @@
  * A cluster of real cores in which nothing happens by itself: the script says what arrives, what is synced, and when time
  * passes. What the replicas do is collected as lines. Agreement and "nobody votes twice" are checked all along.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { utf8 } from "../../protocol/bytes.ts";
-import type { Message, StopData } from "../../protocol/messages.ts";
-import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../protocol/request.ts";
-import type { Mode } from "../../protocol/view.ts";
-import type { Effect, SignatureCheck } from "../../server/consensus/contract.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { utf8 } from "../../protocol/base/bytes.ts";
+import type { Message, StopData } from "../../protocol/ordering/messages.ts";
+import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
+import type { Mode } from "../../protocol/ordering/view.ts";
+import type { Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
 import { CLUSTER, CoreCluster, ENVELOPE, type SimulatedReplica } from "../simulation/core-cluster.ts";
 import { fastCrypto, fastPublicKey } from "../simulation/fast-crypto.ts";
 import { Names } from "./names.ts";

@@ -1,6 +1,6 @@
 /** Runs a scenario and writes its transcript: the same text with what the replicas did now under each command. */
-import { InvariantViolation } from "../../protocol/errors.ts";
-import { faultsTolerated } from "../../protocol/view.ts";
+import { InvariantViolation } from "../../protocol/base/errors.ts";
+import { faultsTolerated } from "../../protocol/ordering/view.ts";
 import { Violation } from "../simulation/core-cluster.ts";
 import { Forgery } from "./forgery.ts";
 import { after, type Command, commandOf, numbers, ScriptError, setting } from "./script.ts";

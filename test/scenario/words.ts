@@ -1,8 +1,8 @@
 /** Messages and effects as the short lines of a transcript. */
 
-import type { Certificate, Message } from "../../protocol/messages.ts";
-import { decodeRequest } from "../../protocol/request.ts";
-import type { CoreRecord, Effect } from "../../server/consensus/contract.ts";
+import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
+import { decodeRequest } from "../../protocol/ordering/request.ts";
+import type { CoreRecord, Effect } from "../../server/consensus/state/contract.ts";
 import { abstentionIn } from "../../server/recovery/claims.ts";
 import { fastCrypto } from "../simulation/fast-crypto.ts";
 import type { Names } from "./names.ts";

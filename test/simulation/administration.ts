@@ -1,11 +1,22 @@
 /** What administrators order in a simulated world: changes of the view, signed and handed to every replica that runs. */
-import { encodeSignedStatement, encodeUpgrade, type Statement, signStatement } from "../../protocol/administration.ts";
-import { EMPTY, sameBytes } from "../../protocol/bytes.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { changedView } from "../../protocol/next-view.ts";
-import { type Address, type Change, encodeReconfiguration, readyStatement } from "../../protocol/reconfiguration.ts";
-import { decodeRequest, encodeRequest } from "../../protocol/request.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
+
+import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { changedView } from "../../protocol/membership/next-view.ts";
+import {
+  type Address,
+  type Change,
+  encodeReconfiguration,
+  readyStatement,
+} from "../../protocol/membership/reconfiguration.ts";
+import {
+  encodeSignedStatement,
+  encodeUpgrade,
+  type Statement,
+  signStatement,
+} from "../../protocol/ordering/administration.ts";
+import { decodeRequest, encodeRequest } from "../../protocol/ordering/request.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { ENVELOPE } from "./core-replica.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { WALL_START_MS } from "./machine.ts";

@@ -1,5 +1,5 @@
-import type { Transport } from "../../client/ports.ts";
-import type { Member } from "../../protocol/view.ts";
+import type { Transport } from "../../client/base/ports.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
 
 /** A transport on which each frame of the client is replaced, before it is encrypted, by those that `alter` returns. */
 export function altered(

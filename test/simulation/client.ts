@@ -3,22 +3,22 @@
  * seeded mix of commands on few keys, alone and in bundles. Every written value is unique. What callers experienced is
  * recorded call by call.
  */
-import { UnknownOutcomeError } from "../../client/errors.ts";
-import type { Kv } from "../../client/kv.ts";
+import { UnknownOutcomeError } from "../../client/base/errors.ts";
+import type { Clock, Transport } from "../../client/base/ports.ts";
+import type { ViewStore } from "../../client/connections/view-follower.ts";
+import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
-import type { Clock, Transport } from "../../client/ports.ts";
-import { SessionNumbers } from "../../client/session-numbers.ts";
-import type { ViewStore } from "../../client/view-follower.ts";
-import { type Digest, utf8 } from "../../protocol/bytes.ts";
-import type { ClusterFile } from "../../protocol/cluster.ts";
-import { type Command, decodeResult, encodeCommand, type Result } from "../../protocol/commands.ts";
+import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf } from "../../protocol/identity.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import { encodeChain, type ViewChain } from "../../protocol/view-chain.ts";
-import { FILED_BATCH_BYTES_MIN } from "../../storage/journal.ts";
-import { FILED_ENTRY_BYTES_MIN } from "../../storage/state-records.ts";
+import { clientIdOf } from "../../protocol/crypto/identity.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import { encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { type Command, decodeResult, encodeCommand, type Result } from "../../protocol/store/commands.ts";
+import { FILED_BATCH_BYTES_MIN } from "../../storage/journal/journal.ts";
+import { FILED_ENTRY_BYTES_MIN } from "../../storage/state/records.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { identityOf } from "./crypto.ts";
 import { fastCrypto } from "./fast-crypto.ts";

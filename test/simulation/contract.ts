@@ -2,11 +2,11 @@
  * The seams of the simulator: what checkers are told, and how a Byzantine replica rewrites what correct code wanted to
  * send. The world (`world.ts`) calls both; checkers and attackers know nothing of the world.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { Reply } from "../../protocol/client-frames.ts";
-import type { Message } from "../../protocol/messages.ts";
-import type { Request } from "../../protocol/request.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Reply } from "../../protocol/gateway/client-frames.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
 
 /** A promise of the system is broken: which one, and what shows it. */

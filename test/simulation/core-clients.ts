@@ -3,9 +3,9 @@
  * again and again, and sign once W replicas demand it. Byzantine ones send authenticators that are good at some replicas
  * only, two payloads under one sequence, old requests again, and signatures that are none. In the malicious fault model all sign.
  */
-import { bytesOf, type Digest, utf8 } from "../../protocol/bytes.ts";
-import type { SignatureCheck } from "../../protocol/certificate.ts";
-import { decoded, isRejection } from "../../protocol/errors.ts";
+import { bytesOf, type Digest, utf8 } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import type { SignatureCheck } from "../../protocol/ordering/certificate.ts";
 import {
   AUTHENTICATOR_BYTES,
   decodeEnvelope,
@@ -15,8 +15,8 @@ import {
   macAt,
   type Request,
   requestStatement,
-} from "../../protocol/request.ts";
-import type { FaultModel } from "../../protocol/view.ts";
+} from "../../protocol/ordering/request.ts";
+import type { FaultModel } from "../../protocol/ordering/view.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import type { CoreCluster } from "./core-cluster.ts";
 import { CLUSTER, type SimulatedReplica } from "./core-replica.ts";

@@ -1,5 +1,5 @@
 /** What the seed of a core schedule stands for: sizes, who lies how, and the rate of each fault, none of them in many runs. */
-import { faultsTolerated, type Mode, type ReplicaId } from "../../protocol/view.ts";
+import { faultsTolerated, type Mode, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { type Character, drawCharacter } from "./byzantine/attacker.ts";
 import { type Random, seeded } from "./random.ts";
 

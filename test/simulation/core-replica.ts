@@ -3,14 +3,15 @@
  * server/replica/recover.ts: what is on disk says where the core stands, and only records whose certificate verifies count as
  * accepted.
  */
-import { decodeBatch } from "../../protocol/batch.ts";
-import { bytesOf, type Digest, latin1, utf8 } from "../../protocol/bytes.ts";
-import { certificateChecks } from "../../protocol/certificate.ts";
-import type { Position } from "../../protocol/position.ts";
-import { encodeEnvelope, type Request } from "../../protocol/request.ts";
-import { faultsTolerated, type Mode, type View, viewOf } from "../../protocol/view.ts";
-import type { Authentication, CoreRecord, JournaledInstance } from "../../server/consensus/contract.ts";
-import { decidedInstance, type Forgotten, startOf } from "../../server/consensus/restart.ts";
+
+import { bytesOf, type Digest, latin1, utf8 } from "../../protocol/base/bytes.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import { certificateChecks } from "../../protocol/ordering/certificate.ts";
+import { encodeEnvelope, type Request } from "../../protocol/ordering/request.ts";
+import { faultsTolerated, type Mode, type View, viewOf } from "../../protocol/ordering/view.ts";
+import type { Authentication, CoreRecord, JournaledInstance } from "../../server/consensus/state/contract.ts";
+import { decidedInstance, type Forgotten, startOf } from "../../server/consensus/state/restart.ts";
 import { Core } from "../../server/replica/core.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
 

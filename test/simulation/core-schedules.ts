@@ -4,7 +4,7 @@
  * and up to f stay dead or go on lying: every request of a correct client must be executed by every correct replica that
  * lives, and their heights meet. The same schedule gives the same digest.
  */
-import type { Mode, ReplicaId } from "../../protocol/view.ts";
+import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 import { attackerOf, describe } from "./byzantine/attacker.ts";
 import { Guild } from "./byzantine/guild.ts";
 import { AgreementChecker } from "./checkers/agreement.ts";

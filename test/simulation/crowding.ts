@@ -2,8 +2,8 @@
  * An administrator who raises the level of a simulated world and then lets in fewer clients than there are (docs/protocol.md section 3,
  * "Clients that give way"): whoever was not used for longest gives way again and again, and nothing may be executed twice for it.
  */
-import type { Administration } from "../../client/administration.ts";
-import { QuorateError } from "../../protocol/errors.ts";
+import type { Administration } from "../../client/admin/administration.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { administrationIn } from "./registrar.ts";
 import type { World } from "./world.ts";
 

@@ -3,9 +3,9 @@
  * so that a world of identities costs nothing and the same seed gives the same nonces. Identities are the same in every
  * run.
  */
-import { bytesOf, type Digest, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/bytes.ts";
+import { bytesOf, type Digest, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
-import type { Identity } from "../../protocol/identity.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
 import type { Random } from "./random.ts";
 import { mixed, STAND_INS } from "./stand-ins.ts";

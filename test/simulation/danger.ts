@@ -3,9 +3,9 @@
  * for one instance, replicas split over regencies, regency after regency in which an instance is voted on again. Equal
  * dangers are one cell: guided runs (guided.ts) keep one schedule for each.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import type { Message } from "../../protocol/messages.ts";
-import type { View } from "../../protocol/view.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import type { CoreCluster } from "./core-cluster.ts";
 
 /** Who wrote and accepted one digest, by regency. */

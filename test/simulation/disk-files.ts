@@ -3,9 +3,9 @@
  * were not synced.
  */
 import { dirname, join } from "node:path";
-import { QuorateError } from "../../protocol/errors.ts";
-import { failed } from "../../storage/byte-store.ts";
-import type { ReadableFile, ValueSystem, WritableFile } from "../../storage/value-system.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { failed } from "../../storage/base/byte-store.ts";
+import type { ReadableFile, ValueSystem, WritableFile } from "../../storage/leveldb/value-system.ts";
 
 /** Where each store believes that it lies. */
 export const STORE_PATH = "store";

@@ -3,10 +3,10 @@
  * of real disks on demand. A write reaches the disk when the scheduler says so; a crash before that keeps or loses it
  * (docs/protocol.md sections 4 and 6). Deterministic: no clock, no randomness of its own.
  */
-import { type Digest, latin1 } from "../../protocol/bytes.ts";
+import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
+import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { assert, QuorateError } from "../../protocol/errors.ts";
 import {
   type ByteSnapshot,
   type Entry,
@@ -14,14 +14,14 @@ import {
   type KeyRange,
   type PlainChange,
   type StoreName,
-} from "../../storage/byte-store.ts";
-import type { Founding, Storage } from "../../storage/contract.ts";
-import type { Directory, Place } from "../../storage/directory.ts";
-import type { KeptHistory } from "../../storage/kept-history.ts";
-import { openDirectory } from "../../storage/open.ts";
-import { QuietStore } from "../../storage/quiet-store.ts";
-import { SplitStore, type Tables } from "../../storage/split-store.ts";
-import { valueFileName } from "../../storage/value-files.ts";
+} from "../../storage/base/byte-store.ts";
+import type { Founding, Storage } from "../../storage/base/contract.ts";
+import type { KeptHistory } from "../../storage/base/kept-history.ts";
+import type { Directory, Place } from "../../storage/directory/directory.ts";
+import { openDirectory } from "../../storage/directory/open.ts";
+import { QuietStore } from "../../storage/leveldb/quiet-store.ts";
+import { SplitStore, type Tables } from "../../storage/leveldb/split-store.ts";
+import { valueFileName } from "../../storage/leveldb/value-files.ts";
 import { DiskFiles, FILE_BYTES, STORE_PATH } from "./disk-files.ts";
 
 const CHUNK_ENTRIES = 64;

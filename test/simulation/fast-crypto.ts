@@ -2,7 +2,7 @@
  * `Crypto` for simulations: real SHA-256, but signatures are a keyed hash of the public key, some fifty times faster than
  * Ed25519. Only who knows the seed calls `signer`, so honest code cannot forge; a test that forges says so.
  */
-import { bytesOf, concat, type Digest } from "../../protocol/bytes.ts";
+import { bytesOf, concat, type Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 

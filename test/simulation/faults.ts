@@ -3,9 +3,9 @@
  * (disk-faults.ts); every other one may crash, stand still or be cut off at any moment, all of them at once too. `heal` ends
  * everything: whoever lost its disk comes back and catches up.
  */
-import { QuorateError } from "../../protocol/errors.ts";
-import { memberOf } from "../../protocol/view.ts";
-import type { Effect } from "../../server/consensus/contract.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { memberOf } from "../../protocol/ordering/view.ts";
+import type { Effect } from "../../server/consensus/state/contract.ts";
 import { ClockFaults } from "./clock-faults.ts";
 import { type DiskFault, DiskFaults } from "./disk-faults.ts";
 import { HEALTHY_DISK_US, type Machine } from "./machine.ts";

@@ -1,24 +1,25 @@
 /**
- * Clients and gateways over simulated streams: the production rules of a gateway (server/network/client-session.ts) on one
- * side, the SDK's `Transport` (client/ports.ts) on the other, real frames in between.
+ * Clients and gateways over simulated streams: the production rules of a gateway (server/network/gateway/client-session.ts) on one
+ * side, the SDK's `Transport` (client/base/ports.ts) on the other, real frames in between.
  */
-import { encrypting } from "../../client/encryption.ts";
-import type { Channel, ChannelEvents, Transport } from "../../client/ports.ts";
-import { copyOf, type Digest } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
-import type { CollectorHint } from "../../protocol/collector-hint.ts";
+
+import type { Channel, ChannelEvents, Transport } from "../../client/base/ports.ts";
+import { encrypting } from "../../client/transports/encryption.ts";
+import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import type { Member, ReplicaId } from "../../protocol/view.ts";
-import type { Carrier } from "../../server/network/carrier.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
+import type { ClientConnection, Gateway } from "../../server/network/base/contract.ts";
+import type { Carrier } from "../../server/network/gateway/carrier.ts";
 import {
   authenticator,
   type ClientSession,
   ClientSessions,
   GATEWAY_LIMITS,
   type SessionTime,
-} from "../../server/network/client-session.ts";
-import type { ClientConnection, Gateway } from "../../server/network/contract.ts";
+} from "../../server/network/gateway/client-session.ts";
 import { altered } from "./altered-transport.ts";
 import { type Endpoint, type Network, Stream, type StreamEnd } from "./network.ts";
 

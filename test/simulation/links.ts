@@ -1,11 +1,11 @@
 /**
- * The links between simulated machines (server/network/contract.ts): one stream per pair, dialled again after it ended. A
+ * The links between simulated machines (server/network/base/contract.ts): one stream per pair, dialled again after it ended. A
  * machine plays one member of the view; two machines may play the same one (`twins`): then a peer has a link to each, and
  * blocked paths decide whom it reaches.
  */
-import type { MessageType } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
-import type { Vocabulary } from "../../server/network/vocabulary.ts";
+import type { MessageType } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Vocabulary } from "../../server/network/links/vocabulary.ts";
 import { type Network, type Side, Stream } from "./network.ts";
 
 /** What is told to the replica on a machine while it runs. */

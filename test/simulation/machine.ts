@@ -3,19 +3,19 @@
  * production replica composed as server/process/server.ts composes it. A process ends by a crash, by a clean stop or by halting; a
  * supervisor starts the next one. What a paused process would do is done when it goes on.
  */
-import type { Digest } from "../../protocol/bytes.ts";
-import { encodeReply, type Reply } from "../../protocol/client-frames.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { isRejection, QuorateError } from "../../protocol/errors.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { decodeMessage, encodeMessage, type Message, type MessageOf } from "../../protocol/messages.ts";
-import type { Request } from "../../protocol/request.ts";
-import { memberOf, type ReplicaId, type View } from "../../protocol/view.ts";
-import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/contract.ts";
-import type { Gateway, Links } from "../../server/network/contract.ts";
-import { VOCABULARY } from "../../server/network/vocabulary.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { encodeReply, type Reply } from "../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { decodeMessage, encodeMessage, type Message, type MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
+import type { Gateway, Links } from "../../server/network/base/contract.ts";
+import { VOCABULARY } from "../../server/network/links/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
 import { Host } from "../../server/process/host.ts";
 import type { HostParts, LinkListener } from "../../server/process/host-contract.ts";
@@ -23,7 +23,7 @@ import type { Driver } from "../../server/replica/driver.ts";
 import { RequestHooks, type RequestToVerify } from "../../server/requests/request-hooks.ts";
 import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
-import type { Founding, Storage } from "../../storage/contract.ts";
+import type { Founding, Storage } from "../../storage/base/contract.ts";
 import type { Answer, Attacker, Outgoing } from "./contract.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";

@@ -2,11 +2,11 @@
  * What the lying client tries from level 2 on. If the world has rights, this client has none for the keys of others ("k...", "s/..."), so the
  * cluster must never tell it what is there. `checkers/rights.ts` judges what was ordered; here are the answers that no log shows.
  */
-import type { Kv } from "../../client/kv.ts";
-import { compare, op } from "../../client/operations.ts";
-import { bytesOf, utf8 } from "../../protocol/bytes.ts";
-import { reservedId } from "../../protocol/lease-ids.ts";
-import { encodeStoreCommand, type StoreCommand } from "../../protocol/store-commands.ts";
+import type { Kv } from "../../client/kv/kv.ts";
+import { compare, op } from "../../client/kv/operations.ts";
+import { bytesOf, utf8 } from "../../protocol/base/bytes.ts";
+import { reservedId } from "../../protocol/store/lease-ids.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../protocol/store/store-commands.ts";
 import { Violation } from "./contract.ts";
 import type { Random } from "./random.ts";
 

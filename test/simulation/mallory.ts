@@ -3,13 +3,14 @@
  * the same sequence, on a transport that withholds requests from some replicas, spoils the authenticators of others, and
  * sends old requests again. Nobody waits for its calls; what it does must harm nobody.
  */
-import type { Kv } from "../../client/kv.ts";
+
+import type { Clock } from "../../client/base/ports.ts";
+import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
-import type { Clock } from "../../client/ports.ts";
-import { SessionNumbers } from "../../client/session-numbers.ts";
-import { decodeClientFrame, encodeRequestFrame } from "../../protocol/client-frames.ts";
-import { isRejection, QuorateError } from "../../protocol/errors.ts";
-import { AUTHENTICATOR_BYTES, decodeEnvelope, encodeEnvelope } from "../../protocol/request.ts";
+import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { decodeClientFrame, encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
+import { AUTHENTICATOR_BYTES, decodeEnvelope, encodeEnvelope } from "../../protocol/ordering/request.ts";
 import { altered } from "./altered-transport.ts";
 import { identityOf } from "./crypto.ts";
 import { WALL_START_MS } from "./machine.ts";

@@ -2,12 +2,12 @@
  * Honest clients beside odd ones, which prove their requests to some replicas only (docs/protocol.md section 4, "Who vouches"): real cores
  * in virtual time, where each message, write and check takes 2 ms. Tells how long honest requests wait, and what it costs in leaders.
  */
-import { type Digest, utf8 } from "../../protocol/bytes.ts";
-import type { Message } from "../../protocol/messages.ts";
-import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../protocol/request.ts";
-import { leaderOf } from "../../protocol/view.ts";
-import { lotOf } from "../../server/consensus/admission.ts";
-import { costOf } from "../../server/consensus/client-queue.ts";
+import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
+import { leaderOf } from "../../protocol/ordering/view.ts";
+import { lotOf } from "../../server/consensus/queue/admission.ts";
+import { costOf } from "../../server/consensus/queue/client-queue.ts";
 import { CLUSTER, CoreCluster, ENVELOPE, type SimulatedReplica } from "./core-cluster.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 

@@ -2,8 +2,8 @@
  * What one seed stands for: sizes, tunables, workload, and the swarm of faults, each kind enabled or not and with a rate
  * of its own. Runs in which few kinds are enabled find what a mix of everything hides.
  */
-import type { Mode, ReplicaId } from "../../protocol/view.ts";
-import type { ConsensusOptions } from "../../server/consensus/contract.ts";
+import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
+import type { ConsensusOptions } from "../../server/consensus/state/contract.ts";
 import { leastPeriod } from "../../server/recovery/schedule.ts";
 import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";

@@ -2,8 +2,8 @@
  * Changes the views of a simulated world again and again, one member or f at a time, as a careful administrator does: nobody
  * becomes a member who does not have the state, and f never falls below what the faults of the run may use up.
  */
-import type { Change } from "../../protocol/reconfiguration.ts";
-import { faultsTolerated, type ReplicaId } from "../../protocol/view.ts";
+import type { Change } from "../../protocol/membership/reconfiguration.ts";
+import { faultsTolerated, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { Administrator, addressAt } from "./administration.ts";
 import type { World } from "./world.ts";
 

@@ -2,11 +2,11 @@
  * The administrator of a simulated world: grants the lying client the keys below "a/", less than that, or nothing, again and
  * again, with the production SDK. Correct clients are founding ones and keep all rights.
  */
-import { Administration } from "../../client/administration.ts";
-import { SessionNumbers } from "../../client/session-numbers.ts";
-import { hex } from "../../protocol/bytes.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/identity.ts";
+import { Administration } from "../../client/admin/administration.ts";
+import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { identityOf } from "./crypto.ts";
 import { MALLORY_ENDPOINTS, MALLORY_NAME } from "./mallory.ts";
 import type { World } from "./world.ts";

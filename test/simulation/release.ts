@@ -1,11 +1,11 @@
 /** What a cluster has that `kv init` made and nobody tuned. */
-import { fromHex } from "../../protocol/bytes.ts";
-import type { Cluster } from "../../protocol/cluster.ts";
+import { fromHex } from "../../protocol/base/bytes.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { decodeRequest, type Request } from "../../protocol/request.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { decodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import { nodeFileSchema } from "../../server/config.ts";
-import type { ConsensusOptions } from "../../server/consensus/contract.ts";
+import type { ConsensusOptions } from "../../server/consensus/state/contract.ts";
 import { consensusOptions } from "../../server/process/consensus-options.ts";
 import { foundingUpgradesText } from "../../server/process/founding-upgrades.ts";
 import { identityOf } from "./crypto.ts";

@@ -2,13 +2,13 @@
  * The connection of a simulated client once more, as a `Kv` of which every call and answer is reported to the checkers, whichever method was called.
  * Its caller closes the connection.
  */
-import { utf8 as text } from "../../client/codecs.ts";
-import { Kv } from "../../client/kv.ts";
-import { partsOf } from "../../client/kv-parts.ts";
-import type { Clock } from "../../client/ports.ts";
-import type { ServiceProxy } from "../../client/service-proxy.ts";
-import type { Digest } from "../../protocol/bytes.ts";
-import { QuorateError } from "../../protocol/errors.ts";
+import { utf8 as text } from "../../client/base/codecs.ts";
+import type { Clock } from "../../client/base/ports.ts";
+import { Kv } from "../../client/kv/kv.ts";
+import { partsOf } from "../../client/kv/kv-parts.ts";
+import type { ServiceProxy } from "../../client/session/service-proxy.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { RunObserver } from "./checkers/events.ts";
 
 export interface Reporting {

@@ -1,5 +1,5 @@
-import { type Digest, latin1 } from "../../protocol/bytes.ts";
-import { Writer } from "../../protocol/layout.ts";
+import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
+import { Writer } from "../../protocol/base/layout.ts";
 
 /** Returns the `key` that a request with this client, session and sequence has. */
 export function requestKey(client: Digest, session: number, sequence: number): string {

@@ -2,8 +2,8 @@
  * One seed from its plan to its report: a safety phase under faults, then a liveness phase in a healed world, in which
  * every client must finish and all live correct replicas must come to stand at the same instance with the same state.
  */
-import { LEVEL_NEWEST } from "../../protocol/levels.ts";
-import { memberOf } from "../../protocol/view.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { memberOf } from "../../protocol/ordering/view.ts";
 import { foundingOf } from "../../server/service/executor.ts";
 import type { Character } from "./byzantine/attacker.ts";
 import { Checkers } from "./checkers/all.ts";

@@ -2,9 +2,9 @@
  * A digest of the replicated state after an instance, kept up entry by entry so that it costs nothing to ask after every
  * one: all entries of the service, and what the client table said about each request of the batch.
  */
-import { bytesOf, concat, type Digest, utf8 } from "../../protocol/bytes.ts";
+import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Retention } from "../../protocol/retention.ts";
+import type { Retention } from "../../protocol/ordering/retention.ts";
 import type {
   AccessRules,
   ExecutionContext,

@@ -2,13 +2,14 @@
  * What the program of a simulated client does from level 2 on, on a few keys that all clients share: transactions over several keys, reads
  * of the past, counts, deletions by prefix, keys under leases, and watches. It uses the connection of its client, and chance of its own.
  */
-import type { Kv } from "../../client/kv.ts";
-import type { Lease } from "../../client/leases.ts";
-import { compare, op } from "../../client/operations.ts";
-import type { Condition, Operation } from "../../client/txn-types.ts";
-import { hex } from "../../protocol/bytes.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { decodeStoreResult, encodeStoreCommand } from "../../protocol/store-commands.ts";
+
+import type { Condition, Operation } from "../../client/commands/txn-types.ts";
+import type { Kv } from "../../client/kv/kv.ts";
+import { compare, op } from "../../client/kv/operations.ts";
+import type { Lease } from "../../client/leases/leases.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { decodeStoreResult, encodeStoreCommand } from "../../protocol/store/store-commands.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import type { SimulatedClient } from "./client.ts";
 import { type Random, seeded } from "./random.ts";

@@ -3,8 +3,8 @@
  * it ends.
  */
 
-import type { Kv } from "../../client/kv.ts";
-import { QuorateError } from "../../protocol/errors.ts";
+import type { Kv } from "../../client/kv/kv.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Watched, WatchedChange } from "./checkers/events.ts";
 import type { Random } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";

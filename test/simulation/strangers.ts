@@ -2,11 +2,12 @@
  * Clients of a simulated world that come once each, under a new identity, and prove their request to some replicas only. What they want is
  * ordered or not; it must harm nobody (docs/protocol.md section 4, "Who vouches").
  */
+
+import type { Transport } from "../../client/base/ports.ts";
 import { open } from "../../client/open.ts";
-import type { Transport } from "../../client/ports.ts";
-import { SessionNumbers } from "../../client/session-numbers.ts";
-import { decodeClientFrame } from "../../protocol/client-frames.ts";
-import { isRejection, QuorateError } from "../../protocol/errors.ts";
+import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { decodeClientFrame } from "../../protocol/gateway/client-frames.ts";
 import { altered } from "./altered-transport.ts";
 import { identityOf } from "./crypto.ts";
 import { spoiled } from "./mallory.ts";

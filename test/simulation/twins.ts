@@ -5,8 +5,8 @@
  * but the second twin, and everything must be executed. Every choice of groups is tried; what is the same with the twins'
  * names exchanged is dropped.
  */
-import type { Message } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/view.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { AgreementChecker } from "./checkers/agreement.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { VotesChecker } from "./checkers/votes.ts";

@@ -1,7 +1,7 @@
 /**
  * Raises the level of a simulated world, whatever faults there are: like `kv view upgrade`, again and again until it is in force.
  */
-import { STATEMENT_AHEAD_MS_MAX } from "../../protocol/limits.ts";
+import { STATEMENT_AHEAD_MS_MAX } from "../../protocol/base/limits.ts";
 import { Administrator } from "./administration.ts";
 import { WALL_START_MS } from "./machine.ts";
 import type { World } from "./world.ts";

@@ -1,7 +1,8 @@
 /** UPGRADEs for clusters of cores, signed by one administrator. */
-import { encodeSignedStatement, encodeUpgrade, signStatement } from "../../protocol/administration.ts";
-import { utf8 } from "../../protocol/bytes.ts";
-import { decodeRequest, encodeRequest, type Request } from "../../protocol/request.ts";
+
+import { utf8 } from "../../protocol/base/bytes.ts";
+import { encodeSignedStatement, encodeUpgrade, signStatement } from "../../protocol/ordering/administration.ts";
+import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import { CLIENT, CLUSTER } from "./core-replica.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
 

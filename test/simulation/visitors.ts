@@ -3,11 +3,11 @@
  * has a new one, so sessions and clients leave the client table while others still wait for answers. They are correct, and all that they
  * are told is judged. Where clients are listed, one of the identities has rights for the visitors' keys alone.
  */
-import type { Kv } from "../../client/kv.ts";
+import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
-import { SessionNumbers } from "../../client/session-numbers.ts";
-import { QuorateError } from "../../protocol/errors.ts";
-import { clientIdOf } from "../../protocol/identity.ts";
+import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import { Violation } from "./contract.ts";
 import { identityOf } from "./crypto.ts";
 import { grantIn } from "./registrar.ts";

@@ -1,7 +1,7 @@
 /** Messages in a few words, for traces. */
-import { type Digest, hex } from "../../protocol/bytes.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import { decodeMessage, type Message } from "../../protocol/messages.ts";
+import { type Digest, hex } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { decodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 
 /** The first digits of a digest. */
 export function brief(digest: Digest): string {

@@ -2,18 +2,18 @@
  * A world: machines, clients and wires under one scheduler, with the checkers listening. It knows no faults of its own;
  * `faults.ts` steers it through what is public here.
  */
-import type { Clock, Transport } from "../../client/ports.ts";
-import { concat, copyOf, type Digest, hex, utf8 } from "../../protocol/bytes.ts";
-import { decodeClientFrame } from "../../protocol/client-frames.ts";
-import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/cluster.ts";
+import type { Clock, Transport } from "../../client/base/ports.ts";
+import { concat, copyOf, type Digest, hex, utf8 } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { CLIENTS_DEFAULT } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { isRejection } from "../../protocol/errors.ts";
-import type { Identity } from "../../protocol/identity.ts";
-import { CLIENTS_DEFAULT } from "../../protocol/limits.ts";
-import { decodeRequest, type Request } from "../../protocol/request.ts";
-import type { Mode, ReplicaId, View } from "../../protocol/view.ts";
-import { ViewChain } from "../../protocol/view-chain.ts";
-import type { ConsensusOptions, Effect } from "../../server/consensus/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { decodeClientFrame } from "../../protocol/gateway/client-frames.ts";
+import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
+import { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeRequest, type Request } from "../../protocol/ordering/request.ts";
+import type { Mode, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { ConsensusOptions, Effect } from "../../server/consensus/state/contract.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { type CallRecord, SimulatedClient, simulatedClientId, type Workload } from "./client.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";

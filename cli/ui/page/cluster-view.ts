@@ -1,6 +1,6 @@
 /** The first page of the console: it shows with one sentence, one table and two charts whether the cluster works. */
-import type { Mode } from "../../../protocol/view.ts";
-import type { StatusAnswer } from "../../replica-status.ts";
+import type { Mode } from "../../../protocol/ordering/view.ts";
+import type { StatusAnswer } from "../../cluster/replica-status.ts";
 import type { Condition } from "../api.ts";
 import { Chart } from "./chart.ts";
 import { button, make, set, sync, write } from "./dom.ts";

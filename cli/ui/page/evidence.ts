@@ -2,7 +2,7 @@
  * Collects what shows that a replica contradicts the others: different answers to the page itself, and reports of the other replicas. One
  * replica cannot accuse another one alone, because it may lie. So a report counts only if W replicas say the same (one of them is correct).
  */
-import type { StatusAnswer } from "../../replica-status.ts";
+import type { StatusAnswer } from "../../cluster/replica-status.ts";
 
 export const KINDS = ["reads", "frames", "votes", "messages", "history"] as const;
 export type Kind = (typeof KINDS)[number];

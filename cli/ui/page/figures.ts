@@ -1,5 +1,5 @@
 /** Turns the reports and measurements of the last minutes into the lines of the charts. */
-import type { StatusAnswer } from "../../replica-status.ts";
+import type { StatusAnswer } from "../../cluster/replica-status.ts";
 
 /** How many points a chart has. The page gets about one report per second. */
 export const POINTS = 120;

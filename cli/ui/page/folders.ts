@@ -3,7 +3,7 @@
  * inside a folder are skipped, so the list is short and fast, however many keys the folder has.
  */
 import type { Entry, Kv } from "../../../client/browser.ts";
-import { prefixEndBytes } from "../../../protocol/bytes.ts";
+import { prefixEndBytes } from "../../../protocol/base/bytes.ts";
 
 export type Item =
   | { readonly type: "folder"; readonly prefix: Uint8Array }

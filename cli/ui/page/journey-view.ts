@@ -1,6 +1,6 @@
 /** Shows one instance on its way through PROPOSE, WRITE and ACCEPT at each replica. */
-import type { Mode } from "../../../protocol/view.ts";
-import type { StatusAnswer } from "../../replica-status.ts";
+import type { Mode } from "../../../protocol/ordering/view.ts";
+import type { StatusAnswer } from "../../cluster/replica-status.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import { type Journey, journeyOf, type Lane, milliseconds, type Stage } from "./stages.ts";
 

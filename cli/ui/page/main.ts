@@ -3,7 +3,7 @@
  * the local server, and the page compares them with each other.
  */
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
-import { quorumOf, weakQuorumOf } from "../../../protocol/view.ts";
+import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
 import type { ClusterAnswer, LocalReplica, StatusReport } from "../api.ts";
 import { placeIn } from "./address.ts";
 import { ClusterView } from "./cluster-view.ts";

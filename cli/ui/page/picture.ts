@@ -2,10 +2,10 @@
  * Says in words how the cluster is: one headline, one line for each replica, and what needs attention. All texts come from here, so that
  * tests can read them without a browser.
  */
-import { credibleMaximum } from "../../../client/quorum.ts";
-import type { View } from "../../../protocol/view.ts";
-import type { ReplicaStatus, StatusAnswer } from "../../replica-status.ts";
-import { cutOff, isVoting } from "../../serving.ts";
+import { credibleMaximum } from "../../../client/requests/quorum.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
+import type { ReplicaStatus, StatusAnswer } from "../../cluster/replica-status.ts";
+import { cutOff, isVoting } from "../../cluster/serving.ts";
 import type { Condition, LocalReplica } from "../api.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
 import type { Contradiction, Kind } from "./evidence.ts";

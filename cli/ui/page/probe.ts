@@ -3,8 +3,8 @@
  * data and change nothing, so all correct replicas give the same answer.
  */
 import type { Kv, ReplicaReply } from "../../../client/browser.ts";
-import { hex } from "../../../protocol/bytes.ts";
-import { encodeStoreCommand } from "../../../protocol/store-commands.ts";
+import { hex } from "../../../protocol/base/bytes.ts";
+import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import type { Reply } from "./evidence.ts";
 
 const QUESTION = encodeStoreCommand({ type: "noop", payload: new Uint8Array(), replyBytes: 8 });

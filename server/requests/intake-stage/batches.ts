@@ -4,10 +4,10 @@
  * are never copied: they are transferred to the worker, and transferred back with the answers. With one message per request, the messages
  * would cost more time than the worker saves. Only our own code writes these buffers, so a buffer that cannot be decoded is a bug.
  */
-import { type ByteBuffer, bufferOver, type Digest } from "../../../protocol/bytes.ts";
-import { assertNever } from "../../../protocol/errors.ts";
-import { Reader, Writer } from "../../../protocol/layout.ts";
-import { CLIENT_FRAME_BYTES_MAX } from "../../../protocol/limits.ts";
+import { type ByteBuffer, bufferOver, type Digest } from "../../../protocol/base/bytes.ts";
+import { assertNever } from "../../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { CLIENT_FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 
 /** One request that is sent to a worker. `keys` has the 64 bytes of the client's public keys, or is empty if they are not known. */
 export interface Raw {

@@ -8,11 +8,11 @@
  * 2. Every accepted request has exactly one outcome, unless an earlier outcome has closed its connection.
  * 3. The number and the size of the waiting requests are limited, in total and per client.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { Rejection } from "../../../protocol/base/errors.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import type { Rejection } from "../../../protocol/errors.ts";
-import type { Envelope, Request } from "../../../protocol/request.ts";
-import type { ClientConnection } from "../../network/contract.ts";
+import type { Envelope, Request } from "../../../protocol/ordering/request.ts";
+import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Verifier } from "../../ports/verifier.ts";
 import type { ClientKeys } from "../client-keyring.ts";
 

@@ -3,9 +3,9 @@
  * on any thread. A signed request also has a MAC. The MAC is checked first, because this is much cheaper than to check the signature of a
  * forged request. The same bytes and keys always give the same answer.
  */
-import { copyOf, type Digest } from "../../../protocol/bytes.ts";
+import { copyOf, type Digest } from "../../../protocol/base/bytes.ts";
+import { decoded, type Rejection } from "../../../protocol/base/errors.ts";
 import { type Crypto, equalMacs } from "../../../protocol/crypto/contract.ts";
-import { decoded, type Rejection } from "../../../protocol/errors.ts";
 import {
   AUTHENTICATOR_BYTES,
   decodeEnvelope,
@@ -14,8 +14,8 @@ import {
   macAt,
   type Request,
   requestStatement,
-} from "../../../protocol/request.ts";
-import type { Authentication } from "../../consensus/contract.ts";
+} from "../../../protocol/ordering/request.ts";
+import type { Authentication } from "../../consensus/state/contract.ts";
 import type { ClientKeys } from "../client-keyring.ts";
 
 /** The data of this replica that is needed to examine requests. */

@@ -3,12 +3,12 @@
  * are verified on the thread pool, only a few at the same time, and clients take turns. So even very many signed requests do not delay the
  * check of the signatures that consensus needs.
  */
-import { copyOf } from "../../../protocol/bytes.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { VERIFYING_MAX } from "../../../protocol/limits.ts";
-import { costOf } from "../../consensus/client-queue.ts";
-import type { SignatureCheck } from "../../consensus/contract.ts";
-import type { ClientConnection } from "../../network/contract.ts";
+import { copyOf } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { VERIFYING_MAX } from "../../../protocol/base/limits.ts";
+import { costOf } from "../../consensus/queue/client-queue.ts";
+import type { SignatureCheck } from "../../consensus/state/contract.ts";
+import type { ClientConnection } from "../../network/base/contract.ts";
 import { FairTasks } from "../fair-tasks.ts";
 import type { IntakeStage, Judged, OpenIntakeStage, Outcome, StageOptions } from "./contract.ts";
 import { examine } from "./examine.ts";

@@ -2,15 +2,15 @@
  * Reports the outcomes for each connection in the order of its requests, even if they were computed in another order. It also counts the
  * waiting requests, to limit them in total and per client.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
-import { assert } from "../../../protocol/errors.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import {
   INTAKE_BYTES_MAX,
   INTAKE_BYTES_PER_CLIENT_MAX,
   INTAKE_REQUESTS_MAX,
   INTAKE_REQUESTS_PER_CLIENT_MAX,
-} from "../../../protocol/limits.ts";
-import type { ClientConnection } from "../../network/contract.ts";
+} from "../../../protocol/base/limits.ts";
+import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Outcome } from "./contract.ts";
 
 /** The place of one request in the queue (line) of its connection. */

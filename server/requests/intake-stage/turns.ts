@@ -2,7 +2,7 @@
  * A queue of items that wait for a worker. The items of one client are taken in the order in which they came. Clients take turns, one item
  * each. So a client that sends too much delays only itself.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 
 export class Turns<T> {
   /** The waiting items by client. The first client in this map is the next to be served. */

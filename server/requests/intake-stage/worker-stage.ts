@@ -9,10 +9,10 @@
  * (turns.ts), so a client that sends very many requests delays only itself.
  */
 import { Worker } from "node:worker_threads";
-import { copyOf, type Digest, EMPTY } from "../../../protocol/bytes.ts";
-import { assert, decoded, isRejection, reject } from "../../../protocol/errors.ts";
-import { claimsSignature, decodeEnvelope, decodeRequest } from "../../../protocol/request.ts";
-import type { ClientConnection } from "../../network/contract.ts";
+import { copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { assert, decoded, isRejection, reject } from "../../../protocol/base/errors.ts";
+import { claimsSignature, decodeEnvelope, decodeRequest } from "../../../protocol/ordering/request.ts";
+import type { ClientConnection } from "../../network/base/contract.ts";
 import { watchWorker, workerProgram } from "../../ports/worker-threads.ts";
 import { type Answer, type Answered, decodeAnswers, decodeRaw, encodeRaw, type Raw } from "./batches.ts";
 import type { IntakeStage, OpenIntakeStage, Outcome, StageOptions } from "./contract.ts";

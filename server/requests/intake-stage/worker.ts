@@ -5,7 +5,7 @@
  */
 
 import { parentPort, workerData } from "node:worker_threads";
-import { assert, isRejection } from "../../../protocol/errors.ts";
+import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import { serverCrypto } from "../../ports/sodium.ts";
 import { ClientKeyring } from "../client-keyring.ts";
 import { type Answer, type Answered, decodeRaw, encodeAnswers, type Raw } from "./batches.ts";

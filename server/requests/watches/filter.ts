@@ -2,10 +2,10 @@
  * The filter of a watch says which changes its client gets (docs/store.md, "Watches"). Equal filters have the same name, so watches with
  * equal filters can share answers.
  */
-import { type Digest, latin1 } from "../../../protocol/bytes.ts";
+import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import type { KeyRange } from "../../../protocol/key-ranges.ts";
-import { encodeStoreCommand, type StoreCommandOf } from "../../../protocol/store-commands.ts";
+import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
+import { encodeStoreCommand, type StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 import type { StoredChange } from "../../service/store/contract.ts";
 
 export interface Filter {

@@ -6,7 +6,7 @@
  *  1. All ranges are sorted by their first key, and ranges with the same first key by their number.
  *  2. The sorted ranges are divided into chunks. No chunk is empty. The `end` of a chunk is the greatest end of its ranges.
  */
-import type { KeyRange } from "../../../protocol/key-ranges.ts";
+import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 
 /** A range that is not empty, and its owner. Each range has a different `number`. */
 export interface OwnedRange<T> extends KeyRange {

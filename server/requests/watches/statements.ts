@@ -10,12 +10,12 @@
  *     revision is limited, too, so each answer fits into one frame.
  *  3. An answer with more than `WATCH_CHANGES_MAX` changes has only one revision.
  */
-import { bytesOf, type Digest, EMPTY } from "../../../protocol/bytes.ts";
-import { encodeResults } from "../../../protocol/commands.ts";
+import { bytesOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { DELETED_KEYS_MAX, EARLIER_LIMITS, RANGE_BYTES_MAX, WATCH_CHANGES_MAX } from "../../../protocol/base/limits.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { hasLargeValue } from "../../../protocol/large-values.ts";
-import { DELETED_KEYS_MAX, EARLIER_LIMITS, RANGE_BYTES_MAX, WATCH_CHANGES_MAX } from "../../../protocol/limits.ts";
-import { encodeStoreResult, type WireChange } from "../../../protocol/store-commands.ts";
+import { encodeResults } from "../../../protocol/store/commands.ts";
+import { hasLargeValue } from "../../../protocol/store/large-values.ts";
+import { encodeStoreResult, type WireChange } from "../../../protocol/store/store-commands.ts";
 import type { StoredChange, StoreHistory } from "../../service/store/contract.ts";
 import { type Filter, wants } from "./filter.ts";
 

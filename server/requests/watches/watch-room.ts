@@ -2,9 +2,9 @@
  * Limits the watches at this replica (docs/store.md, "Watches"). The limit counts ranges of keys. A client may use at most as many ranges
  * as are still free after its request. So one client can use at most half of all ranges.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
-import { WATCH_RANGES_TOTAL_MAX } from "../../../protocol/limits.ts";
-import type { StoreCommandOf } from "../../../protocol/store-commands.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
+import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 
 /**
  * A range with long keys counts more than once. It counts as one more range for each `KEY_BYTES_PER_RANGE` bytes that its ends `from` and

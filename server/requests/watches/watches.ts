@@ -12,22 +12,22 @@
  *  3. For each watch, only its progress is in memory, not its changes. This replica reads the changes from the store's history when it
  *     sends them. So a client that reads slowly uses no more memory than the bytes that are queued for its connection.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
-import { encodeResults } from "../../../protocol/commands.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { ENTRY_COST, WATCH_CHANGES_MAX, WATCH_RANGES_MAX } from "../../../protocol/base/limits.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
-import type { Rights } from "../../../protocol/grants.ts";
-import { UNREADABLE_VALUE } from "../../../protocol/large-values.ts";
-import { ENTRY_COST, WATCH_CHANGES_MAX, WATCH_RANGES_MAX } from "../../../protocol/limits.ts";
-import type { Envelope, Request } from "../../../protocol/request.ts";
+import type { Rights } from "../../../protocol/ordering/grants.ts";
+import type { Envelope, Request } from "../../../protocol/ordering/request.ts";
+import { encodeResults } from "../../../protocol/store/commands.ts";
+import { UNREADABLE_VALUE } from "../../../protocol/store/large-values.ts";
 import {
   decodeStoreCommand,
   encodeStoreResult,
   type StoreCommandOf,
   type StoreResult,
   storeCommandSchema,
-} from "../../../protocol/store-commands.ts";
-import type { ClientConnection } from "../../network/contract.ts";
+} from "../../../protocol/store/store-commands.ts";
+import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Executor } from "../../service/executor.ts";
 import { permits } from "../../service/grants.ts";

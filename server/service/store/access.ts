@@ -1,8 +1,8 @@
 /** Finds out which keys a command could read and write, independently of the current state (docs/protocol.md section 2, "Rights"). */
-import { latin1 } from "../../../protocol/bytes.ts";
-import { assertNever } from "../../../protocol/errors.ts";
-import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/key-ranges.ts";
-import type { StoreCommand, StoreCommandOf } from "../../../protocol/store-commands.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { assertNever } from "../../../protocol/base/errors.ts";
+import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
+import type { StoreCommand, StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 import type { Access } from "../contract.ts";
 import { Refusal, refusable } from "./refusal.ts";
 import { comparisonsOf, decodeTransaction, operationsOf } from "./steps.ts";

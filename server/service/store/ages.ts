@@ -5,8 +5,8 @@
  *
  *   t, u53 number of the period -> u53 revision
  */
-import { Malformed } from "../../../protocol/errors.ts";
-import { Reader, Writer } from "../../../protocol/layout.ts";
+import { Malformed } from "../../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import type { CountedEntries } from "./counted-entries.ts";
 import { AGE_SPACE, numberIn, numberName } from "./entries.ts";
 

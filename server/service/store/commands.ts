@@ -6,10 +6,10 @@
  *  1. All changes of a command are written together, at the end of the command. A refused command changes nothing.
  *  2. A result depends only on the store, the command, its context and the earlier commands of the batch.
  */
-import { latin1 } from "../../../protocol/bytes.ts";
-import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../protocol/levels.ts";
-import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/limits.ts";
-import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store-commands.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Resource } from "../contract.ts";
 import type { LeaseRights, Store, StoreHistory } from "./contract.ts";
 import { requireDistinctKeys } from "./distinct-keys.ts";

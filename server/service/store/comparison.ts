@@ -5,10 +5,10 @@
  * A comparison of a range is true if it is true for each key in the range. If a key does not exist, or if a range has no keys, three rules
  * apply: all numbers count as 0, there is no lease, and every comparison of the value is false.
  */
-import { latin1 } from "../../../protocol/bytes.ts";
-import { ETCD_LEVEL } from "../../../protocol/levels.ts";
-import { TXN_COMPARED_KEYS_MAX } from "../../../protocol/limits.ts";
-import { type Comparison, RELATIONS, TARGETS } from "../../../protocol/store-commands.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
+import { TXN_COMPARED_KEYS_MAX } from "../../../protocol/base/limits.ts";
+import { type Comparison, RELATIONS, TARGETS } from "../../../protocol/store/store-commands.ts";
 import type { Version } from "./contract.ts";
 import type { Overlay } from "./overlay.ts";
 import { scanOf } from "./reads.ts";

@@ -6,8 +6,8 @@
  *    makes no new revision.
  * 2. As long as the store keeps revision R, a read at revision R always gives the same result.
  */
-import type { Retention } from "../../../protocol/retention.ts";
-import type { StoreResultOf } from "../../../protocol/store-commands.ts";
+import type { Retention } from "../../../protocol/ordering/retention.ts";
+import type { StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext } from "../contract.ts";
 
 /** One version of a key. */

@@ -5,7 +5,7 @@
  *
  * Invariant: a name is added only if it does not exist, and removed only if it exists.
  */
-import { assert } from "../../../protocol/errors.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
 
 export class CountedEntries {

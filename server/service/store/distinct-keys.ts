@@ -4,8 +4,8 @@
  * transaction may change the same keys, because only one of them is executed. Two deletions may contain the same key, because the second
  * deletion does not find the key any more.
  */
-import { latin1 } from "../../../protocol/bytes.ts";
-import { rangeOfKey } from "../../../protocol/key-ranges.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import { scanOf } from "./reads.ts";
 import { refuse } from "./refusal.ts";
 import type { Step, Transaction } from "./steps.ts";

@@ -2,9 +2,9 @@
  * Names and contents of the entries that the store writes from level 2 on (docs/data-format.md, "Entries of the store"). Every value has
  * exactly one valid encoding. No name is ever written twice, so no entry is ever overwritten.
  */
-import { Malformed } from "../../../protocol/errors.ts";
-import { Reader, type Writer } from "../../../protocol/layout.ts";
-import { KEY_BYTES_MAX } from "../../../protocol/limits.ts";
+import { Malformed } from "../../../protocol/base/errors.ts";
+import { Reader, type Writer } from "../../../protocol/base/layout.ts";
+import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";
 
 /** The name space of entries that were written below level 2. After this letter, the name contains the key. */
 export const KEY_SPACE = "k";

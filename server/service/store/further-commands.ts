@@ -2,10 +2,11 @@
  * Joins the modules of this folder that execute the newer commands of the key-value service, which exist from level 2 on. Every change of
  * the store must go through `store`, so that the index of each lease's keys stays correct.
  */
-import { type Command, NO_COMMAND } from "../../../protocol/commands.ts";
-import { assertNever } from "../../../protocol/errors.ts";
-import { RAISED_REVISION_MAX } from "../../../protocol/limits.ts";
-import type { StoreCommand, StoreResult, StoreResultOf } from "../../../protocol/store-commands.ts";
+
+import { assertNever } from "../../../protocol/base/errors.ts";
+import { RAISED_REVISION_MAX } from "../../../protocol/base/limits.ts";
+import { type Command, NO_COMMAND } from "../../../protocol/store/commands.ts";
+import type { StoreCommand, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Resource } from "../contract.ts";
 import { StoreCommands } from "./commands.ts";
 import type { Store } from "./contract.ts";

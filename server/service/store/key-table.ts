@@ -6,7 +6,7 @@
  * A key that was deleted keeps its slot as long as older versions of it can be read. The `version` of such a key is 0. Deleted keys are in
  * a tree of their own. So a read of the newest revision takes no time for them, even if a client has just deleted a million keys.
  */
-import { assert } from "../../../protocol/errors.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
 import { Column, Field, float64, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";

@@ -15,10 +15,10 @@
  *
  * A `Version` and an iterator that this class returns are valid until the next change of the store.
  */
-import { assert, Malformed, QuorateError } from "../../../protocol/errors.ts";
-import { Reader, Writer } from "../../../protocol/layout.ts";
-import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/levels.ts";
-import { DEFAULT_RETENTION, type Retention } from "../../../protocol/retention.ts";
+import { assert, Malformed, QuorateError } from "../../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";
+import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/retention.ts";
 import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
 import { Ages } from "./ages.ts";
 import { ChangeLog } from "./change-log.ts";

@@ -6,7 +6,7 @@
  *  1. The clock never goes back.
  *  2. The clock stops while there is no lease. So a cluster without leases does not have to write the time of this clock to disk.
  */
-import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/batch.ts";
+import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
 
 /**
  * While there are leases, the service requests the next batch after this time at the latest. With a longer time between two batches that do

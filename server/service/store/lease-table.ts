@@ -12,10 +12,10 @@
  *   o instance u53 -> time on the lease clock in this batch u53, time of the batch u53, number of counted ids u53,
  *                     number of reserved ids u53 (only if it is not 0)
  */
-import { bytesOf, type Digest, latin1 } from "../../../protocol/bytes.ts";
-import { Malformed } from "../../../protocol/errors.ts";
-import { Reader, Writer } from "../../../protocol/layout.ts";
-import { isCounted, isReserved, RESERVED_IDS, reservedId } from "../../../protocol/lease-ids.ts";
+import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
+import { Malformed } from "../../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { isCounted, isReserved, RESERVED_IDS, reservedId } from "../../../protocol/store/lease-ids.ts";
 import type { OrderedBatch, ServiceState } from "../contract.ts";
 import { deleteAll, newTree, sortedKeys } from "../sorted-tree.ts";
 import { LEASE_SPACE } from "./entries.ts";
@@ -60,7 +60,7 @@ export class LeaseTable {
   readonly #owners = new Map<Digest, Owner>();
   readonly #writer = new Writer(64);
   #clock = new LeaseClock();
-  /** How many ids of each kind the replicas have used up (protocol/lease-ids.ts). */
+  /** How many ids of each kind the replicas have used up (protocol/store/lease-ids.ts). */
   #countedIds = 0;
   #reservedIds = 0;
   #cluster = "\0".repeat(32) as Digest;

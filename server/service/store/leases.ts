@@ -13,10 +13,9 @@
  * 6. From level 6 on, an id means one grant or one owner: an id of the replicas is never granted again, and a lease whose id a client chose
  *    exists only for this client. So a client that still uses the id of an ended lease never reaches the lease of another client.
  */
-import { bytesOf, type Digest, latin1 } from "../../../protocol/bytes.ts";
-import type { ResultOf } from "../../../protocol/commands.ts";
-import { assertNever, QuorateError } from "../../../protocol/errors.ts";
-import { HARDENING_LEVEL } from "../../../protocol/levels.ts";
+import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
+import { assertNever, QuorateError } from "../../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import {
   DELETED_KEY_BYTES_MAX,
   DELETED_KEYS_MAX,
@@ -26,8 +25,9 @@ import {
   LEASES_PER_CLIENT_MAX,
   RANGE_BYTES_MAX,
   RANGE_ENTRIES_MAX,
-} from "../../../protocol/limits.ts";
-import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store-commands.ts";
+} from "../../../protocol/base/limits.ts";
+import type { ResultOf } from "../../../protocol/store/commands.ts";
+import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext } from "../contract.ts";
 import { LEASE_SPACE } from "./entries.ts";
 import { LEASE_STEP_MS_MAX } from "./lease-clock.ts";

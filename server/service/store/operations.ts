@@ -2,9 +2,9 @@
  * Executes the commands that a transaction may contain, except inner transactions. Outside of a transaction they are executed in the same
  * way.
  */
-import { EMPTY } from "../../../protocol/bytes.ts";
-import { assertNever } from "../../../protocol/errors.ts";
-import type { StoreCommandOf, StoreResult } from "../../../protocol/store-commands.ts";
+import { EMPTY } from "../../../protocol/base/bytes.ts";
+import { assertNever } from "../../../protocol/base/errors.ts";
+import type { StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { Overlay } from "./overlay.ts";
 import { Reads } from "./reads.ts";
 import { requireKey, requireLease, requireValue } from "./refusal.ts";

@@ -7,7 +7,7 @@
  *  2. Every key is changed at most once, except that a key may first be put and then deleted. Transactions that would change a key in
  *     another way twice were refused before (distinct-keys.ts, single-writes.ts).
  */
-import { assert } from "../../../protocol/errors.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { entriesIn, merged, newTree, type Tree } from "../sorted-tree.ts";
 import type { Scan, Store, StoreHistory, StoreWrite, Version } from "./contract.ts";
 

@@ -1,5 +1,5 @@
 /** A set of keys that consists of ranges. Ranges that overlap or touch each other are joined, so the ranges stay sorted and separate. */
-import type { KeyRange } from "../../../protocol/key-ranges.ts";
+import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 
 export class KeyRangeUnion {
   readonly #ranges: KeyRange[] = [];

@@ -2,10 +2,10 @@
  * Reads keys, ranges and versions (docs/store.md, "Reading"). Results are split into pages of limited size, and each page says where the
  * next page begins. A page may always contain one entry, even if this entry is larger than the limit. So the client can always continue.
  */
-import { bytesOf, EMPTY, latin1 } from "../../../protocol/bytes.ts";
-import type { ResultOf } from "../../../protocol/commands.ts";
-import { COUNTED_KEYS_MAX, PAGE_KEYS_MAX, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/limits.ts";
-import type { StoreCommandOf, StoreEntry, StoreResultOf, WireChange } from "../../../protocol/store-commands.ts";
+import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
+import { COUNTED_KEYS_MAX, PAGE_KEYS_MAX, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
+import type { ResultOf } from "../../../protocol/store/commands.ts";
+import type { StoreCommandOf, StoreEntry, StoreResultOf, WireChange } from "../../../protocol/store/store-commands.ts";
 import type { Scan, StoredChange, StoreHistory, Version } from "./contract.ts";
 import type { Overlay } from "./overlay.ts";
 import { Refusal, refuse } from "./refusal.ts";

@@ -2,10 +2,11 @@
  * Refusals of the commands in this folder. If a function finds a fault in a command, it throws a `Refusal`. `answered` catches the
  * refusal and returns it as the result of the whole command. So no part of a refused command is executed.
  */
-import type { ResultOf } from "../../../protocol/commands.ts";
-import type { ErrorCode } from "../../../protocol/errors.ts";
-import { KEY_BYTES_MAX, storeLimitsAt } from "../../../protocol/limits.ts";
-import type { StoreResult } from "../../../protocol/store-commands.ts";
+
+import type { ErrorCode } from "../../../protocol/base/errors.ts";
+import { KEY_BYTES_MAX, storeLimitsAt } from "../../../protocol/base/limits.ts";
+import type { ResultOf } from "../../../protocol/store/commands.ts";
+import type { StoreResult } from "../../../protocol/store/store-commands.ts";
 
 const LEASE_BYTES = 8;
 

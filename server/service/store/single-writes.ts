@@ -6,8 +6,8 @@
  *
  * Invariant: if an accepted transaction changes a key twice, it first puts the key and then deletes it.
  */
-import { latin1 } from "../../../protocol/bytes.ts";
-import { type KeyRange, rangeOfKey } from "../../../protocol/key-ranges.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import { KeyRangeUnion } from "./range-union.ts";
 import { scanOf } from "./reads.ts";
 import { refuse } from "./refusal.ts";

@@ -2,8 +2,8 @@
  * Decodes a transaction with all its operations and inner transactions, and makes all checks that do not depend on the state. Both branches
  * are checked, also the one that will not be executed. So the result of these checks never depends on the stored data.
  */
-import { decoded, isRejection } from "../../../protocol/errors.ts";
-import { storeLimitsAt } from "../../../protocol/limits.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { storeLimitsAt } from "../../../protocol/base/limits.ts";
 import {
   type Comparison,
   decodeStoreCommand,
@@ -11,7 +11,7 @@ import {
   NO_OPERATION,
   type StoreCommand,
   type StoreCommandOf,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import { requireComparison } from "./comparison.ts";
 import { type Operation, requireSound } from "./operations.ts";
 import { refuse } from "./refusal.ts";

@@ -7,8 +7,8 @@
  *  2. All changes are first made in an overlay. If one operation is refused, the whole transaction is refused, and the store has not
  *     changed.
  */
-import { REVISION_CHANGES_MAX, storeLimitsAt } from "../../../protocol/limits.ts";
-import { encodeStoreResult, type StoreResult, type StoreResultOf } from "../../../protocol/store-commands.ts";
+import { REVISION_CHANGES_MAX, storeLimitsAt } from "../../../protocol/base/limits.ts";
+import { encodeStoreResult, type StoreResult, type StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import { Comparisons } from "./comparison.ts";
 import { type Operation, Operations } from "./operations.ts";
 import type { Overlay } from "./overlay.ts";

@@ -3,8 +3,8 @@
  * was written below level 2, and is in the entry `k` + key. A later version is in the entry of its change (entries.ts). For the newest
  * version of each key, everything except the value is also in memory.
  */
-import { QuorateError } from "../../../protocol/errors.ts";
-import { Reader } from "../../../protocol/layout.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
+import { Reader } from "../../../protocol/base/layout.ts";
 import type { ServiceState } from "../contract.ts";
 import type { ChangeLog } from "./change-log.ts";
 import type { StoredChange, Version } from "./contract.ts";

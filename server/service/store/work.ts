@@ -7,8 +7,8 @@
  *     never use up a limit.
  *  2. A command gets BUSY only if it can succeed in a later batch. If a command needs more than any batch allows, it gets TXN_TOO_LARGE.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
-import { ETCD_LEVEL } from "../../../protocol/levels.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
 import {
   BATCH_KEPT_BYTES_MAX,
   BATCH_KEYS_MAX,
@@ -17,7 +17,7 @@ import {
   ENTRY_COST,
   KEY_COST,
   READ_BYTES_PER_COST,
-} from "../../../protocol/limits.ts";
+} from "../../../protocol/base/limits.ts";
 import type { Version } from "./contract.ts";
 import { refuse } from "./refusal.ts";
 

@@ -3,17 +3,17 @@
  * same revision. The changes of one revision must fit into one frame, because a watch gets them in one answer. So this class limits the
  * changes of each command.
  */
-import { bytesOf, latin1 } from "../../../protocol/bytes.ts";
-import type { Result, ResultOf } from "../../../protocol/commands.ts";
-import { ETCD_LEVEL } from "../../../protocol/levels.ts";
+import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
+import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
 import {
   DELETED_KEY_BYTES_MAX,
   DELETED_KEYS_MAX,
   RANGE_DELETED_BYTES_MAX,
   RANGE_DELETED_KEYS_MAX,
   TXN_KEPT_BYTES_MAX,
-} from "../../../protocol/limits.ts";
-import type { StoreCommandOf, StoreResultOf } from "../../../protocol/store-commands.ts";
+} from "../../../protocol/base/limits.ts";
+import type { Result, ResultOf } from "../../../protocol/store/commands.ts";
+import type { StoreCommandOf, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { Version } from "./contract.ts";
 import type { Overlay } from "./overlay.ts";
 import { scanOf } from "./reads.ts";

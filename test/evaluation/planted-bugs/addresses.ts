@@ -1,10 +1,10 @@
 /** Planted bugs in lists of addresses (docs/protocol.md section 7, "Addresses without a quorum"). */
 import type { Mutation } from "./mutation.ts";
 
-const LIST = "protocol/address-list.ts";
+const LIST = "protocol/membership/address-list.ts";
 const TESTS = {
-  list: ["test/unit/protocol/address-list.test.ts"],
-  client: ["test/unit/client/addresses.test.ts"],
+  list: ["test/unit/protocol/membership/address-list.test.ts"],
+  client: ["test/unit/client/admin/addresses.test.ts"],
 } as const;
 
 export const ADDRESS_BUGS: readonly Mutation[] = [
@@ -46,7 +46,7 @@ export const ADDRESS_BUGS: readonly Mutation[] = [
     rule: "7: a list of addresses leaves the view as it is",
     changes: [
       {
-        file: "client/view-follower.ts",
+        file: "client/connections/view-follower.ts",
         find: "    this.#list = list;\n",
         replace: "    this.#list = list;\n    this.#onAdopted(this.view);\n",
       },
@@ -59,7 +59,7 @@ export const ADDRESS_BUGS: readonly Mutation[] = [
     rule: "7: a client tries the address of the view, too",
     changes: [
       {
-        file: "client/connection.ts",
+        file: "client/connections/connection.ts",
         find: "this.#attempts % 2 === 0 && reachedAt",
         replace: "reachedAt",
       },

@@ -40,12 +40,12 @@ export const ADMINISTRATOR_BUGS: readonly Mutation[] = [
     rule: "7: clients, too, take the administrators of the view in force",
     changes: [
       {
-        file: "client/administration.ts",
+        file: "client/admin/administration.ts",
         find: "requireAdministrators(this.#session.chain.newest, ",
         replace: "requireAdministrators(this.#session.chain.genesis, ",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/client/administration.test.ts"],
+    tests: ["test/unit/client/admin/administration.test.ts"],
   },
 ];

@@ -1,17 +1,17 @@
 /** Planted bugs in what crash mode does otherwise (docs/protocol.md section 4, "Crash mode"). */
 import type { Mutation } from "./mutation.ts";
 
-const PERMISSION = "server/consensus/permission.ts";
-const CERTIFICATE = "protocol/certificate.ts";
+const PERMISSION = "server/consensus/ordering/permission.ts";
+const CERTIFICATE = "protocol/ordering/certificate.ts";
 const CONSENSUS_TEST = ["test/unit/consensus/crash-mode.test.ts"];
-const PROPOSAL = "server/consensus/proposal.ts";
-const RECOLLECTION = "server/consensus/recollection.ts";
+const PROPOSAL = "server/consensus/ordering/proposal.ts";
+const RECOLLECTION = "server/consensus/ordering/vote-recovery.ts";
 const RECOVERY_TEST = ["test/unit/recovery/crash-mode.test.ts"];
 const REPLICA_STAGE = "server/process/replica-stage.ts";
-const RESTART = "server/consensus/restart.ts";
-const SELECTION = "server/consensus/selection.ts";
-const VIEW = "protocol/view.ts";
-const VOTING = "server/consensus/voting.ts";
+const RESTART = "server/consensus/state/restart.ts";
+const SELECTION = "server/consensus/state/selection.ts";
+const VIEW = "protocol/ordering/view.ts";
+const VOTING = "server/consensus/ordering/voting.ts";
 
 export const CRASH_MODE_BUGS: readonly Mutation[] = [
   {

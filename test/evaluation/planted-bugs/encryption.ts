@@ -4,13 +4,13 @@
  */
 import type { Mutation } from "./mutation.ts";
 
-const HANDSHAKE = "server/network/handshake.ts";
-const CONNECTION = "client/connection.ts";
-const LINK_TESTS = ["test/unit/network/vocabulary.test.ts"];
-const CLIENT_TESTS = ["test/unit/client/encryption.test.ts"];
-const GATEWAY_TESTS = ["test/unit/network/gateway.test.ts"];
-const ADMIN_ACCESS = "server/network/admin-access.ts";
-const ADMIN_TESTS = ["test/unit/network/admin.test.ts"];
+const HANDSHAKE = "server/network/links/handshake.ts";
+const CONNECTION = "client/connections/connection.ts";
+const LINK_TESTS = ["test/unit/network/links/vocabulary.test.ts"];
+const CLIENT_TESTS = ["test/unit/client/transports/encryption.test.ts"];
+const GATEWAY_TESTS = ["test/unit/network/gateway/gateway.test.ts"];
+const ADMIN_ACCESS = "server/network/admin/admin-access.ts";
+const ADMIN_TESTS = ["test/unit/network/admin/admin.test.ts"];
 
 export const ENCRYPTION_BUGS: readonly Mutation[] = [
   {
@@ -31,7 +31,7 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     rule: "2: a recorded handshake is worth nothing",
     changes: [
       {
-        file: "protocol/client-handshake.ts",
+        file: "protocol/gateway/client-handshake.ts",
         find: '"quorate/client-noise/1", cluster).bytes(hello)',
         replace: '"quorate/client-noise/1", cluster)',
       },
@@ -57,7 +57,7 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     rule: "2: the nonce of a frame with AES-GCM contains its counter",
     changes: [{ file: "protocol/crypto/noise.ts", find: "nonce.set(counter, 4);", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/protocol/frame-lock.test.ts"],
+    tests: ["test/unit/protocol/crypto/frame-lock.test.ts"],
   },
   {
     name: "plain-gateway-trusted",
@@ -80,13 +80,13 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     rule: "2: from level 3 on, links that are not encrypted are closed",
     changes: [
       {
-        file: "server/network/tcp-links.ts",
+        file: "server/network/links/tcp-links.ts",
         find: 'if (link && !link.encrypted) link.close("LINK_PLAIN");',
         replace: "void link;",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/network/tcp-links.test.ts"],
+    tests: ["test/unit/network/links/tcp-links.test.ts"],
   },
   {
     name: "links-required-only-by-an-upgrade",
@@ -106,7 +106,7 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     rule: "2: when clients must encrypt, the connections of others are closed",
     changes: [
       {
-        file: "server/network/client-session.ts",
+        file: "server/network/gateway/client-session.ts",
         find: "if (session.authenticated && !session.encrypted) session.refusePlain();",
         replace: "void session;",
       },
@@ -143,7 +143,7 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
   {
     name: "plain-request-unmarked",
     rule: "2: a client that sends a signed request without encryption says so in its path",
-    changes: [{ file: "cli/admin-port.ts", find: "const marked = `", replace: "const marked = path || `" }],
+    changes: [{ file: "cli/cluster/admin-port.ts", find: "const marked = `", replace: "const marked = path || `" }],
     suite: "unit",
     tests: ADMIN_TESTS,
   },
@@ -161,6 +161,6 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     rule: "2: the keys of a link depend on both ephemeral secrets, so the static keys do not decrypt a recording",
     changes: [{ file: "protocol/crypto/noise.ts", find: '["e", "ee", "se"]', replace: '["e", "se"]' }],
     suite: "unit",
-    tests: ["test/unit/protocol/noise.test.ts"],
+    tests: ["test/unit/protocol/crypto/noise.test.ts"],
   },
 ];

@@ -9,7 +9,7 @@ export const FOLLOWER_BUGS: readonly Mutation[] = [
     rule: "4.7: a new link carries the PROPOSE and WRITE of the last decided instance",
     changes: [
       {
-        file: "server/consensus/own-messages.ts",
+        file: "server/consensus/ordering/own-messages.ts",
         find: "for (const message of this.#lastVotes) this.#context.send(to, message);",
         replace: "",
       },

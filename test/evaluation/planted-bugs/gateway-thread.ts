@@ -1,9 +1,9 @@
 /** Planted bugs in the gateway's thread (docs/protocol.md section 8, docs/decisions/077). */
 import type { Mutation } from "./mutation.ts";
 
-const OUTBOX = "server/network/gateway-thread/outbox.ts";
-const RELAY = "server/network/gateway-thread/relay.ts";
-const TESTS = ["test/unit/network/gateway-thread.test.ts"];
+const OUTBOX = "server/network/gateway/thread/outbox.ts";
+const RELAY = "server/network/gateway/thread/relay.ts";
+const TESTS = ["test/unit/network/gateway/gateway-thread.test.ts"];
 
 export const GATEWAY_THREAD_BUGS: readonly Mutation[] = [
   {

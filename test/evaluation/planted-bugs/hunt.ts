@@ -5,7 +5,7 @@
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { InvariantViolation } from "../../../protocol/errors.ts";
+import { InvariantViolation } from "../../../protocol/base/errors.ts";
 import { Stall, Violation } from "../../simulation/contract.ts";
 import { type Finding, isChecked, type Order, type Report } from "./finding.ts";
 import type { Suite } from "./mutation.ts";

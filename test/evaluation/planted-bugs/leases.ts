@@ -4,15 +4,15 @@ import type { Mutation } from "./mutation.ts";
 const CLOCK = "server/service/store/lease-clock.ts";
 const TABLE = "server/service/store/lease-table.ts";
 const LEASES = "server/service/store/leases.ts";
-const WAKE_TIME = "server/consensus/wake-time.ts";
-const ELAPSED_TIME = "server/consensus/elapsed-time.ts";
-const AGREED_TIME = "server/consensus/agreed-time.ts";
+const WAKE_TIME = "server/consensus/ordering/wake-time.ts";
+const ELAPSED_TIME = "server/consensus/ordering/elapsed-time.ts";
+const AGREED_TIME = "server/consensus/ordering/agreed-time.ts";
 
 const LEASE_TESTS = ["test/unit/service/store/leases.test.ts"];
 const MODEL_TESTS = ["test/unit/service/store/leases-model.test.ts"];
 const ID_TESTS = ["test/unit/service/store/lease-ids.test.ts"];
-const ELAPSED_TESTS = ["test/unit/consensus/elapsed-time.test.ts"];
-const WAKE_TESTS = ["test/unit/consensus/wake-time.test.ts"];
+const ELAPSED_TESTS = ["test/unit/consensus/ordering/elapsed-time.test.ts"];
+const WAKE_TESTS = ["test/unit/consensus/ordering/wake-time.test.ts"];
 
 function unit(name: string, rule: string, tests: readonly string[], changes: Mutation["changes"]): Mutation {
   return { name, rule, changes, suite: "unit", tests };
@@ -95,7 +95,7 @@ export const LEASE_BUGS: readonly Mutation[] = [
     WAKE_TESTS,
     [
       {
-        file: "server/consensus/suspicion.ts",
+        file: "server/consensus/suspicion/suspicion.ts",
         find: 'if (older(waiting.wantedSinceUs, 2 * timeoutUs)) return "BATCH_OVERDUE";',
         replace: "",
       },
@@ -147,7 +147,7 @@ export const LEASE_BUGS: readonly Mutation[] = [
   ]),
   unit("elapsed-time-below-level-6", "9.9: below level 6, a proposal with QBT4 is invalid", ELAPSED_TESTS, [
     {
-      file: "server/consensus/proposal.ts",
+      file: "server/consensus/ordering/proposal.ts",
       find: "context.level() < HARDENING_LEVEL) return",
       replace: "context.level() < 0) return",
     },
@@ -158,7 +158,7 @@ export const LEASE_BUGS: readonly Mutation[] = [
     ELAPSED_TESTS,
     [
       {
-        file: "server/consensus/ordering.ts",
+        file: "server/consensus/ordering/ordering.ts",
         find: "if (proposal && !answered) examineAgain",
         replace: "if (proposal && this.holding) examineAgain",
       },
@@ -230,12 +230,12 @@ export const LEASE_BUGS: readonly Mutation[] = [
     rule: "4, elapsed time: only while the service wants a batch every second",
     changes: [
       {
-        file: "server/consensus/elapsed-time.ts",
+        file: "server/consensus/ordering/elapsed-time.ts",
         find: "<= executedMs() + UNSTATED_MS_MAX",
         replace: "< Number.POSITIVE_INFINITY",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/elapsed-time.test.ts"],
+    tests: ["test/unit/consensus/ordering/elapsed-time.test.ts"],
   },
 ];

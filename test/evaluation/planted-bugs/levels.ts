@@ -2,11 +2,11 @@
 import type { Mutation } from "./mutation.ts";
 
 const LEVEL = "server/service/level.ts";
-const FOUNDING = "server/consensus/founding.ts";
-const VOTING = ["test/unit/consensus/levels.test.ts"];
+const FOUNDING = "server/consensus/ordering/founding.ts";
+const VOTING = ["test/unit/consensus/ordering/levels.test.ts"];
 const EXECUTION = ["test/unit/service/level.test.ts"];
-const DIGESTS = ["test/unit/protocol/batch-digest.test.ts"];
-const STORAGE = ["test/unit/storage/levels.test.ts"];
+const DIGESTS = ["test/unit/protocol/ordering/batch-digest.test.ts"];
+const STORAGE = ["test/unit/storage/directory/levels.test.ts"];
 
 export const LEVEL_BUGS: readonly Mutation[] = [
   {
@@ -30,7 +30,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.2: a batch with an UPGRADE says so at its beginning",
     changes: [
       {
-        file: "server/consensus/batching.ts",
+        file: "server/consensus/ordering/batching.ts",
         find: "upgrades: requests.some((request) => upgradeIn(request) !== null),",
         replace: "upgrades: false,",
       },
@@ -43,7 +43,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.1: what a level executes never changes, the texts of results included",
     changes: [
       {
-        file: "protocol/commands.ts",
+        file: "protocol/store/commands.ts",
         find: '"the bytes are no command of this service"',
         replace: '"these bytes are no command"',
       },
@@ -69,7 +69,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.3: nobody votes on the next instance before the UPGRADE is executed",
     changes: [
       {
-        file: "server/consensus/chain.ts",
+        file: "server/consensus/ordering/chain.ts",
         find: "return this.#upgradedAt > this.executedUpTo;",
         replace: "return this.#upgradedAt < 0;",
       },
@@ -82,7 +82,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.4: nobody votes for a level that is not known here",
     changes: [
       {
-        file: "server/consensus/proposal.ts",
+        file: "server/consensus/ordering/proposal.ts",
         find: "batch.upgrade <= context.levelNewest && isSignedUpgrade",
         replace: "isSignedUpgrade",
       },
@@ -124,7 +124,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.4: an UPGRADE that the administrators did not sign is invalid for everybody",
     changes: [
       {
-        file: "server/consensus/proposal.ts",
+        file: "server/consensus/ordering/proposal.ts",
         find: 'if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");',
         replace: "",
       },
@@ -137,7 +137,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.4: an UPGRADE that cannot be decided is given up, whatever the clocks show",
     changes: [
       {
-        file: "server/consensus/overdue-upgrades.ts",
+        file: "server/consensus/queue/overdue-upgrades.ts",
         find: " || nowUs - (seenUs ?? nowUs) > UPGRADE_VALID_MS * 1_000",
         replace: "",
       },
@@ -150,7 +150,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.4: a synchronizer does not go on with an UPGRADE that it does not know",
     changes: [
       {
-        file: "server/consensus/gathering.ts",
+        file: "server/consensus/leader-change/gathering.ts",
         find: "    if (candidate && !candidate.votable) return null;",
         replace: "",
       },
@@ -163,7 +163,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.5: a replica stops before an UPGRADE that it does not know",
     changes: [
       {
-        file: "server/consensus/chain.ts",
+        file: "server/consensus/ordering/chain.ts",
         find: "if (upgrade !== undefined && upgrade > levelNewest) {",
         replace: "if (instance < 0) {",
       },
@@ -176,7 +176,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.6: the write that brings an UPGRADE into the journal raises its format",
     changes: [
       {
-        file: "storage/journal.ts",
+        file: "storage/journal/journal.ts",
         find: "      this.#raiseFormat(group, formatFor(this.#crypto, record.batch));",
         replace: "",
       },
@@ -189,7 +189,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.6: the group that executes an UPGRADE raises the format of the state",
     changes: [
       {
-        file: "storage/state.ts",
+        file: "storage/state/state.ts",
         find: "    if (level) this.#format = formatAt(level);",
         replace: "",
       },
@@ -255,7 +255,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.9: below level 5, a proposal with QBT3 is invalid for everybody",
     changes: [
       {
-        file: "server/consensus/proposal.ts",
+        file: "server/consensus/ordering/proposal.ts",
         find: "batch.outlined && context.level() < SPEED_LEVEL",
         replace: "false",
       },
@@ -267,7 +267,11 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     name: "outlined-batch-proposed-early",
     rule: "9.9: leaders propose QBT3 only from level 5 on",
     changes: [
-      { file: "server/consensus/batching.ts", find: "level >= SPEED_LEVEL &&", replace: "level >= SPEED_LEVEL - 1 &&" },
+      {
+        file: "server/consensus/ordering/batching.ts",
+        find: "level >= SPEED_LEVEL &&",
+        replace: "level >= SPEED_LEVEL - 1 &&",
+      },
     ],
     suite: "unit",
     tests: VOTING,
@@ -275,16 +279,16 @@ export const LEVEL_BUGS: readonly Mutation[] = [
   {
     name: "outlined-reconfigure-proposed",
     rule: "9.9: leaders propose a RECONFIGURE with QBT1",
-    changes: [{ file: "server/consensus/batching.ts", find: " && !requests.some(reconfigures)", replace: "" }],
+    changes: [{ file: "server/consensus/ordering/batching.ts", find: " && !requests.some(reconfigures)", replace: "" }],
     suite: "unit",
     tests: VOTING,
   },
   {
     name: "outlined-reconfigure-accepted",
     rule: "9.9: a batch with a RECONFIGURE is malformed unless it begins with QBT1",
-    changes: [{ file: "protocol/batch.ts", find: "outlined && reconfigures(request)", replace: "false" }],
+    changes: [{ file: "protocol/ordering/batch.ts", find: "outlined && reconfigures(request)", replace: "false" }],
     suite: "unit",
-    tests: ["test/unit/protocol/next-view.test.ts"],
+    tests: ["test/unit/protocol/membership/next-view.test.ts"],
   },
   {
     name: "answer-beyond-the-upgrade",
@@ -304,7 +308,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "1: no other bytes have the digest of a batch, not even its outline",
     changes: [
       {
-        file: "protocol/batch.ts",
+        file: "protocol/ordering/batch.ts",
         find: "outline.reset().u32(BROKEN_MAGIC).rawLatin1(crypto.sha256(bytes)).view()",
         replace: "bytes",
       },
@@ -316,7 +320,11 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     name: "outline-without-its-end",
     rule: "1: the digest of a batch covers every byte",
     changes: [
-      { file: "protocol/batch.ts", find: "outline.raw(bytes.subarray(copied)).view()", replace: "outline.view()" },
+      {
+        file: "protocol/ordering/batch.ts",
+        find: "outline.raw(bytes.subarray(copied)).view()",
+        replace: "outline.view()",
+      },
     ],
     suite: "unit",
     tests: DIGESTS,

@@ -1,16 +1,16 @@
 /** Planted bugs that lose nothing but progress (docs/protocol.md section 5, "Timer", and section 6). */
 import type { Mutation } from "./mutation.ts";
 
-const GATHERING = "server/consensus/gathering.ts";
-const LEADER_WATCH = "server/consensus/leader-watch.ts";
-const OWN_MESSAGES = "server/consensus/own-messages.ts";
-const PERMISSION = "server/consensus/permission.ts";
+const GATHERING = "server/consensus/leader-change/gathering.ts";
+const LEADER_WATCH = "server/consensus/leader-change/leader-watch.ts";
+const OWN_MESSAGES = "server/consensus/ordering/own-messages.ts";
+const PERMISSION = "server/consensus/ordering/permission.ts";
 const CORE = "server/replica/core.ts";
-const LAST_BATCH = "server/consensus/last-batch.ts";
-const ORDERING = "server/consensus/ordering.ts";
-const PATIENCE = "server/consensus/patience.ts";
+const LAST_BATCH = "server/consensus/ordering/last-batch.ts";
+const ORDERING = "server/consensus/ordering/ordering.ts";
+const PATIENCE = "server/consensus/suspicion/patience.ts";
 const SHUTDOWN = "server/replica/shutdown.ts";
-const SYNCHRONIZATION = "server/consensus/synchronization.ts";
+const SYNCHRONIZATION = "server/consensus/leader-change/synchronization.ts";
 
 export const LIVENESS_BUGS: readonly Mutation[] = [
   {
@@ -33,7 +33,7 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
       { file: PATIENCE, find: "return silent ? this.#baseUs : this.timeoutUs;", replace: "return this.timeoutUs;" },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/suspicion.test.ts"],
+    tests: ["test/unit/consensus/suspicion/suspicion.test.ts"],
   },
   {
     name: "resigned-leader-stays",
@@ -46,7 +46,7 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/leaders-in-turn.test.ts"],
+    tests: ["test/unit/consensus/leader-change/leaders-in-turn.test.ts"],
   },
   {
     name: "transfer-again-at-once",
@@ -79,21 +79,21 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
     rule: "5, timer: a leader, which nobody tells of itself, has T as it is now in its own eyes",
     changes: [{ file: PATIENCE, find: "replica !== this.#self && ", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/consensus/patience.test.ts"],
+    tests: ["test/unit/consensus/suspicion/patience.test.ts"],
   },
   {
     name: "installed-batch-not-fetched",
     rule: "5: a synchronizer whose state came with a checkpoint fetches the batch it never had",
     changes: [{ file: CORE, find: "if (this.#ordering.chain.onHistory(message)) this", replace: "if (false) this" }],
     suite: "unit",
-    tests: ["test/unit/consensus/installed-synchronizer.test.ts"],
+    tests: ["test/unit/consensus/leader-change/installed-synchronizer.test.ts"],
   },
   {
     name: "installed-batch-believed",
     rule: "5: that batch and the digest below it hash to the decided one",
     changes: [{ file: LAST_BATCH, find: " || candidate.digest !== digest) return false;", replace: ") return false;" }],
     suite: "unit",
-    tests: ["test/unit/consensus/installed-synchronizer.test.ts"],
+    tests: ["test/unit/consensus/leader-change/installed-synchronizer.test.ts"],
   },
   {
     name: "second-stop-asks-again",
@@ -112,7 +112,7 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
         replace: "if",
       },
       {
-        file: "server/consensus/gathering.ts",
+        file: "server/consensus/leader-change/gathering.ts",
         find: "      this.#repeatSync(from, this.#ownSync);\n",
         replace: "",
       },
@@ -223,7 +223,7 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
     rule: "5: at its first timeout a request is forwarded to all",
     changes: [
       {
-        file: "server/consensus/forwarding.ts",
+        file: "server/consensus/forwarding/forwarding.ts",
         find: "this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX);",
         replace: "this.#queue.overdue(nowUs, forwardAfterUs, 0);",
       },

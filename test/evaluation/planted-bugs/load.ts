@@ -1,21 +1,21 @@
 /** Planted bugs in bounds and fairness (docs/protocol.md section 8). */
 import type { Mutation } from "./mutation.ts";
 
-const ADMISSION = "server/consensus/admission.ts";
-const LATENESS = "server/consensus/lateness.ts";
-const QUEUE = "server/consensus/request-queue.ts";
-const OVERDUE = "server/consensus/overdue-requests.ts";
-const ROOMS = "server/consensus/rooms.ts";
-const SESSIONS = "server/network/client-session.ts";
+const ADMISSION = "server/consensus/queue/admission.ts";
+const LATENESS = "server/consensus/queue/lateness.ts";
+const QUEUE = "server/consensus/queue/request-queue.ts";
+const OVERDUE = "server/consensus/queue/overdue-requests.ts";
+const ROOMS = "server/consensus/queue/queue-limits.ts";
+const SESSIONS = "server/network/gateway/client-session.ts";
 const INTAKE = "server/requests/intake.ts";
 const STAGE = "server/requests/intake-stage/in-thread.ts";
-const FLOODS = "server/network/flood-guard.ts";
-const DEBTS = "server/consensus/debts.ts";
-const DEBT_TESTS = ["test/unit/consensus/debts.test.ts"];
-const QUEUE_TESTS = ["test/unit/consensus/request-queue.test.ts", "test/unit/consensus/admission.test.ts"];
-const MODEL_TESTS = ["test/unit/consensus/overload.test.ts"];
-const GATEWAY_TESTS = ["test/unit/network/gateway.test.ts"];
-const FLOOD_TESTS = ["test/unit/network/flood-guard.test.ts"];
+const FLOODS = "server/network/gateway/flood-guard.ts";
+const DEBTS = "server/consensus/queue/debts.ts";
+const DEBT_TESTS = ["test/unit/consensus/queue/debts.test.ts"];
+const QUEUE_TESTS = ["test/unit/consensus/queue/request-queue.test.ts", "test/unit/consensus/queue/admission.test.ts"];
+const MODEL_TESTS = ["test/unit/consensus/queue/overload.test.ts"];
+const GATEWAY_TESTS = ["test/unit/network/gateway/gateway.test.ts"];
+const FLOOD_TESTS = ["test/unit/network/gateway/flood-guard.test.ts"];
 const INTAKE_TESTS = ["test/unit/requests/intake-load.test.ts"];
 
 export const LOAD_BUGS: readonly Mutation[] = [
@@ -24,13 +24,13 @@ export const LOAD_BUGS: readonly Mutation[] = [
     rule: "8: the sessions of one client leave room for a client without pending requests",
     changes: [
       {
-        file: "server/consensus/admission.ts",
+        file: "server/consensus/queue/admission.ts",
         find: "QUEUE_CROWDED_BY_SESSIONS_MAX * capacity",
         replace: "QUEUE_CROWDED_MAX * capacity",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/admission.test.ts"],
+    tests: ["test/unit/consensus/queue/admission.test.ts"],
   },
   {
     name: "queue-without-share",
@@ -136,7 +136,7 @@ export const LOAD_BUGS: readonly Mutation[] = [
     rule: "8: a batch holds no more of one client than others want, and a little",
     changes: [
       {
-        file: "server/consensus/batch-filling.ts",
+        file: "server/consensus/queue/batch-filling.ts",
         find: "return Math.max(lowerMedian([...wants.values()]) ?? 0, admission.extra(wants.size));",
         replace: "return Number.POSITIVE_INFINITY;",
       },
@@ -149,26 +149,26 @@ export const LOAD_BUGS: readonly Mutation[] = [
     rule: "8: who had its turn goes last",
     changes: [
       {
-        file: "server/consensus/round-robin.ts",
+        file: "server/consensus/queue/round-robin.ts",
         find: "return open.slice(0, served > 0 ? at + 1 : at);",
         replace: "return [];",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/round-robin.test.ts"],
+    tests: ["test/unit/consensus/queue/round-robin.test.ts"],
   },
   {
     name: "large-requests-for-free",
     rule: "8: shares are of cost, not of requests",
     changes: [
       {
-        file: "server/consensus/round-robin.ts",
+        file: "server/consensus/queue/round-robin.ts",
         find: "item !== undefined && costOf(item) <= lane.credit;",
         replace: "item !== undefined && lane.credit > 0;",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/round-robin.test.ts"],
+    tests: ["test/unit/consensus/queue/round-robin.test.ts"],
   },
   {
     name: "resolve-without-room",
@@ -346,13 +346,13 @@ export const LOAD_BUGS: readonly Mutation[] = [
     rule: "5: a leader is not late for as long as the batch before took to execute",
     changes: [
       {
-        file: "server/consensus/ordering.ts",
+        file: "server/consensus/ordering/ordering.ts",
         find: "Math.max(waitingSinceUs, this.#running.sinceUs) + ballot.executionUs;",
         replace: "Math.max(waitingSinceUs, this.#running.sinceUs);",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/slow-leader.test.ts"],
+    tests: ["test/unit/consensus/suspicion/slow-leader.test.ts"],
   },
   {
     name: "judged-reads-without-bound",

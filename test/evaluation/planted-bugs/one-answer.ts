@@ -1,10 +1,10 @@
 /** Planted bugs where one replica answers for all (docs/protocol.md section 3, "One answer for all"). */
 import type { Mutation } from "./mutation.ts";
 
-const COLLECTOR = "client/collector.ts";
-const CLIENT_REPLIES = "client/replies.ts";
+const COLLECTOR = "client/requests/leader-route.ts";
+const CLIENT_REPLIES = "client/requests/replies.ts";
 const REPLY_COLLECTOR = "server/requests/reply-collector.ts";
-const CLIENT_TESTS = ["test/unit/client/collector.test.ts"];
+const CLIENT_TESTS = ["test/unit/client/requests/leader-route.test.ts"];
 const LEADER_TESTS = ["test/unit/requests/reply-collector.test.ts"];
 const REPLY_TESTS = ["test/unit/requests/collected-replies.test.ts"];
 
@@ -14,7 +14,7 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     rule: "3: the leader's answer for all needs the MACs of a quorum, or later reads may miss a write",
     changes: [
       {
-        file: "client/verdict.ts",
+        file: "client/requests/verdict.ts",
         find: "return votes.count(status, reply.resultDigest) >= view.quorum ? resultOf(judge, reply) : WAIT;",
         replace: "return votes.count(status, reply.resultDigest) >= view.weakQuorum ? resultOf(judge, reply) : WAIT;",
       },
@@ -79,7 +79,7 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     rule: "3: a replica that the client asked answers itself, also when the request was already decided",
     changes: [
       {
-        file: "server/consensus/request-queue.ts",
+        file: "server/consensus/queue/request-queue.ts",
         find: "const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(key);",
         replace: "const entry = this.#byKey.get(key);",
       },
@@ -179,9 +179,9 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
   {
     name: "slow-replicas-delay-every-read",
     rule: "3: reads go only to a quorum while they have not lost more time than their credit",
-    changes: [{ file: "client/read-quorum.ts", find: " && this.#creditMs > 0", replace: "" }],
+    changes: [{ file: "client/requests/read-route.ts", find: " && this.#creditMs > 0", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/client/read-quorum.test.ts"],
+    tests: ["test/unit/client/requests/read-route.test.ts"],
   },
   {
     name: "one-liar-names-the-leader",
@@ -199,23 +199,27 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
   {
     name: "report-clears-older-writes",
     rule: "3: a report clears only writes that were sent after its connection was open",
-    changes: [{ file: "client/unexecuted.ts", find: "Math.max(first, executedUpTo + 1)", replace: "executedUpTo + 1" }],
+    changes: [
+      { file: "client/requests/unexecuted.ts", find: "Math.max(first, executedUpTo + 1)", replace: "executedUpTo + 1" },
+    ],
     suite: "unit",
-    tests: ["test/unit/client/session-outcomes.test.ts"],
+    tests: ["test/unit/client/session/session-outcomes.test.ts"],
   },
   {
     name: "report-clears-executed-writes",
     rule: "3: a report clears only writes above the executed sequence",
-    changes: [{ file: "client/unexecuted.ts", find: "Math.max(first, executedUpTo + 1)", replace: "first" }],
+    changes: [{ file: "client/requests/unexecuted.ts", find: "Math.max(first, executedUpTo + 1)", replace: "first" }],
     suite: "unit",
-    tests: ["test/unit/client/session-outcomes.test.ts"],
+    tests: ["test/unit/client/session/session-outcomes.test.ts"],
   },
   {
     name: "liar-makes-an-outcome-unknown",
     rule: "3: the client waits for reports that could still clear a write",
-    changes: [{ file: "client/requests.ts", find: "if (!waits) this.#newSession", replace: "this.#newSession" }],
+    changes: [
+      { file: "client/requests/requests.ts", find: "if (!waits) this.#newSession", replace: "this.#newSession" },
+    ],
     suite: "unit",
-    tests: ["test/unit/client/session-outcomes.test.ts"],
+    tests: ["test/unit/client/session/session-outcomes.test.ts"],
   },
   {
     name: "report-hides-executions",
@@ -235,7 +239,7 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     rule: "3: a report of an execution has the status ACKED",
     changes: [
       {
-        file: "protocol/expiry-report.ts",
+        file: "protocol/gateway/expiry-report.ts",
         find: 'executedUpTo > 0 ? "ACKED" : "SESSION_EXPIRED"',
         replace: '"SESSION_EXPIRED"',
       },

@@ -4,28 +4,28 @@
  */
 import type { Mutation } from "./mutation.ts";
 
-const OWN_MESSAGES = "server/consensus/own-messages.ts";
-const PERMISSION = "server/consensus/permission.ts";
+const OWN_MESSAGES = "server/consensus/ordering/own-messages.ts";
+const PERMISSION = "server/consensus/ordering/permission.ts";
 const ATTEMPT = "server/recovery/attempt.ts";
 const CHECKPOINTS = "server/archive/checkpoints.ts";
-const CONTEXT = "server/consensus/context.ts";
+const CONTEXT = "server/consensus/state/context.ts";
 const CORE = "server/replica/core.ts";
 const FETCH = "server/recovery/checkpoint-fetch.ts";
-const JOURNAL = "storage/journal.ts";
+const JOURNAL = "storage/journal/journal.ts";
 const LOG_FETCH = "server/recovery/log-fetch.ts";
 const LOG_SERVER = "server/archive/log-server.ts";
 const OFFERS = "server/recovery/offers.ts";
-const RECOLLECTION = "server/consensus/recollection.ts";
+const RECOLLECTION = "server/consensus/ordering/vote-recovery.ts";
 const ROOTS = "server/archive/roots.ts";
-const SYNCHRONIZATION = "server/consensus/synchronization.ts";
+const SYNCHRONIZATION = "server/consensus/leader-change/synchronization.ts";
 const TRANSFER = "server/recovery/state-transfer.ts";
 const TRIAL = "server/recovery/trial.ts";
 const WITNESSES = "server/recovery/witnesses.ts";
 
-const RECOLLECTION_TEST = ["test/unit/consensus/recollection.test.ts"];
+const RECOLLECTION_TEST = ["test/unit/consensus/ordering/vote-recovery.test.ts"];
 const TRANSFER_TESTS = ["test/unit/recovery"];
 const ARCHIVE_TESTS = ["test/unit/archive"];
-const STORAGE_TESTS = ["test/unit/storage/disk.test.ts"];
+const STORAGE_TESTS = ["test/unit/storage/directory/disk.test.ts"];
 
 const FORGETTING_BUGS: readonly Mutation[] = [
   {
@@ -483,7 +483,7 @@ const STORE_BUGS: readonly Mutation[] = [
     rule: "6: an accept record of another batch than was decided does not cost the state that is installed at its instance",
     changes: [
       {
-        file: "storage/open.ts",
+        file: "storage/directory/open.ts",
         find: "return summary.base.instance < instance && (await this.#digestAt(scan, instance)) !== digest;",
         replace: "return false;",
       },

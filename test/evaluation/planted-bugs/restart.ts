@@ -2,15 +2,15 @@
 import type { Mutation } from "./mutation.ts";
 
 const CORE = "server/replica/core.ts";
-const OWN_MESSAGES = "server/consensus/own-messages.ts";
-const PERMISSION = "server/consensus/permission.ts";
+const OWN_MESSAGES = "server/consensus/ordering/own-messages.ts";
+const PERMISSION = "server/consensus/ordering/permission.ts";
 const CATCH_UP = "server/recovery/catch-up.ts";
 const RECOVER = "server/replica/recover.ts";
 const ROLLBACK = "server/process/rollback.ts";
 const EXECUTION = "server/replica/execution.ts";
 const SEGMENTS = "server/recovery/segments.ts";
-const RESTART = "server/consensus/restart.ts";
-const SYNCHRONIZATION = "server/consensus/synchronization.ts";
+const RESTART = "server/consensus/state/restart.ts";
+const SYNCHRONIZATION = "server/consensus/leader-change/synchronization.ts";
 
 export const RESTART_BUGS: readonly Mutation[] = [
   {

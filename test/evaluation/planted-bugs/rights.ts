@@ -4,7 +4,7 @@ import type { Mutation } from "./mutation.ts";
 const ADMINISTRATION = "server/service/administration.ts";
 const EXECUTOR = "server/service/executor.ts";
 const GRANTS = "server/service/grants.ts";
-const KEY_RANGES = "protocol/key-ranges.ts";
+const KEY_RANGES = "protocol/store/key-ranges.ts";
 
 export const RIGHTS_BUGS: readonly Mutation[] = [
   {

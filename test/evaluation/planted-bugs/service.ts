@@ -5,7 +5,7 @@ const CLIENT_TABLE = "server/service/client-table.ts";
 const DRIVER = "server/replica/driver.ts";
 const INTAKE_ORDER = "server/requests/intake-stage/order.ts";
 const KV_STORE = "server/service/store/kv-store.ts";
-const VERDICT = "client/verdict.ts";
+const VERDICT = "client/requests/verdict.ts";
 
 /** Where the store says that a key is written, so that the service forgets its answer; and the same for other writes alone. */
 const WRITTEN = "    this.#written(key);\n    if (value === null) {";

@@ -7,7 +7,7 @@ export const SHARE_BUGS: readonly Mutation[] = [
     rule: "8: the work of ordered commands causes debts",
     changes: [
       {
-        file: "server/consensus/debts.ts",
+        file: "server/consensus/queue/debts.ts",
         find: "work && new Map(work)",
         replace: "work && new Map<Digest, number>()",
       },
@@ -31,7 +31,7 @@ export const SHARE_BUGS: readonly Mutation[] = [
     rule: "4.1: one client gets little more time than clients usually need",
     changes: [
       {
-        file: "server/consensus/batching.ts",
+        file: "server/consensus/ordering/batching.ts",
         find: "Math.min(this.#longestWaitUs, this.#waitForOneUs)",
         replace: "this.#longestWaitUs",
       },
@@ -58,14 +58,14 @@ export const SHARE_BUGS: readonly Mutation[] = [
     rule: "5: the time in which the leader may have lacked a request does not make it slow",
     changes: [
       {
-        file: "server/consensus/lateness.ts",
+        file: "server/consensus/queue/lateness.ts",
         find: "const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;",
         replace:
           "const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;\n  if (nowUs > 0) return arrivedUs;",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/slow-leader.test.ts"],
+    tests: ["test/unit/consensus/suspicion/slow-leader.test.ts"],
   },
   {
     name: "lone-reader-pauses",
@@ -84,9 +84,13 @@ export const SHARE_BUGS: readonly Mutation[] = [
     name: "leader-blamed-without-witnesses",
     rule: "5: at most T/8 counts from before enough members have a request",
     changes: [
-      { file: "server/consensus/ordering.ts", find: "const DOUBT_SHARE = 1 / 8;", replace: "const DOUBT_SHARE = 8;" },
+      {
+        file: "server/consensus/ordering/ordering.ts",
+        find: "const DOUBT_SHARE = 1 / 8;",
+        replace: "const DOUBT_SHARE = 8;",
+      },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/slow-leader.test.ts"],
+    tests: ["test/unit/consensus/suspicion/slow-leader.test.ts"],
   },
 ];

@@ -1,7 +1,7 @@
 /** Bugs between clients and replicas that simulated worlds must find by themselves, with no directed scenario. */
 import type { Mutation } from "./mutation.ts";
 
-const REQUESTS = "client/requests.ts";
+const REQUESTS = "client/requests/requests.ts";
 
 export const SIMULATED_CLIENT_BUGS: readonly Mutation[] = [
   {

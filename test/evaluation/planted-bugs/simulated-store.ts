@@ -7,7 +7,7 @@ function world(name: string, rule: string, change: Mutation["changes"][number]):
 
 export const SIMULATED_STORE_BUGS: readonly Mutation[] = [
   world("one-member-proves-a-change", "watches: a quorum proves each change", {
-    file: "client/watching/vouching.ts",
+    file: "client/watch/proof.ts",
     find: "vouched[this.#view.quorum - 1]",
     replace: "vouched[0]",
   }),

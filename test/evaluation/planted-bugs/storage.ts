@@ -1,11 +1,11 @@
 /** Planted bugs in what lies between the stores and LevelDB (docs/data-format.md; docs/protocol.md section 6). */
 import type { Mutation } from "./mutation.ts";
 
-const LEVEL_STORE = "storage/level-store.ts";
-const VERSIONS_TEST = ["test/unit/storage/older-versions.test.ts"];
-const SPLIT_TEST = ["test/unit/storage/split-store.test.ts"];
-const LARGE_TEST = ["test/unit/storage/large-values.test.ts"];
-const DAMAGE_TEST = ["test/unit/storage/damage.test.ts"];
+const LEVEL_STORE = "storage/leveldb/store.ts";
+const VERSIONS_TEST = ["test/unit/storage/leveldb/older-versions.test.ts"];
+const SPLIT_TEST = ["test/unit/storage/leveldb/split-store.test.ts"];
+const LARGE_TEST = ["test/unit/storage/leveldb/large-values.test.ts"];
+const DAMAGE_TEST = ["test/unit/storage/leveldb/damage.test.ts"];
 
 export const STORAGE_BUGS: readonly Mutation[] = [
   {
@@ -26,20 +26,20 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     rule: "6: several entries are read only while nothing is written",
     changes: [
       {
-        file: "storage/quiet-store.ts",
+        file: "storage/leveldb/quiet-store.ts",
         find: "const done = this.#last ? this.#last.then(work) : work();",
         replace: "const done = work();",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/storage/quiet-store.test.ts"],
+    tests: ["test/unit/storage/leveldb/quiet-store.test.ts"],
   },
   {
     name: "older-versions-left",
     rule: "6: an older version that an earlier release left on top is covered before anything is read",
     changes: [
       {
-        file: "storage/leveldb.ts",
+        file: "storage/directory/on-disk.ts",
         find: "if (misplaced && misplaced.length > 0) await opened.write(misplaced);",
         replace: "",
       },
@@ -87,7 +87,7 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     rule: "6: damage is found before LevelDB compacts it away",
     changes: [
       {
-        file: "storage/leveldb.ts",
+        file: "storage/directory/on-disk.ts",
         find: "    if (damage) throw damaged(place, damage);",
         replace: "    void damage;",
       },
@@ -100,7 +100,7 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     rule: "6: an error of the operating system costs no journal",
     changes: [
       {
-        file: "storage/level-errors.ts",
+        file: "storage/leveldb/errors.ts",
         find: 'if (code !== "LEVEL_IO_ERROR") return damaged(',
         replace: 'if (code !== "") return damaged(',
       },
@@ -111,14 +111,18 @@ export const STORAGE_BUGS: readonly Mutation[] = [
   {
     name: "pointer-before-the-value-is-synced",
     rule: "6: a large value is synced before LevelDB points to it",
-    changes: [{ file: "storage/value-files.ts", find: "        await handle.sync();", replace: "" }],
+    changes: [{ file: "storage/leveldb/value-files.ts", find: "        await handle.sync();", replace: "" }],
     suite: "world",
   },
   {
     name: "pointer-before-the-name-is-synced",
     rule: "6: the name of a value file is synced before LevelDB points to it",
     changes: [
-      { file: "storage/value-files.ts", find: "    await this.#system.syncDirectory(this.#path);", replace: "" },
+      {
+        file: "storage/leveldb/value-files.ts",
+        find: "    await this.#system.syncDirectory(this.#path);",
+        replace: "",
+      },
     ],
     suite: "unit",
     tests: SPLIT_TEST,
@@ -128,7 +132,7 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     rule: "6: a value file is deleted only after the write that freed it is synced",
     changes: [
       {
-        file: "storage/split-store.ts",
+        file: "storage/leveldb/split-store.ts",
         find: "    let next = 0;",
         replace:
           "    let next = 0;\n    for (const [name, value] of large) if (!value) this.#point(name, null);\n    if (appended.length === 0) this.#removeUnused();",
@@ -142,7 +146,7 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     rule: "6: value files need at most twice the space of their values",
     changes: [
       {
-        file: "storage/split-store.ts",
+        file: "storage/leveldb/split-store.ts",
         find: "    return surplus > 0 ? emptiest : null;",
         replace: "    return null;",
       },
@@ -153,14 +157,14 @@ export const STORAGE_BUGS: readonly Mutation[] = [
   {
     name: "journal-files-before-their-format",
     rule: "9.6: the journal has no value files before its format allows them",
-    changes: [{ file: "storage/journal.ts", find: "this.#format >= JOURNAL_FORMAT_FILES && ", replace: "" }],
+    changes: [{ file: "storage/journal/journal.ts", find: "this.#format >= JOURNAL_FORMAT_FILES && ", replace: "" }],
     suite: "unit",
     tests: LARGE_TEST,
   },
   {
     name: "state-files-before-their-format",
     rule: "9.6: the state has no value files and no CRCs before its format allows them",
-    changes: [{ file: "storage/state.ts", find: "this.#format >= STATE_FORMAT_FILES;", replace: "true;" }],
+    changes: [{ file: "storage/state/state.ts", find: "this.#format >= STATE_FORMAT_FILES;", replace: "true;" }],
     suite: "unit",
     tests: LARGE_TEST,
   },

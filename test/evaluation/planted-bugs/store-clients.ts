@@ -1,15 +1,15 @@
 /** Planted bugs in what the SDK builds on history and leases (docs/store.md, "Clients"). */
 import type { Mutation } from "./mutation.ts";
 
-const LEASES = "client/lease-group.ts";
-const LOCK = "client/lock.ts";
+const LEASES = "client/leases/lease-group.ts";
+const LOCK = "client/locking/lock.ts";
 const LOCKS = "client/locking/locks.ts";
 const TESTS = {
-  history: ["test/unit/client/history.test.ts"],
-  leases: ["test/unit/client/leases.test.ts"],
-  lock: ["test/unit/client/lock.test.ts"],
-  pings: ["test/unit/client/pings.test.ts"],
-  waiting: ["test/unit/client/watching/waiting.test.ts"],
+  history: ["test/unit/client/commands/history.test.ts"],
+  leases: ["test/unit/client/leases/leases.test.ts"],
+  lock: ["test/unit/client/locking/lock.test.ts"],
+  pings: ["test/unit/client/connections/pings.test.ts"],
+  waiting: ["test/unit/client/watch/waiting.test.ts"],
 } as const;
 
 export const STORE_CLIENT_BUGS: readonly Mutation[] = [
@@ -18,7 +18,7 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
     rule: "all pages of a range belong to the revision of the first one",
     changes: [
       {
-        file: "client/ranges.ts",
+        file: "client/commands/ranges.ts",
         find: "hasHistory ? (revision ?? page.revision) : undefined",
         replace: "options.revision",
       },
@@ -29,7 +29,7 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
   {
     name: "keys-of-several-revisions",
     rule: "getMany reads all keys at one revision",
-    changes: [{ file: "client/history.ts", find: "each.revision === newest ?", replace: "newest >= 0 ?" }],
+    changes: [{ file: "client/commands/history.ts", find: "each.revision === newest ?", replace: "newest >= 0 ?" }],
     suite: "unit",
     tests: TESTS.history,
   },
@@ -79,7 +79,7 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
     rule: "a cluster counts as replaced only if the other members are no quorum",
     changes: [
       {
-        file: "client/replicas.ts",
+        file: "client/connections/replicas.ts",
         find: "fault !== FOREIGN).length >= need",
         replace: "fault !== FOREIGN).length >= this.#view.n",
       },
@@ -92,7 +92,7 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
     rule: "only a quorum of refusals ends what waits",
     changes: [
       {
-        file: "client/replicas.ts",
+        file: "client/connections/replicas.ts",
         find: "filter(refuses).length >= quorum",
         replace: "filter(refuses).length >= this.#view.blocking",
       },
@@ -103,14 +103,14 @@ export const STORE_CLIENT_BUGS: readonly Mutation[] = [
   {
     name: "busy-replica-taken-for-dead",
     rule: "a silent connection is dead only if a second one gets an answer",
-    changes: [{ file: "client/heartbeat.ts", find: "this.#test?.answered ||", replace: "this.#test ||" }],
+    changes: [{ file: "client/connections/heartbeat.ts", find: "this.#test?.answered ||", replace: "this.#test ||" }],
     suite: "unit",
     tests: TESTS.pings,
   },
   {
     name: "notices-hide-a-dead-direction",
     rule: "notices count only while large frames are on their way to the gateway",
-    changes: [{ file: "client/heartbeat.ts", find: "> 0 || this.#uploads;", replace: ">= 0;" }],
+    changes: [{ file: "client/connections/heartbeat.ts", find: "> 0 || this.#uploads;", replace: ">= 0;" }],
     suite: "unit",
     tests: TESTS.pings,
   },

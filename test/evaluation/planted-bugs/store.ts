@@ -190,7 +190,7 @@ export const STORE_BUGS: readonly Mutation[] = [
     rule: "large values: below level 6, a command with one is no command",
     changes: [
       {
-        file: "protocol/large-values.ts",
+        file: "protocol/store/large-values.ts",
         find: "bytes.length > EARLIER_DECODED_BYTES_MAX",
         replace: "bytes.length > 2 * EARLIER_DECODED_BYTES_MAX",
       },

@@ -1,14 +1,14 @@
 /** Planted bugs in the synchronization phase (docs/protocol.md section 5). */
 import type { Mutation } from "./mutation.ts";
 
-const GATHERING = "server/consensus/gathering.ts";
-const PERMISSION = "server/consensus/permission.ts";
-const CERTIFICATE = "protocol/certificate.ts";
-const MESSAGES = "protocol/messages.ts";
-const ORDERING = "server/consensus/ordering.ts";
-const REGENCY = "server/consensus/regency.ts";
-const SELECTION = "server/consensus/selection.ts";
-const SYNCHRONIZATION = "server/consensus/synchronization.ts";
+const GATHERING = "server/consensus/leader-change/gathering.ts";
+const PERMISSION = "server/consensus/ordering/permission.ts";
+const CERTIFICATE = "protocol/ordering/certificate.ts";
+const MESSAGES = "protocol/ordering/messages.ts";
+const ORDERING = "server/consensus/ordering/ordering.ts";
+const REGENCY = "server/consensus/state/regency.ts";
+const SELECTION = "server/consensus/state/selection.ts";
+const SYNCHRONIZATION = "server/consensus/leader-change/synchronization.ts";
 
 export const SYNCHRONIZATION_BUGS: readonly Mutation[] = [
   {

@@ -1,8 +1,8 @@
 /** Planted bugs in agreed time (docs/protocol.md section 4, "Agreed time"). */
 import type { Mutation } from "./mutation.ts";
 
-const AGREED_TIME = "server/consensus/agreed-time.ts";
-const AGREED_TIME_TEST = "test/unit/consensus/agreed-time.test.ts";
+const AGREED_TIME = "server/consensus/ordering/agreed-time.ts";
+const AGREED_TIME_TEST = "test/unit/consensus/ordering/agreed-time.test.ts";
 
 function unit(name: string, rule: string, change: { readonly find: string; readonly replace: string }): Mutation {
   return { name, rule, changes: [{ file: AGREED_TIME, ...change }], suite: "unit", tests: [AGREED_TIME_TEST] };
@@ -18,7 +18,7 @@ export const TIME_BUGS: readonly Mutation[] = [
     rule: "4: the median of the clocks counts, whatever f members say",
     changes: [
       {
-        file: "server/consensus/clocks.ts",
+        file: "server/consensus/state/clocks.ts",
         find: "[Math.floor((differences.length - 1) / 2)]",
         replace: "[differences.length - 1]",
       },
@@ -31,33 +31,33 @@ export const TIME_BUGS: readonly Mutation[] = [
     rule: "3: the outcome of a write that a quorum refused can be asked for",
     changes: [
       {
-        file: "client/replies.ts",
+        file: "client/requests/replies.ts",
         find: 'if (entry.lane === "write") this.#giveUpAll(entry, errorOf);',
         replace: "if (entry.attempts < 0) this.#giveUpAll(entry, errorOf);",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/client/session-outcomes.test.ts"],
+    tests: ["test/unit/client/session/session-outcomes.test.ts"],
   },
   {
     name: "writes-of-an-open-session-sent-again",
     rule: "3: a write of an expired session is sent again only if W members have cleared it",
     changes: [
       {
-        file: "client/unexecuted.ts",
+        file: "client/requests/unexecuted.ts",
         find: "cleared.length >= weakQuorum",
         replace: "cleared.length >= 1",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/client/session-outcomes.test.ts"],
+    tests: ["test/unit/client/session/session-outcomes.test.ts"],
   },
   {
     name: "refused-session-number-kept",
     rule: "3: after a session that lies too far ahead, the next one follows the clock",
-    changes: [{ file: "client/session-numbers.ts", find: "    this.#last = 0;\n", replace: "" }],
+    changes: [{ file: "client/requests/session-numbers.ts", find: "    this.#last = 0;\n", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/client/session-numbers.test.ts"],
+    tests: ["test/unit/client/requests/session-numbers.test.ts"],
   },
   unit("clocks-set-back-stop-writes", "4: while agreed time is ahead of the clocks, it is allowed to go on", {
     find: "this.#limitMs = Math.max(wallMs + options.clockDriftMs, allowedMs);",

@@ -1,18 +1,18 @@
 /** Planted bugs in how leaders take turns (docs/protocol.md section 5, "Leaders in turn"). */
 import type { Mutation } from "./mutation.ts";
 
-const LEADER_WATCH = "server/consensus/leader-watch.ts";
-const BATCHING = "server/consensus/batching.ts";
+const LEADER_WATCH = "server/consensus/leader-change/leader-watch.ts";
+const BATCHING = "server/consensus/ordering/batching.ts";
 const CORE = "server/replica/core.ts";
-const FORWARDING = "server/consensus/forwarding.ts";
-const ORDERING = "server/consensus/ordering.ts";
-const LATENESS = "server/consensus/lateness.ts";
-const RECORD = "server/consensus/leader-record.ts";
-const SUSPICION = "server/consensus/suspicion.ts";
+const FORWARDING = "server/consensus/forwarding/forwarding.ts";
+const ORDERING = "server/consensus/ordering/ordering.ts";
+const LATENESS = "server/consensus/queue/lateness.ts";
+const RECORD = "server/consensus/suspicion/leader-record.ts";
+const SUSPICION = "server/consensus/suspicion/suspicion.ts";
 
-const RECORD_TEST = "test/unit/consensus/leader-record.test.ts";
-const SUSPICION_TEST = "test/unit/consensus/suspicion.test.ts";
-const TURNS_TEST = "test/unit/consensus/leaders-in-turn.test.ts";
+const RECORD_TEST = "test/unit/consensus/suspicion/leader-record.test.ts";
+const SUSPICION_TEST = "test/unit/consensus/suspicion/suspicion.test.ts";
+const TURNS_TEST = "test/unit/consensus/leader-change/leaders-in-turn.test.ts";
 
 function unit(
   file: string,
@@ -28,7 +28,7 @@ export const TURN_BUGS: readonly Mutation[] = [
     rule: "1: the leader is a function of the instance, the same for all; the next one takes over with the decision",
     changes: [
       {
-        file: "protocol/view.ts",
+        file: "protocol/ordering/view.ts",
         find: "const shift = view.rotation > 0 ? Math.floor(instance / view.rotation) : 0;",
         replace: "const shift = view.rotation > 0 ? Math.floor((instance - 1) / view.rotation) : 0;",
       },
@@ -58,20 +58,20 @@ export const TURN_BUGS: readonly Mutation[] = [
     rule: "5: a STATUS names a regency that is on disk",
     changes: [{ file: CORE, find: "regency: this.#regency.durable,", replace: "regency: this.#regency.number," }],
     suite: "unit",
-    tests: ["test/unit/consensus/recollection.test.ts"],
+    tests: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
   },
   {
     name: "lost-leader-waited-for",
     rule: "4: whoever lost its journal resigns when its turn as leader comes",
     changes: [
       {
-        file: "server/consensus/permission.ts",
+        file: "server/consensus/ordering/permission.ts",
         find: "return heard && running.instance >= until - 1 && this.#silent(running);",
         replace: "return false && until > 0 && heard;",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/recollection.test.ts"],
+    tests: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
   },
   {
     name: "next-leader-may-not-resign",
@@ -163,14 +163,14 @@ export const TURN_BUGS: readonly Mutation[] = [
     rule: "5: a client waits since it was served last",
     find: "const waitingUs = Math.max(this.dueUs(entry), queue.servedUs);",
     replace: "const waitingUs = this.dueUs(entry);",
-    test: "test/unit/consensus/request-queue.test.ts",
+    test: "test/unit/consensus/queue/request-queue.test.ts",
   }),
   unit(LATENESS, {
     name: "neglected-behind-its-own-requests",
     rule: "5: only the oldest request of a client is next",
     find: "if (queue?.oldest !== entry) continue;",
     replace: "if (!queue) continue;",
-    test: "test/unit/consensus/request-queue.test.ts",
+    test: "test/unit/consensus/queue/request-queue.test.ts",
   }),
   unit(RECORD, {
     name: "lateness-forgotten",

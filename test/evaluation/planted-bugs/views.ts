@@ -5,28 +5,28 @@ const DRIVER = "server/replica/driver.ts";
 const CORE = "server/replica/core.ts";
 const REPLICA_STAGE = "server/process/replica-stage.ts";
 const EXECUTION = "server/replica/execution.ts";
-const RECOLLECTION = "server/consensus/recollection.ts";
-const RESTART = "server/consensus/restart.ts";
-const NEXT_VIEW = "protocol/next-view.ts";
-const VIEW_CHAIN = "protocol/view-chain.ts";
-const CONNECTION = "client/connection.ts";
-const REPLIES = "client/replies.ts";
-const SENDER = "client/sender.ts";
-const CLIENT_SESSION = "server/network/client-session.ts";
-const PRESENTATION = "server/network/presentation.ts";
+const RECOLLECTION = "server/consensus/ordering/vote-recovery.ts";
+const RESTART = "server/consensus/state/restart.ts";
+const NEXT_VIEW = "protocol/membership/next-view.ts";
+const VIEW_CHAIN = "protocol/membership/view-chain.ts";
+const CONNECTION = "client/connections/connection.ts";
+const REPLIES = "client/requests/replies.ts";
+const SENDER = "client/requests/sender.ts";
+const CLIENT_SESSION = "server/network/gateway/client-session.ts";
+const PRESENTATION = "server/network/links/presentation.ts";
 
 const TESTS = {
-  nextView: ["test/unit/protocol/next-view.test.ts"],
-  chain: ["test/unit/protocol/view-chain.test.ts"],
-  crypto: ["test/unit/protocol/crypto.test.ts"],
-  signatures: ["test/unit/protocol/ed25519.test.ts"],
-  client: ["test/unit/client/views.test.ts"],
-  gateway: ["test/unit/network/gateway.test.ts"],
+  nextView: ["test/unit/protocol/membership/next-view.test.ts"],
+  chain: ["test/unit/protocol/membership/view-chain.test.ts"],
+  crypto: ["test/unit/protocol/crypto/crypto.test.ts"],
+  signatures: ["test/unit/protocol/crypto/ed25519.test.ts"],
+  client: ["test/unit/client/connections/views.test.ts"],
+  gateway: ["test/unit/network/gateway/gateway.test.ts"],
   world: ["test/unit/simulation/views.test.ts"],
-  start: ["test/unit/consensus/next-view-start.test.ts"],
-  recollection: ["test/unit/consensus/recollection.test.ts"],
+  start: ["test/unit/consensus/ordering/next-view-start.test.ts"],
+  recollection: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
   views: ["test/unit/membership/views.test.ts"],
-  presentation: ["test/unit/network/presentation.test.ts"],
+  presentation: ["test/unit/network/links/presentation.test.ts"],
 } as const;
 
 export const VIEW_BUGS: readonly Mutation[] = [
@@ -48,7 +48,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     rule: "2: a certificate that an earlier release accepted stays valid",
     changes: [
       {
-        file: "protocol/certificate.ts",
+        file: "protocol/ordering/certificate.ts",
         find: "statement, signature, relayed: true",
         replace: "statement, signature",
       },
@@ -87,7 +87,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     rule: "7: links are brought to where a member was, too",
     changes: [
       {
-        file: "server/network/tcp-links.ts",
+        file: "server/network/links/tcp-links.ts",
         find: "const places = [slot.member, ...chain.formerly(slot.member.id)];",
         replace: "const places = [slot.member];",
       },
@@ -113,7 +113,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     rule: "7: links are brought to whoever there should be a link to and is none",
     changes: [
       {
-        file: "server/network/tcp-links.ts",
+        file: "server/network/links/tcp-links.ts",
         find: "        this.#present(slot);\n        continue;",
         replace: "        continue;",
       },
@@ -243,7 +243,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     rule: "7: a READY is for one view alone",
     changes: [
       {
-        file: "protocol/reconfiguration.ts",
+        file: "protocol/membership/reconfiguration.ts",
         find: 'writeTag(new Writer(512), "quorate/ready/1", cluster).rawLatin1(claim.view);',
         replace: 'writeTag(new Writer(512), "quorate/ready/1", cluster);',
       },
@@ -296,7 +296,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     rule: "7: a RECONFIGURE fills a batch of its own",
     changes: [
       {
-        file: "protocol/batch.ts",
+        file: "protocol/ordering/batch.ts",
         find: 'if (count > 1 && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");',
         replace: "",
       },
@@ -381,7 +381,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
   {
     name: "write-taken-for-accept",
     rule: "7: a WRITE's signature is none on an ACCEPT",
-    changes: [{ file: "protocol/messages.ts", find: '"quorate/accept/1"', replace: '"quorate/write/1"' }],
+    changes: [{ file: "protocol/ordering/messages.ts", find: '"quorate/accept/1"', replace: '"quorate/write/1"' }],
     suite: "unit",
     tests: TESTS.chain,
   },
@@ -462,7 +462,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
   {
     name: "views-not-kept",
     rule: "7: what was followed is saved",
-    changes: [{ file: "client/view-follower.ts", find: "    this.#save();\n", replace: "" }],
+    changes: [{ file: "client/connections/view-follower.ts", find: "    this.#save();\n", replace: "" }],
     suite: "unit",
     tests: TESTS.client,
   },
@@ -497,7 +497,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     rule: "7: the batch that ends a view is decided on signed ACCEPTs",
     changes: [
       {
-        file: "server/consensus/voting.ts",
+        file: "server/consensus/ordering/voting.ts",
         find: "const endsView = running.candidates.get(digest)?.next !== null;",
         replace: "const endsView = false;",
       },
@@ -554,7 +554,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
       { file: RECOLLECTION, find: "Math.max(this.#context.firstInstance - 1, own", replace: "Math.max(0, own" },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/recollection.test.ts"],
+    tests: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
   },
   {
     name: "state-lost-begins-fresh",
@@ -607,7 +607,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
   {
     name: "view-of-one-bounds-forgotten-votes",
     rule: "4: no view bounds the votes that a replica has forgotten without an answer of another member",
-    changes: [{ file: "protocol/view.ts", find: "Math.max(f, 1) : 1),", replace: "f : 1)," }],
+    changes: [{ file: "protocol/ordering/view.ts", find: "Math.max(f, 1) : 1),", replace: "f : 1)," }],
     suite: "unit",
     tests: TESTS.world,
   },

@@ -1,13 +1,13 @@
 /** Planted bugs in quorums, votes and what is on disk before them (docs/protocol.md sections 1 and 4.2 to 4.5). */
 import type { Mutation } from "./mutation.ts";
 
-const PERMISSION = "server/consensus/permission.ts";
-const VIEW = "protocol/view.ts";
-const VOTES = "server/consensus/votes.ts";
-const VOTING = "server/consensus/voting.ts";
-const ORDERING = "server/consensus/ordering.ts";
-const CHAIN = "server/consensus/chain.ts";
-const PROPOSAL = "server/consensus/proposal.ts";
+const PERMISSION = "server/consensus/ordering/permission.ts";
+const VIEW = "protocol/ordering/view.ts";
+const VOTES = "server/consensus/state/votes.ts";
+const VOTING = "server/consensus/ordering/voting.ts";
+const ORDERING = "server/consensus/ordering/ordering.ts";
+const CHAIN = "server/consensus/ordering/chain.ts";
+const PROPOSAL = "server/consensus/ordering/proposal.ts";
 
 export const VOTING_BUGS: readonly Mutation[] = [
   {
@@ -21,7 +21,7 @@ export const VOTING_BUGS: readonly Mutation[] = [
     rule: "4.2: a replica votes for the requests in the batch, not for others with the same sequences",
     changes: [{ file: PROPOSAL, find: " && sameBytes(pending.bytes, bytes)", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/consensus/proposal.test.ts"],
+    tests: ["test/unit/consensus/ordering/proposal.test.ts"],
   },
   {
     name: "quorum-one-less",

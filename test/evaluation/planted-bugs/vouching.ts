@@ -1,17 +1,17 @@
 /** Planted bugs in what replicas do about requests that not all of them can check (docs/protocol.md section 4, "Who vouches"). */
 import type { Mutation } from "./mutation.ts";
 
-const LEADER_WATCH = "server/consensus/leader-watch.ts";
-const VOUCHING = "server/consensus/vouching.ts";
-const CARE = "server/consensus/care.ts";
-const UNSEEN = "server/consensus/unseen.ts";
-const QUEUE = "server/consensus/request-queue.ts";
-const OVERDUE = "server/consensus/overdue-requests.ts";
-const SUSPICION = "server/consensus/suspicion.ts";
-const VOCABULARY = "server/network/vocabulary.ts";
-const ODD_TESTS = ["test/unit/consensus/odd-clients.test.ts"];
-const QUEUE_TESTS = ["test/unit/consensus/request-queue.test.ts"];
-const LINK_TESTS = ["test/unit/network/vocabulary.test.ts"];
+const LEADER_WATCH = "server/consensus/leader-change/leader-watch.ts";
+const VOUCHING = "server/consensus/forwarding/vouching.ts";
+const CARE = "server/consensus/forwarding/caution.ts";
+const UNSEEN = "server/consensus/queue/unseen.ts";
+const QUEUE = "server/consensus/queue/request-queue.ts";
+const OVERDUE = "server/consensus/queue/overdue-requests.ts";
+const SUSPICION = "server/consensus/suspicion/suspicion.ts";
+const VOCABULARY = "server/network/links/vocabulary.ts";
+const ODD_TESTS = ["test/unit/consensus/forwarding/odd-clients.test.ts"];
+const QUEUE_TESTS = ["test/unit/consensus/queue/request-queue.test.ts"];
+const LINK_TESTS = ["test/unit/network/links/vocabulary.test.ts"];
 
 export const VOUCHING_BUGS: readonly Mutation[] = [
   {
@@ -83,7 +83,7 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     rule: "4: a replica is careful, too, when W others named clients in their STOPs",
     changes: [
       {
-        file: "server/consensus/synchronization.ts",
+        file: "server/consensus/leader-change/synchronization.ts",
         find: "if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#care.deceived();",
         replace: "",
       },
@@ -96,7 +96,7 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     rule: "4: an unseen request gives way to another of the same sequence that W others have",
     changes: [
       {
-        file: "server/consensus/forwarding.ts",
+        file: "server/consensus/forwarding/forwarding.ts",
         find: 'if (state !== "unseen" || request.digest === digest) return false;',
         replace: "if (state) return false;",
       },
@@ -127,7 +127,9 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
   {
     name: "unseen-requests-hide-others",
     rule: "5: what too few others have hides no request that is late, and blames nobody",
-    changes: [{ file: "server/consensus/lateness.ts", find: 'if (entry.state === "unseen") continue;', replace: "" }],
+    changes: [
+      { file: "server/consensus/queue/lateness.ts", find: 'if (entry.state === "unseen") continue;', replace: "" },
+    ],
     suite: "unit",
     tests: QUEUE_TESTS,
   },
@@ -169,13 +171,13 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     rule: "5: a request without a signature is refused, whoever vouches for it",
     changes: [
       {
-        file: "server/consensus/ordering.ts",
+        file: "server/consensus/ordering/ordering.ts",
         find: "    ballot.proposal = proposal;\n",
         replace: "    ballot.proposal = proposal;\n    this.#port.examined(proposal);\n",
       },
     ],
     suite: "unit",
-    tests: ["test/unit/consensus/leaders-in-turn.test.ts"],
+    tests: ["test/unit/consensus/leader-change/leaders-in-turn.test.ts"],
   },
   {
     name: "held-for-long",
@@ -202,7 +204,7 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     rule: "4.1: a request that is larger than a batch should be travels alone",
     changes: [
       {
-        file: "server/consensus/batch-filling.ts",
+        file: "server/consensus/queue/batch-filling.ts",
         find: "if (first && (taken.length >= requestsMax",
         replace: "if ((taken.length >= requestsMax",
       },

@@ -1,12 +1,12 @@
 /** Planted bugs in what clients believe about watches (docs/store.md, "Watches"). */
 import type { Mutation } from "./mutation.ts";
 
-const VOUCHING = "client/watching/vouching.ts";
-const SHARED_STREAM = "client/watching/shared-stream.ts";
+const VOUCHING = "client/watch/proof.ts";
+const SHARED_STREAM = "client/watch/shared-stream.ts";
 const TESTS = {
-  vouching: ["test/unit/client/watching/vouching.test.ts"],
-  watch: ["test/unit/client/watching/watch.test.ts"],
-  sharing: ["test/unit/client/watching/sharing.test.ts"],
+  vouching: ["test/unit/client/watch/proof.test.ts"],
+  watch: ["test/unit/client/watch/watch.test.ts"],
+  sharing: ["test/unit/client/watch/sharing.test.ts"],
 } as const;
 
 export const CLIENT_WATCH_BUGS: readonly Mutation[] = [
@@ -43,7 +43,7 @@ export const CLIENT_WATCH_BUGS: readonly Mutation[] = [
   {
     name: "one-replica-ends-a-watch",
     rule: "a watch is over when the other members are no quorum",
-    changes: [{ file: "client/watching/ending.ts", find: "count >= needed", replace: "count >= 1" }],
+    changes: [{ file: "client/watch/ending.ts", find: "count >= needed", replace: "count >= 1" }],
     suite: "unit",
     tests: TESTS.watch,
   },
@@ -52,7 +52,7 @@ export const CLIENT_WATCH_BUGS: readonly Mutation[] = [
     rule: "another replica sends when the sender does not send what others know",
     changes: [
       {
-        file: "client/watching/stream.ts",
+        file: "client/watch/stream.ts",
         find: "const LATE_MS = 200;",
         replace: "const LATE_MS = 900_000_000;",
       },
@@ -65,7 +65,7 @@ export const CLIENT_WATCH_BUGS: readonly Mutation[] = [
     rule: "if too few replicas still serve a watch, all are asked again from the last delivered change",
     changes: [
       {
-        file: "client/watching/stream.ts",
+        file: "client/watch/stream.ts",
         find: "if (this.#lacksQuorum(this.#vouching)) {",
         replace: "if (this.#over) {",
       },

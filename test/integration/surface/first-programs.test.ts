@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connectService, Kv, utf8 } from "../../../client/index.ts";
-import { decodeResult, encodeCommand } from "../../../protocol/commands.ts";
-import { LEVEL_NEWEST } from "../../../protocol/levels.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import { decodeResult, encodeCommand } from "../../../protocol/store/commands.ts";
 import {
   bytesOf,
   type Digest,

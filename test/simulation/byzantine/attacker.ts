@@ -2,8 +2,8 @@
  * A Byzantine replica: correct code behind a router that lies. Which lies, and how often, is drawn once, so that one seed
  * has a liar with a character: most know few tricks and use them often.
  */
-import type { Message } from "../../../protocol/messages.ts";
-import type { FaultModel, ReplicaId } from "../../../protocol/view.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { FaultModel, ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Answer, Attacker, Outgoing } from "../contract.ts";
 import type { Random } from "../random.ts";
 import { falseChanges } from "./false-changes.ts";

@@ -2,7 +2,7 @@
  * What a Byzantine replica tells to those who watch: it leaves changes out, makes some up, alters values and tells two keys in the wrong order.
  * Its state stays right. Everything else about its answers is authentic, because correct code makes them from this history.
  */
-import { utf8 } from "../../../protocol/bytes.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { StoredChange, StoreHistory, Version } from "../../../server/service/store/contract.ts";
 import { type Random, seeded } from "../random.ts";
 

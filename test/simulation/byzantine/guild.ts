@@ -2,11 +2,12 @@
  * What the Byzantine replicas of one run know together: whatever reached any of them or left it, and each other's signers.
  * They forge nothing but their own word; yet together they may hold a write certificate that no correct replica has seen.
  */
-import { batchDigestOf, decodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
-import { rootStatement } from "../../../protocol/image.ts";
+import { batchDigestOf, decodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import { rootStatement } from "../../../protocol/ordering/image.ts";
 import {
   type Certificate,
   type Message,
@@ -16,8 +17,8 @@ import {
   statusStatement,
   stopDataStatement,
   writeStatement,
-} from "../../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../../protocol/view.ts";
+} from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 import type { Random } from "../random.ts";
 
 export type Sign = (data: Uint8Array) => Uint8Array;

@@ -3,9 +3,9 @@
  * end of their range, byte strings and digests lose or flip a bit, lists lose, repeat or swap an element, what may be null
  * becomes null. Every result can still be encoded: it is a lie, not garbage.
  */
-import { type Digest, latin1 } from "../../../protocol/bytes.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { decodeMessage, encodeMessage, type Message } from "../../../protocol/messages.ts";
+import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { decodeMessage, encodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
 import type { Random } from "../random.ts";
 
 type Field = number | string | Uint8Array | null | readonly Field[] | { readonly [name: string]: Field };

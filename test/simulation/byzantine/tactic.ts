@@ -1,6 +1,6 @@
 /** One way to lie: what it makes of a message on its way out, what it learns, and what it sends unasked. */
-import type { Message } from "../../../protocol/messages.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Answer, Outgoing } from "../contract.ts";
 import type { Random } from "../random.ts";
 import type { Guild } from "./guild.ts";

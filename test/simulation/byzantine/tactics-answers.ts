@@ -1,5 +1,8 @@
 /** Lies of a replica to its clients. It has the keys of the connection and of its own replies, so these lies are authentic. */
-import { bytesOf, type Digest, EMPTY, utf8 } from "../../../protocol/bytes.ts";
+import { bytesOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
+import { COLLECTOR_ASKED, collectorHintIn, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
 import {
   type CollectedReply,
   decodeGatewayFrame,
@@ -8,10 +11,7 @@ import {
   REPLY_BODIES,
   REPLY_STATUSES,
   type Reply,
-} from "../../../protocol/client-frames.ts";
-import { COLLECTOR_ASKED, collectorHintIn, encodeCollectorHint } from "../../../protocol/collector-hint.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { Writer } from "../../../protocol/layout.ts";
+} from "../../../protocol/gateway/client-frames.ts";
 import type { Answer } from "../contract.ts";
 import { flipped } from "./mutate.ts";
 import type { Liar, Tactic } from "./tactic.ts";

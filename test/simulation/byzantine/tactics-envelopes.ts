@@ -1,6 +1,6 @@
 /** Lies in what replicas pass on for clients, and what no digest of a batch covers: envelopes, and the MACs of replies. */
-import { latin1 } from "../../../protocol/bytes.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import {
   AUTHENTICATOR_BYTES,
   COLLECTOR,
@@ -8,7 +8,7 @@ import {
   type Envelope,
   EVERYBODY,
   encodeEnvelope,
-} from "../../../protocol/request.ts";
+} from "../../../protocol/ordering/request.ts";
 import type { Random } from "../random.ts";
 import { flipped } from "./mutate.ts";
 import type { Liar, Tactic } from "./tactic.ts";

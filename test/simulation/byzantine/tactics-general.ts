@@ -3,7 +3,7 @@
  * heights and history.
  */
 
-import type { Message, MessageType } from "../../../protocol/messages.ts";
+import type { Message, MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Outgoing } from "../contract.ts";
 import { mutated } from "./mutate.ts";
 import { type Liar, sendTo, someOf, type Tactic } from "./tactic.ts";

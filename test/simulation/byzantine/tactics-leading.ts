@@ -2,9 +2,10 @@
  * Leaders that order everything valid, and nothing well (docs/protocol.md section 5, "Leaders in turn"): late by just less than
  * would be noticed at once, or without the requests of one client.
  */
-import { type Batch, decodeBatch, encodeBatch } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { type Batch, decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { KnownBatch } from "./guild.ts";
 import type { Liar, Tactic } from "./tactic.ts";
 import { twoFaced } from "./tactics-voting.ts";

@@ -2,10 +2,10 @@
  * Lies about the change of leaders: STOPDATAs that hide, reveal or borrow certificates, SYNCs of any STOPDATAs that add up,
  * STOPs for regencies near and far. Every STOPDATA is signed with a key of the guild: it has its signer.
  */
-import { encodeBatch } from "../../../protocol/batch.ts";
-import type { Certificate, Message, StopData } from "../../../protocol/messages.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
-import { selected, synchronizerOf } from "../../../server/consensus/selection.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
+import type { Certificate, Message, StopData } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { selected, synchronizerOf } from "../../../server/consensus/state/selection.ts";
 import type { Outgoing } from "../contract.ts";
 import type { KnownBatch } from "./guild.ts";
 import { type Liar, sendTo, someOf, type Tactic } from "./tactic.ts";

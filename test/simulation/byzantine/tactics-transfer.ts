@@ -3,8 +3,8 @@
  * signature, whole images that differ in one entry and are consistent in themselves, chunks that are not what their manifest
  * says, no answer at all, and log that begins at another history.
  */
-import { utf8 } from "../../../protocol/bytes.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import {
   ChunkBuilder,
   decodeChunk,
@@ -12,9 +12,9 @@ import {
   type ImageHeader,
   imageHeader,
   rootOf,
-} from "../../../protocol/image.ts";
-import type { Message, MessageOf } from "../../../protocol/messages.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+} from "../../../protocol/ordering/image.ts";
+import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Outgoing } from "../contract.ts";
 import { type Liar, sendTo, type Tactic } from "./tactic.ts";
 

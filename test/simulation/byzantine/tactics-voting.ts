@@ -2,9 +2,9 @@
  * Lies about batches and votes: two batches for one place, a vote for whoever wants one, votes long after their time,
  * signatures that belong to somebody else, requests that no client made.
  */
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
-import type { Message } from "../../../protocol/messages.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Outgoing } from "../contract.ts";
 import type { KnownBatch } from "./guild.ts";
 import { type Liar, sendTo, someOf, type Tactic } from "./tactic.ts";

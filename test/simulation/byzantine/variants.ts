@@ -1,10 +1,10 @@
 /** Another batch for the same place: what a liar shows instead of what correct code proposed. */
 
-import { type Batch, batchDigestOf, decodeBatch, encodeBatch } from "../../../protocol/batch.ts";
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
-import { encodeRequest, type Request } from "../../../protocol/request.ts";
+import { type Batch, batchDigestOf, decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
+import { encodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import type { KnownBatch } from "./guild.ts";
 import type { Liar } from "./tactic.ts";
 

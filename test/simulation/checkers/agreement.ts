@@ -3,11 +3,12 @@
  * section 4), also across restarts. Where the start of the history is known, each digest is computed anew from the batch,
  * so that equal digests mean equal batches and an unbroken chain.
  */
-import { batchDigestOf, encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import { type Digest, hex } from "../../../protocol/bytes.ts";
+
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import type { Request } from "../../../protocol/request.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import { batchDigestOf, encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import type { RunObserver } from "./events.ts";
 

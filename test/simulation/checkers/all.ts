@@ -2,10 +2,10 @@
  * Every checker behind one observer. Rules about single events come before those that replay the log, so that what is
  * reported is the first thing that went wrong.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
-import type { Message } from "../../../protocol/messages.ts";
-import type { Request } from "../../../protocol/request.ts";
-import type { ReplicaId, View } from "../../../protocol/view.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 import { AgreementChecker } from "./agreement.ts";
 import { CallsOnceChecker } from "./calls-once.ts";
 import { DurabilityChecker } from "./durability.ts";

@@ -3,8 +3,8 @@
  * `exactly-once.ts` cannot see this: a write that the SDK sends again in a new session is another request. Calls with the same command of
  * the same client cannot be told apart in the log, so they are counted.
  */
-import { hex, latin1 } from "../../../protocol/bytes.ts";
-import { decodeStoreResult } from "../../../protocol/store-commands.ts";
+import { hex, latin1 } from "../../../protocol/base/bytes.ts";
+import { decodeStoreResult } from "../../../protocol/store/store-commands.ts";
 import { Violation } from "../contract.ts";
 import type { Called, RunObserver } from "./events.ts";
 import type { ExecutedChange, ExecutedCommand, ReplayListener } from "./replay.ts";

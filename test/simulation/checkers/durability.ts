@@ -4,8 +4,8 @@
  * A replica that comes back holds, in journal or state, at least what it had executed: execution waits for the journal. One
  * that lost its disk holds nothing until it has fetched or executed it again.
  */
-import { type Digest, hex, sameBytes } from "../../../protocol/bytes.ts";
-import type { ReplicaId, View } from "../../../protocol/view.ts";
+import { type Digest, hex, sameBytes } from "../../../protocol/base/bytes.ts";
+import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import type { Acknowledged, RunObserver } from "./events.ts";
 import { type ExecutedCommand, mutationOf, type ReplayedRequest, type ReplayListener } from "./replay.ts";

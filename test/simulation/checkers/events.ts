@@ -2,8 +2,8 @@
  * What checkers are told beyond `SimulationObserver`: what clients experienced, when replicas came back, and how virtual
  * time passes. Every method is optional; a checker listens to what its rule needs.
  */
-import type { Digest } from "../../../protocol/bytes.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { SimulationObserver } from "../contract.ts";
 
 /** A correct client's caller gave this command to the SDK, encoded as on the wire. */

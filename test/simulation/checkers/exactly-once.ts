@@ -9,11 +9,11 @@
  *
  * The rules look at the service, not at the client table: a table that forgets is caught by what it lets through.
  */
-import { type Digest, hex } from "../../../protocol/bytes.ts";
-import { decodeResolution, decodeResult, decodeResults, type Resolution } from "../../../protocol/commands.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
-import { decodeResolve, type Request } from "../../../protocol/request.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { decodeResolve, type Request } from "../../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { decodeResolution, decodeResult, decodeResults, type Resolution } from "../../../protocol/store/commands.ts";
 import { Violation } from "../contract.ts";
 import { requestKey } from "../request-key.ts";
 import type { RunObserver } from "./events.ts";

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { HistoryError } from "./linearizability.ts";
 
 const revision = z.int().nonnegative();
-/** `ifRevision` as in protocol/commands.ts: null for no condition, 0 for "must be absent". */
+/** `ifRevision` as in protocol/store/commands.ts: null for no condition, 0 for "must be absent". */
 const condition = revision.nullable();
 const detail = { version: revision.optional(), createRevision: revision.optional() };
 
@@ -18,7 +18,7 @@ const operationSchema = z.discriminatedUnion("type", [
 ]);
 export type KvOperation = z.infer<typeof operationSchema>;
 
-/** What the store answered; the results of protocol/commands.ts, as far as the caller saw them. */
+/** What the store answered; the results of protocol/store/commands.ts, as far as the caller saw them. */
 const answerSchema = z.discriminatedUnion("type", [
   z.strictObject({ type: z.literal("written"), modRevision: revision, ...detail }),
   z.strictObject({ type: z.literal("found"), value: z.string(), modRevision: revision, ...detail }),

@@ -2,11 +2,11 @@
  * Equal images: whatever correct replicas say of the state after one instance, in ROOT and OFFER, is the same
  * (docs/protocol.md section 6), whether they executed it, rebuilt it or fetched it.
  */
-import { type Digest, hex } from "../../../protocol/bytes.ts";
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { rootOf } from "../../../protocol/image.ts";
-import type { Message } from "../../../protocol/messages.ts";
-import type { ReplicaId, View } from "../../../protocol/view.ts";
+import { rootOf } from "../../../protocol/ordering/image.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import type { RunObserver } from "./events.ts";
 

@@ -1,5 +1,5 @@
 /**
- * The key-value store as a sequential specification, key by key (protocol/commands.ts, server/service/kv-service.ts): values,
+ * The key-value store as a sequential specification, key by key (protocol/store/commands.ts, server/service/kv-service.ts): values,
  * conditions, and the revisions that its answers name. Revisions come from one counter of the whole store, so within a key
  * they only rise. What ties keys together (ranges, one revision used twice) is `multi-key.ts`'s business.
  *

@@ -2,9 +2,9 @@
  * Leases (docs/store.md, "Leases"), by a clock and a table of their own beside the log: a lease lives as long as it was granted or kept for, on a
  * clock that goes on by the elapsed time of each batch. Its keys exist as long, and no command is needed to delete them.
  */
-import { type Digest, hex, latin1 } from "../../../protocol/bytes.ts";
-import { HARDENING_LEVEL } from "../../../protocol/levels.ts";
-import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store-commands.ts";
+import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store/store-commands.ts";
 import { Violation } from "../contract.ts";
 import type { LeaseTimes } from "./lease-times.ts";
 import type { ExecutedChange, ExecutedCommand, ReplayedBatch, ReplayListener } from "./replay.ts";

@@ -1,5 +1,5 @@
 /** Bounded memory: what a correct replica holds stays within a limit per count, whatever its peers and clients send. */
-import type { ReplicaId } from "../../../protocol/view.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import type { RunObserver } from "./events.ts";
 

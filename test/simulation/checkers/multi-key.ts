@@ -12,13 +12,13 @@
  *
  * Trusts the log. `agreement.ts` says that correct replicas share it, `linearizability.ts` judges without it.
  */
-import { type Digest, hex, latin1, sameBytes } from "../../../protocol/bytes.ts";
+import { type Digest, hex, latin1, sameBytes } from "../../../protocol/base/bytes.ts";
 import {
   decodeStoreCommand,
   decodeStoreResult,
   type StoreCommand,
   type StoreResult,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import { Violation } from "../contract.ts";
 import type { Acknowledged, RunObserver, Watched } from "./events.ts";
 import {

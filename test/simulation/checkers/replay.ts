@@ -4,11 +4,11 @@
  * listen here. A spy between executor and service sees every command that really runs, whatever the client table says.
  */
 
-import { type Digest, EMPTY, latin1 } from "../../../protocol/bytes.ts";
+import { type Digest, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
+import { SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { SPEED_LEVEL } from "../../../protocol/levels.ts";
-import type { Request } from "../../../protocol/request.ts";
-import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store-commands.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { ClientTableLimits } from "../../../server/service/client-table.ts";
 import type { ExecutionContext, Service, ServiceState } from "../../../server/service/contract.ts";
 import { Executor, type Founding, type OrderedReply } from "../../../server/service/executor.ts";

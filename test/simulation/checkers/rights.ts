@@ -2,24 +2,25 @@
  * Rights: no command ran whose client had no right to its keys when it was ordered (docs/protocol.md section 2, "Rights"). Judged
  * by a model of its own: statements in the order of the log, keys by the start of their bytes.
  */
+
+import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import {
   type Administrators,
   administered,
   administratorsOf,
   decodeAdministrationResult,
   decodeSignedStatement,
-} from "../../../protocol/administration.ts";
-import { type Digest, hex, latin1 } from "../../../protocol/bytes.ts";
-import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
-import { decodeGrant, decodeRevocation } from "../../../protocol/grants.ts";
-import { clientIdOf, publicKeysFrom } from "../../../protocol/identity.ts";
+} from "../../../protocol/ordering/administration.ts";
+import { decodeGrant, decodeRevocation } from "../../../protocol/ordering/grants.ts";
 import {
   decodeStoreCommand,
   decodeStoreResult,
   type StoreCommand,
   type StoreResult,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import type { Founding } from "../../../server/service/executor.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedChange, ExecutedCommand, ReplayedRequest, ReplayListener } from "./replay.ts";

@@ -3,15 +3,15 @@
  * operations, all of them judged on the state before the transaction. Exactly what these operations write is changed, at one revision. A
  * transaction that is refused changes nothing.
  */
-import { latin1 } from "../../../protocol/bytes.ts";
-import { decoded, isRejection } from "../../../protocol/errors.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import {
   type Comparison,
   decodeStoreCommand,
   decodeStoreResult,
   type StoreCommandOf,
   type StoreResultOf,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import type { Version } from "../../../server/service/store/contract.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedChange, ExecutedCommand, ReplayListener } from "./replay.ts";

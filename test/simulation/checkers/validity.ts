@@ -1,7 +1,7 @@
 /** Validity: whatever is decided was issued by the client it names; nobody else can make a request up (docs/protocol.md section 2). */
-import { type Digest, hex } from "../../../protocol/bytes.ts";
-import type { Request } from "../../../protocol/request.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import type { RunObserver } from "./events.ts";
 

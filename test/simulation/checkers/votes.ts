@@ -9,12 +9,12 @@
  * digest and may differ, and so may the STOPDATAs that prove a SYNC. A lost disk changes nothing: whoever forgot what it
  * said is silent until that cannot matter. A STOPDATA that nobody took, and its sender has forgotten, cannot.
  */
-import { type Digest, hex } from "../../../protocol/bytes.ts";
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
+import { Malformed } from "../../../protocol/base/errors.ts";
+import { Reader } from "../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { Malformed } from "../../../protocol/errors.ts";
-import { Reader } from "../../../protocol/layout.ts";
-import type { Message, MessageOf } from "../../../protocol/messages.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import type { RunObserver } from "./events.ts";
 

@@ -1,6 +1,6 @@
 /** Calls as the SDK makes them, in the terms of `history.ts`: what touches one key becomes a record, all else is left out. */
-import { latin1 } from "../../../protocol/bytes.ts";
-import type { Command, Result } from "../../../protocol/commands.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import type { Command, Result } from "../../../protocol/store/commands.ts";
 import { Violation } from "../contract.ts";
 import type { HistoryRecord, KvAnswer, KvOperation } from "./history.ts";
 import { checkHistory } from "./kv-model.ts";

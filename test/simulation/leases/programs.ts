@@ -3,17 +3,17 @@
  * also after their end. Each also asks for ids that it has seen at the others, or guesses the next ones. Where clients are listed, the first
  * has all rights and the second only few. checkers/lease-owners.ts judges what they achieve.
  */
-import type { Kv } from "../../../client/kv.ts";
+import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
-import { SessionNumbers } from "../../../client/session-numbers.ts";
-import { fromHex, hex, utf8 } from "../../../protocol/bytes.ts";
-import { QuorateError } from "../../../protocol/errors.ts";
+import { SessionNumbers } from "../../../client/requests/session-numbers.ts";
+import { fromHex, hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
 import {
   decodeStoreResult,
   encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import { identityOf } from "../crypto.ts";
 import { grantIn } from "../registrar.ts";
 import type { World } from "../world.ts";

@@ -2,7 +2,7 @@
  * A liar that does everything right, except that it plays with time when it leads. Its own core makes the batches, so it also votes for
  * them, and nobody has another reason to suspect it.
  */
-import { UNSTATED_MS_MAX } from "../../../protocol/batch.ts";
+import { UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
 import type { Core } from "../../../server/replica/core.ts";
 import type { Attacker } from "../contract.ts";
 import type { Machine } from "../machine.ts";

@@ -1,6 +1,6 @@
 /** Carries out the `LeasePlan` of a world. */
-import { QuorateError } from "../../../protocol/errors.ts";
-import { LEVEL_NEWEST } from "../../../protocol/levels.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world.ts";
 import type { LeasePlan } from "./plan.ts";

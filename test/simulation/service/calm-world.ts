@@ -1,9 +1,10 @@
 /** A cluster as `kv init` makes it, on a network without faults, and programs that use it through the SDK. */
-import type { Kv } from "../../../client/kv.ts";
+
+import type { Transport } from "../../../client/base/ports.ts";
+import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
-import type { Transport } from "../../../client/ports.ts";
-import { SessionNumbers } from "../../../client/session-numbers.ts";
-import { LEVEL_NEWEST } from "../../../protocol/levels.ts";
+import { SessionNumbers } from "../../../client/requests/session-numbers.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
 import { Stall } from "../contract.ts";

@@ -2,7 +2,7 @@
  * Judges the service while a fault lasts (README, "What is promised"). Correct clients write as fast as they can, first in a healthy cluster
  * and then beside faulty members, an odd client, or both. They must keep their share of the writes, and a correct leader its place.
  */
-import { ROTATION_DEFAULT } from "../../../protocol/view.ts";
+import { ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
 import { CALM } from "../network.ts";
 import { seeded } from "../random.ts";

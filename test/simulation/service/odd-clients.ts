@@ -1,10 +1,10 @@
 /** Clients that may do what they do, and would take the cluster for themselves if nothing stopped them. */
-import type { Kv } from "../../../client/kv.ts";
-import { op } from "../../../client/operations.ts";
-import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
-import { decodeClientFrame } from "../../../protocol/client-frames.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { encodeStoreCommand } from "../../../protocol/store-commands.ts";
+import type { Kv } from "../../../client/kv/kv.ts";
+import { op } from "../../../client/kv/operations.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { decodeClientFrame } from "../../../protocol/gateway/client-frames.ts";
+import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import { altered } from "../altered-transport.ts";
 import { spoiled } from "../mallory.ts";
 import { provingTo } from "../strangers.ts";

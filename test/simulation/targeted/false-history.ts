@@ -2,10 +2,11 @@
  * A replica was cut off; when it is back only liars answer it, and they serve a history that nobody decided. It must learn none
  * of it (docs/protocol.md section 4.7).
  */
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
-import type { Certificate, HistoryProof, Message } from "../../../protocol/messages.ts";
-import type { ReplicaId } from "../../../protocol/view.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import type { Certificate, HistoryProof, Message } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { CLUSTER, GENESIS } from "../core-replica.ts";
 import { fastCrypto } from "../fast-crypto.ts";
 import { Stage } from "./stage.ts";

@@ -2,8 +2,8 @@
  * The first leader proposes, to everybody alike, what only a careless replica would vote for; it has the votes of all liars. It
  * is replaced, and every request of a client is executed all the same (docs/protocol.md section 4.2).
  */
-import { utf8 } from "../../../protocol/bytes.ts";
-import { decodeRequest, encodeRequest, type Request } from "../../../protocol/request.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { decodeRequest, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import type { KnownBatch } from "../byzantine/guild.ts";
 import { fastCrypto } from "../fast-crypto.ts";
 import { Stage } from "./stage.ts";

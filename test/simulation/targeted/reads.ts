@@ -4,10 +4,10 @@
  * (docs/protocol.md section 3, "Unordered requests").
  */
 
-import { Votes } from "../../../client/quorum.ts";
-import { judgeUnordered } from "../../../client/verdict.ts";
-import { type Digest, EMPTY } from "../../../protocol/bytes.ts";
-import type { Reply } from "../../../protocol/client-frames.ts";
+import { Votes } from "../../../client/requests/quorum.ts";
+import { judgeUnordered } from "../../../client/requests/verdict.ts";
+import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import type { Reply } from "../../../protocol/gateway/client-frames.ts";
 import { Violation } from "../contract.ts";
 import { coreView } from "../core-replica.ts";
 import { fastCrypto } from "../fast-crypto.ts";

@@ -2,9 +2,9 @@
  * Leaders order requests that were executed long ago, again and again, beside new ones: each takes effect once, also when its
  * client has acknowledged the reply since (docs/protocol.md section 3).
  */
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
-import { encodeCommand } from "../../../protocol/commands.ts";
-import { decodeRequest, encodeRequest, type Request } from "../../../protocol/request.ts";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import { decodeRequest, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";
+import { encodeCommand } from "../../../protocol/store/commands.ts";
 import { Executor } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import { Violation } from "../contract.ts";

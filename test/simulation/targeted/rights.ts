@@ -3,26 +3,27 @@
  * the client tries every key and range, in the log and beside it. Each command must be executed exactly if a naive model says so
  * (docs/protocol.md section 2, "Rights").
  */
+
+import { EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../../protocol/base/levels.ts";
+import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import {
   decodeAdministrationResult,
   encodeSignedStatement,
   type Statement,
   signStatement,
-} from "../../../protocol/administration.ts";
-import { EMPTY, latin1, utf8 } from "../../../protocol/bytes.ts";
-import { decodeResults } from "../../../protocol/commands.ts";
-import { encodeGrant, encodeRevocation } from "../../../protocol/grants.ts";
-import { clientIdOf, publicKeysBytes } from "../../../protocol/identity.ts";
-import { canonicalPrefixes } from "../../../protocol/key-ranges.ts";
-import { Writer } from "../../../protocol/layout.ts";
-import { FOUNDING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../../protocol/levels.ts";
-import { decodeRequest, encodeRequest, type Request } from "../../../protocol/request.ts";
+} from "../../../protocol/ordering/administration.ts";
+import { encodeGrant, encodeRevocation } from "../../../protocol/ordering/grants.ts";
+import { decodeRequest, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";
+import { decodeResults } from "../../../protocol/store/commands.ts";
+import { canonicalPrefixes } from "../../../protocol/store/key-ranges.ts";
 import {
   decodeStoreCommand,
   decodeStoreResult,
   encodeStoreCommand,
   type StoreCommand,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import { Executor } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import { Violation } from "../contract.ts";

@@ -2,11 +2,12 @@
  * A core cluster for targeted attacks: nothing moves but what the script moves, and Byzantine replicas are nothing but what
  * the script sends in their name. What correct replicas do is checked all along, as in every simulation.
  */
-import { encodeBatch } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
-import type { Message, MessageType } from "../../../protocol/messages.ts";
-import { decodeEnvelope, type Request } from "../../../protocol/request.ts";
-import type { Mode, ReplicaId } from "../../../protocol/view.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
+import type { Message, MessageType } from "../../../protocol/ordering/messages.ts";
+import { decodeEnvelope, type Request } from "../../../protocol/ordering/request.ts";
+import type { Mode, ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Guild, type KnownBatch } from "../byzantine/guild.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import type { RunObserver } from "../checkers/events.ts";

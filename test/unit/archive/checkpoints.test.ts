@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { hex, utf8 } from "../../../protocol/bytes.ts";
+import { hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { LOG_BYTES_MAX, ROOTS_KEPT } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { rootStatement } from "../../../protocol/image.ts";
-import { LOG_BYTES_MAX, ROOTS_KEPT } from "../../../protocol/limits.ts";
-import type { SignedRoot } from "../../../protocol/messages.ts";
+import { rootStatement } from "../../../protocol/ordering/image.ts";
+import type { SignedRoot } from "../../../protocol/ordering/messages.ts";
 import {
   decodeRoots,
   encodeRoots,
@@ -12,7 +12,7 @@ import {
   withRoot,
 } from "../../../server/archive/checkpoint-roots.ts";
 import { Checkpoints } from "../../../server/archive/checkpoints.ts";
-import type { StateSnapshot } from "../../../storage/contract.ts";
+import type { StateSnapshot } from "../../../storage/base/contract.ts";
 import { CLUSTER, FakeClock, identityOf, MemoryJournal, MemoryState, signerOf, viewOfSize } from "./fixture.ts";
 
 const PERIOD = 40;

@@ -1,12 +1,13 @@
 /** Fakes for what works in the background: a clock that runs when told to, and storage in memory. */
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
+
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
+import type { Position } from "../../../protocol/base/position.ts";
+import { identityFrom } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { QuorateError } from "../../../protocol/errors.ts";
-import { identityFrom } from "../../../protocol/identity.ts";
-import type { Position } from "../../../protocol/position.ts";
-import { type View, viewOf } from "../../../protocol/view.ts";
-import type { InstanceRecord, Journal, StateSnapshot, StateStore } from "../../../storage/contract.ts";
+import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import { type View, viewOf } from "../../../protocol/ordering/view.ts";
+import type { InstanceRecord, Journal, StateSnapshot, StateStore } from "../../../storage/base/contract.ts";
 
 export const CLUSTER = nodeCrypto.sha256(utf8("a cluster"));
 export const GENESIS = nodeCrypto.sha256(utf8("genesis"));

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { decodeManifest, rootOf } from "../../../protocol/image.ts";
+import { decodeManifest, rootOf } from "../../../protocol/ordering/image.ts";
 import { type Image, ImageBuilder } from "../../../server/archive/image-builder.ts";
-import type { StateSnapshot } from "../../../storage/contract.ts";
+import type { StateSnapshot } from "../../../storage/base/contract.ts";
 import { Bench, put, request } from "../service/fixtures.ts";
 import { type Entries, FakeClock, MemorySnapshot, someEntries, viewOfSize } from "./fixture.ts";
 

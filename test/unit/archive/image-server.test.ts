@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { decodeChunk, decodeManifest } from "../../../protocol/image.ts";
-import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/limits.ts";
-import type { Message } from "../../../protocol/messages.ts";
+import { decodeChunk, decodeManifest } from "../../../protocol/ordering/image.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
 import { HeldImage, HeldImages } from "../../../server/archive/checkpoint-images.ts";
 import { ImageBuilder } from "../../../server/archive/image-builder.ts";
 import { ImageServer } from "../../../server/archive/image-server.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { encodeBatch } from "../../../protocol/batch.ts";
-import type { Certificate, HistoryProof } from "../../../protocol/messages.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
+import type { Certificate, HistoryProof } from "../../../protocol/ordering/messages.ts";
 import { LogServer } from "../../../server/archive/log-server.ts";
 import { MemoryJournal } from "./fixture.ts";
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import { ROOTS_KEPT } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { rootStatement } from "../../../protocol/image.ts";
-import { ROOTS_KEPT } from "../../../protocol/limits.ts";
-import type { SignedRoot } from "../../../protocol/messages.ts";
+import { rootStatement } from "../../../protocol/ordering/image.ts";
+import type { SignedRoot } from "../../../protocol/ordering/messages.ts";
 import { Roots } from "../../../server/archive/roots.ts";
 import { CLUSTER, signerOf, viewOfSize } from "./fixture.ts";
 

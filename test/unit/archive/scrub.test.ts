@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { QuorateError } from "../../../protocol/errors.ts";
 import { Scrub, type ScrubPace, type ScrubPort } from "../../../server/archive/scrub.ts";
 import { SimulatedDisk } from "../../simulation/disk.ts";
 import { asAppend, at, FOUNDING, historyOf } from "../storage/history.ts";

@@ -1,9 +1,9 @@
 /** The checkers that replay the decided log by the production executor, and all checkers together. */
 import { describe, expect, test } from "vitest";
-import type { Digest } from "../../../protocol/bytes.ts";
-import { decodeResults } from "../../../protocol/commands.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { Request } from "../../../protocol/request.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import { decodeResults } from "../../../protocol/store/commands.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
 import { Checkers } from "../../simulation/checkers/all.ts";
 import { DurabilityChecker } from "../../simulation/checkers/durability.ts";

@@ -1,10 +1,11 @@
 /** A log as a cluster would decide it: chained digests, batches, and the events that checkers are told. */
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
-import { fromHex } from "../../../protocol/bytes.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { fromHex } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { Request } from "../../../protocol/request.ts";
-import { type View, viewOf } from "../../../protocol/view.ts";
+import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import { type View, viewOf } from "../../../protocol/ordering/view.ts";
 import { Stall, Violation } from "../../simulation/contract.ts";
 import { CLUSTER, GENESIS } from "../service/fixtures.ts";
 

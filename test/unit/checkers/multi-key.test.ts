@@ -1,8 +1,14 @@
 /** Ranges, bundles and everything else against the replayed log, and calls as records of a history. */
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
-import { type Command, decodeCommand, decodeResult, decodeResults, encodeResult } from "../../../protocol/commands.ts";
-import type { Request } from "../../../protocol/request.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import {
+  type Command,
+  decodeCommand,
+  decodeResult,
+  decodeResults,
+  encodeResult,
+} from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
 import { MultiKeyChecker } from "../../simulation/checkers/multi-key.ts";
 import { Replay, type ReplayOptions } from "../../simulation/checkers/replay.ts";

@@ -1,12 +1,12 @@
 /** What the checkers say of watches and leases that break a promise (docs/store.md). */
 import { describe, expect, test } from "vitest";
-import { bytesOf, utf8 } from "../../../protocol/bytes.ts";
+import { bytesOf, utf8 } from "../../../protocol/base/bytes.ts";
 import {
   encodeStoreCommand,
   encodeStoreResult,
   type StoreCommand,
   type StoreResult,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import type { Watched } from "../../simulation/checkers/events.ts";
 import { LeasesChecker } from "../../simulation/checkers/leases.ts";
 import type { ExecutedChange, ExecutedCommand } from "../../simulation/checkers/replay.ts";

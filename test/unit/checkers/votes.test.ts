@@ -1,9 +1,9 @@
 /** Votes of one replica, good and contradictory (docs/protocol.md sections 4 and 5). */
 import { describe, expect, test } from "vitest";
-import { encodeBatch } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { Certificate, Message } from "../../../protocol/messages.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
+import type { Certificate, Message } from "../../../protocol/ordering/messages.ts";
 import { VotesChecker } from "../../simulation/checkers/votes.ts";
 import { digestOf, ruleBroken } from "./fixture.ts";
 

@@ -2,12 +2,12 @@
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { CommanderError } from "commander";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { endingOf } from "../../../cli/exit.ts";
+import { readValue } from "../../../cli/input/value-input.ts";
 import { buildProgram } from "../../../cli/program.ts";
-import { readValue } from "../../../cli/value-input.ts";
-import { ASK_OUTCOME, UnknownOutcomeError } from "../../../client/errors.ts";
-import { utf8 } from "../../../protocol/bytes.ts";
-import { type ErrorCode, QuorateError } from "../../../protocol/errors.ts";
+import { endingOf } from "../../../cli/terminal/exit.ts";
+import { ASK_OUTCOME, UnknownOutcomeError } from "../../../client/base/errors.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { type ErrorCode, QuorateError } from "../../../protocol/base/errors.ts";
 import { kv, temporaryFolder, testIo } from "./streams.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable, Writable } from "node:stream";
-import type { Io, Network } from "../../../cli/io.ts";
 import { run } from "../../../cli/program.ts";
+import type { Io, Network } from "../../../cli/terminal/io.ts";
 
 class Collector extends Writable {
   readonly isTTY: boolean;

@@ -2,12 +2,24 @@
  * An in-memory cluster without consensus: one sequencer executes requests in the order they arrive, every fake replica
  * answers through the real frames, checks the real MACs, and can be made faulty. Time is the test's: `FakeClock`.
  */
-import type { Channel, ChannelEvents, Clock, Scheduled, Transport } from "../../../client/ports.ts";
-import { ADVICE } from "../../../client/verdict.ts";
-import { encodeAdministrationResult, reconfigures, upgradeIn } from "../../../protocol/administration.ts";
-import { encodeBatch } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
-import { EMPTY, hex, utf8 } from "../../../protocol/bytes.ts";
+import type { Channel, ChannelEvents, Clock, Scheduled, Transport } from "../../../client/base/ports.ts";
+import { ADVICE } from "../../../client/requests/verdict.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import { LARGE_RESULT_BYTES } from "../../../protocol/base/limits.ts";
+import type { MacKey } from "../../../protocol/crypto/contract.ts";
+import {
+  clientIdOf,
+  type Identity,
+  type Purpose,
+  publicKeysFrom,
+  sharedMacKey,
+} from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
+import { COLLECTOR_ASKED, type CollectorHint, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
 import {
   authStatement,
   CLOSE_CODES,
@@ -21,21 +33,16 @@ import {
   type ReplyBody,
   type ReplyFields,
   type ReplyStatus,
-} from "../../../protocol/client-frames.ts";
-import { type Cluster, type ClusterFile, clusterOf } from "../../../protocol/cluster.ts";
-import { COLLECTOR_ASKED, type CollectorHint, encodeCollectorHint } from "../../../protocol/collector-hint.ts";
-import type { MacKey } from "../../../protocol/crypto/contract.ts";
-import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { expiryReport } from "../../../protocol/expiry-report.ts";
-import { nonceAt } from "../../../protocol/hello-time.ts";
-import { clientIdOf, type Identity, type Purpose, publicKeysFrom, sharedMacKey } from "../../../protocol/identity.ts";
-import { Writer } from "../../../protocol/layout.ts";
-import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST } from "../../../protocol/levels.ts";
-import { LARGE_RESULT_BYTES } from "../../../protocol/limits.ts";
-import { type DecidedBatch, nextView, reconfigurationResult } from "../../../protocol/next-view.ts";
-import { BLIND_PING, encodePong, PING } from "../../../protocol/pings.ts";
-import type { Change } from "../../../protocol/reconfiguration.ts";
+} from "../../../protocol/gateway/client-frames.ts";
+import { expiryReport } from "../../../protocol/gateway/expiry-report.ts";
+import { nonceAt } from "../../../protocol/gateway/hello-time.ts";
+import { BLIND_PING, encodePong, PING } from "../../../protocol/gateway/pings.ts";
+import { type Cluster, type ClusterFile, clusterOf } from "../../../protocol/membership/cluster.ts";
+import { type DecidedBatch, nextView, reconfigurationResult } from "../../../protocol/membership/next-view.ts";
+import type { Change } from "../../../protocol/membership/reconfiguration.ts";
+import { encodeLink, type Link } from "../../../protocol/membership/view-chain.ts";
+import { encodeAdministrationResult, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import {
   COLLECTOR,
   decodeEnvelope,
@@ -45,9 +52,8 @@ import {
   macAt,
   type Request,
   requestStatement,
-} from "../../../protocol/request.ts";
-import { leaderOf, type Member, positionOf, type View } from "../../../protocol/view.ts";
-import { encodeLink, type Link } from "../../../protocol/view-chain.ts";
+} from "../../../protocol/ordering/request.ts";
+import { leaderOf, type Member, positionOf, type View } from "../../../protocol/ordering/view.ts";
 import type { ServiceFactory } from "../../../server/service/contract.ts";
 import { Executor, foundingOf } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";

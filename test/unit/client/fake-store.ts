@@ -2,11 +2,11 @@
  * The key-value service at level 2 for fake replicas: a small model of what docs/store.md says, as far as clients can see it. It knows
  * neither bounds nor rights. Leases end by the clock of the test.
  */
-import type { Clock } from "../../../client/ports.ts";
-import { bytesOf, latin1 } from "../../../protocol/bytes.ts";
-import { encodeResult, NO_COMMAND } from "../../../protocol/commands.ts";
-import { decoded, type ErrorCode, isRejection } from "../../../protocol/errors.ts";
-import { STORE_LEVEL } from "../../../protocol/levels.ts";
+import type { Clock } from "../../../client/base/ports.ts";
+import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
+import { decoded, type ErrorCode, isRejection } from "../../../protocol/base/errors.ts";
+import { STORE_LEVEL } from "../../../protocol/base/levels.ts";
+import { encodeResult, NO_COMMAND } from "../../../protocol/store/commands.ts";
 import {
   type Comparison,
   decodeStoreCommand,
@@ -17,7 +17,7 @@ import {
   type StoreEntry,
   type StoreResult,
   TARGETS,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Service } from "../../../server/service/contract.ts";
 import type { StoreWrite, Version } from "../../../server/service/store/contract.ts";
 import { ModelStore } from "../service/store/model-store.ts";

@@ -1,12 +1,12 @@
 /** Serves watches for fake replicas. Every replica tells the same. */
-import { bytesOf, EMPTY, latin1 } from "../../../protocol/bytes.ts";
-import { encodeResults } from "../../../protocol/commands.ts";
+import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
+import { encodeResults } from "../../../protocol/store/commands.ts";
 import {
   decodeStoreCommand,
   encodeStoreResult,
   type StoreCommandOf,
   type StoreResult,
-} from "../../../protocol/store-commands.ts";
+} from "../../../protocol/store/store-commands.ts";
 import type { StoreHistory } from "../../../server/service/store/contract.ts";
 import type { FakeCluster, Unordered } from "./fake-replicas.ts";
 

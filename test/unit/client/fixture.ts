@@ -1,9 +1,9 @@
 /** A connected client on fake replicas and fake time. */
-import { type Codec, utf8 } from "../../../client/codecs.ts";
-import type { Kv } from "../../../client/kv.ts";
+import { type Codec, utf8 } from "../../../client/base/codecs.ts";
+import type { Kv } from "../../../client/kv/kv.ts";
 import { type ConnectionOptions, open } from "../../../client/open.ts";
-import { SessionNumbers } from "../../../client/session-numbers.ts";
-import { newIdentity } from "../../../protocol/identity.ts";
+import { SessionNumbers } from "../../../client/requests/session-numbers.ts";
+import { newIdentity } from "../../../protocol/crypto/identity.ts";
 import type { Service } from "../../../server/service/contract.ts";
 import { crypto, FakeClock, FakeCluster } from "./fake-replicas.ts";
 import { FakeStore } from "./fake-store.ts";

@@ -16,7 +16,7 @@ import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
 import { writeCluster } from "../../../cli/local/write-cluster.ts";
-import { type ErrorCode, QuorateError } from "../../../protocol/errors.ts";
+import { type ErrorCode, QuorateError } from "../../../protocol/base/errors.ts";
 import { loadServerConfig, parseNodeFile, readClusterFile, readKeyFile } from "../../../server/config.ts";
 import { eraseKeys } from "../../../server/ports/erase-keys.ts";
 

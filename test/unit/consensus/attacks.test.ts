@@ -1,10 +1,10 @@
 /** What one lying member or client must not achieve: forced changes of leader, endless work, unbounded memory. */
 import { describe, expect, it } from "vitest";
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
-import type { Message } from "../../../protocol/messages.ts";
-import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../../protocol/request.ts";
-import { FutureMessages } from "../../../server/consensus/future-messages.ts";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";
+import { FutureMessages } from "../../../server/consensus/ordering/future-messages.ts";
 import { CLUSTER, CoreCluster, ENVELOPE, GENESIS, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../simulation/fast-crypto.ts";
 

@@ -1,12 +1,12 @@
 /** Crash mode (docs/protocol.md section 4, "Crash mode"): one test per rule. Agreement and "nobody votes twice" are checked at every step. */
 import { describe, expect, it } from "vitest";
-import type { Message, MessageOf } from "../../../protocol/messages.ts";
-import { CoreContext } from "../../../server/consensus/context.ts";
-import type { ConsensusOptions } from "../../../server/consensus/contract.ts";
-import { Recollection } from "../../../server/consensus/recollection.ts";
-import { acceptRecord } from "../../../server/consensus/records.ts";
-import { decidedInstance, startOf } from "../../../server/consensus/restart.ts";
-import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/selection.ts";
+import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
+import { Recollection } from "../../../server/consensus/ordering/vote-recovery.ts";
+import { CoreContext } from "../../../server/consensus/state/context.ts";
+import type { ConsensusOptions } from "../../../server/consensus/state/contract.ts";
+import { acceptRecord } from "../../../server/consensus/state/records.ts";
+import { decidedInstance, startOf } from "../../../server/consensus/state/restart.ts";
+import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/state/selection.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 import { coreView, GENESIS, signerOf } from "../../simulation/core-replica.ts";
 import { fastCrypto } from "../../simulation/fast-crypto.ts";

@@ -1,7 +1,7 @@
 /** A follower that gives its votes to some members only cannot make the others replace their leader (docs/protocol.md 4.4 and 4.7). */
 import { expect, it } from "vitest";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/levels.ts";
-import { MESSAGE_NUMBERS, type Message } from "../../../protocol/messages.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
+import { MESSAGE_NUMBERS, type Message } from "../../../protocol/ordering/messages.ts";
 import { CoreCluster } from "../../simulation/core-cluster.ts";
 
 const LIAR = 3;

@@ -3,7 +3,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { systemCause } from "../../../files/system-cause.ts";
 import { readKeyFile } from "../../../server/config.ts";
-import { listenError } from "../../../server/network/listening.ts";
+import { listenError } from "../../../server/network/base/listening.ts";
 import { kv, temporaryFolder } from "../cli/streams.ts";
 
 test("the server and kv name the cause", async () => {

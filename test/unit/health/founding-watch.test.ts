@@ -1,6 +1,6 @@
 /** A cluster whose data directories are missing says that it cannot begin (docs/protocol.md section 4, "Lost journal"). */
 import { expect, test } from "vitest";
-import { encodeMessage, type MessageOf } from "../../../protocol/messages.ts";
+import { encodeMessage, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import { FoundingWatch, type Look } from "../../../server/health/founding-watch.ts";
 import { GENESIS, viewOfSize } from "../archive/fixture.ts";
 

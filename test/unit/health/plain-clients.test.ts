@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Digest, hex, latin1 } from "../../../protocol/bytes.ts";
+import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { PlainClients } from "../../../server/health/plain-clients.ts";
 
 const DAY_MS = 86_400_000;

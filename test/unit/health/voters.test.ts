@@ -1,9 +1,9 @@
 /** Who counts as a voter for /readyz. */
 import { expect, test } from "vitest";
-import { decodeMessage, encodeMessage } from "../../../protocol/messages.ts";
+import { decodeMessage, encodeMessage } from "../../../protocol/ordering/messages.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Voters } from "../../../server/health/voters.ts";
-import type { Links } from "../../../server/network/contract.ts";
+import type { Links } from "../../../server/network/base/contract.ts";
 
 const GENESIS = 7;
 /** A member of an earlier release. */

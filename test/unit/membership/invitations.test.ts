@@ -1,9 +1,9 @@
 /** Who may be served before it is a member (docs/protocol.md section 7). */
 import { expect, test } from "vitest";
-import { encodeSignedStatement, signStatement } from "../../../protocol/administration.ts";
-import { newIdentity } from "../../../protocol/identity.ts";
-import { encodeInvitation } from "../../../protocol/reconfiguration.ts";
-import type { Member } from "../../../protocol/view.ts";
+import { newIdentity } from "../../../protocol/crypto/identity.ts";
+import { encodeInvitation } from "../../../protocol/membership/reconfiguration.ts";
+import { encodeSignedStatement, signStatement } from "../../../protocol/ordering/administration.ts";
+import type { Member } from "../../../protocol/ordering/view.ts";
 import { Invitations } from "../../../server/membership/invitations.ts";
 import { crypto, Reconfigured } from "../protocol/view-fixture.ts";
 

@@ -1,8 +1,8 @@
 /** Former members that may be back some day (docs/protocol.md section 7). */
 import { expect, test } from "vitest";
-import type { Change } from "../../../protocol/reconfiguration.ts";
-import type { View } from "../../../protocol/view.ts";
-import { ViewChain } from "../../../protocol/view-chain.ts";
+import type { Change } from "../../../protocol/membership/reconfiguration.ts";
+import { ViewChain } from "../../../protocol/membership/view-chain.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
 import { formerMembers } from "../../../server/membership/retirement.ts";
 import { crypto, Reconfigured } from "../protocol/view-fixture.ts";
 

@@ -1,7 +1,7 @@
 /** What strangers bring of the chain of views (docs/protocol.md section 7): proven before it is heard. */
 import { expect, test } from "vitest";
-import { type Identity, newIdentity } from "../../../protocol/identity.ts";
-import { encodeLink } from "../../../protocol/view-chain.ts";
+import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
+import { encodeLink } from "../../../protocol/membership/view-chain.ts";
 import { Views } from "../../../server/membership/views.ts";
 import { crypto, Reconfigured } from "../protocol/view-fixture.ts";
 

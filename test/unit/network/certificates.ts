@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { CertificateFiles } from "../../../server/network/certificate.ts";
+import type { CertificateFiles } from "../../../server/network/gateway/certificate.ts";
 
 export interface MadeCertificate extends CertificateFiles {
   readonly cert: string;

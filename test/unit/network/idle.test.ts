@@ -4,8 +4,8 @@ import type { Socket } from "node:net";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
-import { GATEWAY_LIMITS } from "../../../server/network/client-session.ts";
-import { openWsGateway } from "../../../server/network/gateway-ws.ts";
+import { GATEWAY_LIMITS } from "../../../server/network/gateway/client-session.ts";
+import { openWsGateway } from "../../../server/network/gateway/gateway-ws.ts";
 
 test("a silent client is pinged and then cut off, but not one that answers or sends a frame slowly", async () => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });

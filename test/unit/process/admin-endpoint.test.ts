@@ -1,9 +1,9 @@
 /** The admin port of a replica that moves (docs/operations.md, `kv view set-address`). */
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { expect, test } from "vitest";
-import type { AdminOptions } from "../../../server/network/admin.ts";
+import type { AdminOptions } from "../../../server/network/admin/admin.ts";
 import { AdminEndpoint } from "../../../server/process/admin-endpoint.ts";
-import { until } from "../network/tcp-harness.ts";
+import { until } from "../network/links/tcp-harness.ts";
 
 const host = "127.0.0.1";
 const routes = { livez: () => ({ ok: true, checks: [] }) } as unknown as AdminOptions["routes"];

@@ -1,6 +1,6 @@
 /** Which errors service managers may answer with another start (docs/operations.md, "Start and stop"). */
 import { expect, test } from "vitest";
-import { QuorateError } from "../../../protocol/errors.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
 import { exitCodeOf } from "../../../server/process/exit-code.ts";
 
 const systemError = (code: string): Error => Object.assign(new Error(code), { code });

@@ -1,16 +1,16 @@
 /** What a host does about its disk, one replica of four whose peers are silent (docs/protocol.md sections 6 and 8). */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { encodeSignedStatement, signStatement } from "../../../protocol/administration.ts";
-import type { Cluster } from "../../../protocol/cluster.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { QuorateError } from "../../../protocol/errors.ts";
-import { encodeInvitation } from "../../../protocol/reconfiguration.ts";
-import { type Member, viewOf } from "../../../protocol/view.ts";
-import type { Gateway, Links } from "../../../server/network/contract.ts";
+import type { Cluster } from "../../../protocol/membership/cluster.ts";
+import { encodeInvitation } from "../../../protocol/membership/reconfiguration.ts";
+import { encodeSignedStatement, signStatement } from "../../../protocol/ordering/administration.ts";
+import { type Member, viewOf } from "../../../protocol/ordering/view.ts";
+import type { Gateway, Links } from "../../../server/network/base/contract.ts";
 import { Host } from "../../../server/process/host.ts";
 import type { Driver } from "../../../server/replica/driver.ts";
 import { kvService } from "../../../server/service/kv-service.ts";
-import type { Storage } from "../../../storage/contract.ts";
+import type { Storage } from "../../../storage/base/contract.ts";
 import { SimulatedDisk } from "../../simulation/disk.ts";
 import { CLUSTER, FakeClock, GENESIS, identityOf, viewOfSize } from "../archive/fixture.ts";
 

@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { type Identity, keyFileText, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { type Identity, keyFileText, newIdentity } from "../../../protocol/identity.ts";
-import type { View } from "../../../protocol/view.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
 import type { DriverLogger } from "../../../server/ports/logger.ts";
 import { ReplicaKeys } from "../../../server/process/replica-keys.ts";
 import { viewOfSize } from "../archive/fixture.ts";

@@ -2,17 +2,30 @@
  * Clusters whose views change, on real cryptography: identities for ids, administrators, signed changes, READYs, and links
  * that the members of a view really signed.
  */
-import { encodeSignedStatement, type Statement, signStatement } from "../../../protocol/administration.ts";
-import { decodeBatch, encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import { type Digest, hex } from "../../../protocol/bytes.ts";
+
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
+import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
-import { type Identity, newIdentity } from "../../../protocol/identity.ts";
-import { acceptStatement } from "../../../protocol/messages.ts";
-import { changedView, type DecidedBatch } from "../../../protocol/next-view.ts";
-import { type Address, type Change, encodeReconfiguration, readyStatement } from "../../../protocol/reconfiguration.ts";
-import { encodeRequest } from "../../../protocol/request.ts";
-import { type Member, type Mode, memberOf, type ReplicaId, type View, viewOf } from "../../../protocol/view.ts";
-import type { Link } from "../../../protocol/view-chain.ts";
+import { changedView, type DecidedBatch } from "../../../protocol/membership/next-view.ts";
+import {
+  type Address,
+  type Change,
+  encodeReconfiguration,
+  readyStatement,
+} from "../../../protocol/membership/reconfiguration.ts";
+import type { Link } from "../../../protocol/membership/view-chain.ts";
+import { encodeSignedStatement, type Statement, signStatement } from "../../../protocol/ordering/administration.ts";
+import { decodeBatch, encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import { acceptStatement } from "../../../protocol/ordering/messages.ts";
+import { encodeRequest } from "../../../protocol/ordering/request.ts";
+import {
+  type Member,
+  type Mode,
+  memberOf,
+  type ReplicaId,
+  type View,
+  viewOf,
+} from "../../../protocol/ordering/view.ts";
 
 export { crypto };
 

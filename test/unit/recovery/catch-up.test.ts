@@ -1,8 +1,8 @@
 /** When the log is given up (docs/protocol.md section 6, "Large gap"); what it fetches is shown by cores and whole replicas. */
 import { describe, expect, it } from "vitest";
-import type { Digest } from "../../../protocol/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { Message } from "../../../protocol/messages.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
 import { CatchUp } from "../../../server/recovery/catch-up.ts";
 import { GapPace, type LogProgress } from "../../../server/recovery/log-progress.ts";
 import { CoreCluster } from "../../simulation/core-cluster.ts";

@@ -1,5 +1,5 @@
 /** A cluster of which one member fetches a state, and ways for the others to lie. */
-import type { Message } from "../../../protocol/messages.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
 import { History, viewOfSize } from "./history.ts";
 import { Peer, type PeerOptions } from "./peer.ts";
 import { Run, type RunOptions } from "./run.ts";

@@ -1,8 +1,8 @@
 /** State transfer and snapshots in crash mode (docs/protocol.md sections 4 and 6): a member's word is proof, a file's is not. */
 import { describe, expect, it } from "vitest";
 import { plansOf } from "../../../cli/snapshot/plan.ts";
-import type { MessageOf } from "../../../protocol/messages.ts";
-import { ViewChain } from "../../../protocol/view-chain.ts";
+import { ViewChain } from "../../../protocol/membership/view-chain.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { provenBatches } from "../../../server/snapshot/history-proof.ts";
 import { lying } from "./cluster.ts";
 import { crypto, History, signedRoot, viewOfSize } from "./history.ts";

@@ -1,6 +1,8 @@
 /** A decided history of a toy state, with everything members say about it: certificates, images, signed roots. */
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import { bytesOf, type Digest, latin1, utf8 } from "../../../protocol/bytes.ts";
+
+import { bytesOf, type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
+import { Reader } from "../../../protocol/base/layout.ts";
+import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
 import {
   ChunkBuilder,
   type ChunkSummary,
@@ -9,10 +11,14 @@ import {
   imageHeader,
   rootOf,
   rootStatement,
-} from "../../../protocol/image.ts";
-import { Reader } from "../../../protocol/layout.ts";
-import { type Certificate, type SignedRoot, statusStatement, writeStatement } from "../../../protocol/messages.ts";
-import { type Mode, type View, viewOf } from "../../../protocol/view.ts";
+} from "../../../protocol/ordering/image.ts";
+import {
+  type Certificate,
+  type SignedRoot,
+  statusStatement,
+  writeStatement,
+} from "../../../protocol/ordering/messages.ts";
+import { type Mode, type View, viewOf } from "../../../protocol/ordering/view.ts";
 import { fastCrypto, fastPublicKey } from "../../simulation/fast-crypto.ts";
 
 export const crypto = fastCrypto;

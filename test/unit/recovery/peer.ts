@@ -1,5 +1,5 @@
 /** A member that serves a history as a correct replica does, unless a test has it lie. */
-import type { Message, MessageOf } from "../../../protocol/messages.ts";
+import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { crypto, type History, type Image, signedRoot, signedStatus } from "./history.ts";
 
 export interface PeerOptions {

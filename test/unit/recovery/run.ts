@@ -1,8 +1,8 @@
 /** Drives a pure `StateTransfer` against peers, in virtual time, with a staging area that is a map. */
-import type { Digest } from "../../../protocol/bytes.ts";
-import { decodeChunk } from "../../../protocol/image.ts";
-import { levelUnknown } from "../../../protocol/levels.ts";
-import type { Message, MessageOf } from "../../../protocol/messages.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { levelUnknown } from "../../../protocol/base/levels.ts";
+import { decodeChunk } from "../../../protocol/ordering/image.ts";
+import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { StateTransfer } from "../../../server/recovery/state-transfer.ts";
 import type { TransferEffect, TransferInput } from "../../../server/recovery/transfer-contract.ts";
 import { apply, crypto, type Entries, type History, imageOf } from "./history.ts";

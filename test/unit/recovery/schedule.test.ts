@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { COMMON_ROOT_PERIODS } from "../../../protocol/limits.ts";
+import { COMMON_ROOT_PERIODS } from "../../../protocol/base/limits.ts";
 import { checkpointDue, commonRootDue, leastPeriod } from "../../../server/recovery/schedule.ts";
 
 const due = (instance: number, n: number, period: number): number[] =>

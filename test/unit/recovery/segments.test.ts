@@ -1,6 +1,6 @@
 /** Segments prove themselves, and the buffer of proven ones (docs/protocol.md section 6). */
 import { describe, expect, it } from "vitest";
-import type { HistoryProof } from "../../../protocol/messages.ts";
+import type { HistoryProof } from "../../../protocol/ordering/messages.ts";
 import { ProvenLog } from "../../../server/recovery/proven-log.ts";
 import { prefix, provenCount, type Segment, segmentOf } from "../../../server/recovery/segments.ts";
 import { crypto, History, viewOfSize } from "./history.ts";

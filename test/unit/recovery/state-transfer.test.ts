@@ -1,7 +1,7 @@
 /** Collaborative state transfer against honest, lying, slow and missing members (docs/protocol.md section 6). */
 import { describe, expect, it } from "vitest";
-import { CHUNK_BYTES_MIN } from "../../../protocol/limits.ts";
-import type { Certificate } from "../../../protocol/messages.ts";
+import { CHUNK_BYTES_MIN } from "../../../protocol/base/limits.ts";
+import type { Certificate } from "../../../protocol/ordering/messages.ts";
 import { Offers } from "../../../server/recovery/offers.ts";
 import type { TransferPort } from "../../../server/recovery/transfer-contract.ts";
 import { cluster, flipped, lying } from "./cluster.ts";

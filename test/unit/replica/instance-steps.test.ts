@@ -1,8 +1,8 @@
 /** The record of one instance in /status: which instances are kept, what their times mean, and that no message can make it grow. */
 import { beforeEach, expect, test } from "vitest";
-import { latin1 } from "../../../protocol/bytes.ts";
-import type { Message } from "../../../protocol/messages.ts";
-import type { Decision } from "../../../server/consensus/contract.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { Decision } from "../../../server/consensus/state/contract.ts";
 import { StepRecorder } from "../../../server/replica/instance-steps.ts";
 
 const [RIGHT, WRONG] = [latin1(new Uint8Array(32).fill(1)), latin1(new Uint8Array(32).fill(2))];

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { recover } from "../../../server/replica/recover.ts";
 import { kvService } from "../../../server/service/kv-service.ts";
-import type { StateStore } from "../../../storage/contract.ts";
+import type { StateStore } from "../../../storage/base/contract.ts";
 import { SimulatedDisk } from "../../simulation/disk.ts";
 import { cluster } from "../requests/intake-requests.ts";
 import { ALICE, request } from "../service/fixtures.ts";

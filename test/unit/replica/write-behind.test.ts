@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { WriteBehind } from "../../../server/replica/write-behind.ts";
-import type { StateSnapshot } from "../../../storage/contract.ts";
+import type { StateSnapshot } from "../../../storage/base/contract.ts";
 import { MemoryState, settle } from "../archive/fixture.ts";
 import { Bench, put, request } from "../service/fixtures.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { clientIdOf, publicKeysFrom } from "../../../protocol/identity.ts";
 import { ClientKeyring } from "../../../server/requests/client-keyring.ts";
 
 test("the keys of a client stay while it is connected, however many others come", () => {

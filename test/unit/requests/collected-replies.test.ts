@@ -3,14 +3,14 @@
  * of four replicas meet at one client.
  */
 import { beforeEach, describe, expect, test } from "vitest";
-import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
-import { type CollectedReply, decodeGatewayFrame, type Reply } from "../../../protocol/client-frames.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { CACHED_REPLY_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { isExpiryReport } from "../../../protocol/expiry-report.ts";
-import { CACHED_REPLY_BYTES_MAX } from "../../../protocol/limits.ts";
-import { COLLECTOR, decodeRequest, EVERYBODY, type Request } from "../../../protocol/request.ts";
-import { RequestQueue } from "../../../server/consensus/request-queue.ts";
+import { type CollectedReply, decodeGatewayFrame, type Reply } from "../../../protocol/gateway/client-frames.ts";
+import { isExpiryReport } from "../../../protocol/gateway/expiry-report.ts";
+import { COLLECTOR, decodeRequest, EVERYBODY, type Request } from "../../../protocol/ordering/request.ts";
+import { RequestQueue } from "../../../server/consensus/queue/request-queue.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import { Replies } from "../../../server/requests/replies.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import type { Digest } from "../../../protocol/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import {
   BUSY_MAX,
   BUSY_PER_CLIENT_MAX,
   BUSY_WINDOW_US,
   WAITING_BYTES_MAX,
   WAITING_PER_CLIENT_MAX,
-} from "../../../protocol/limits.ts";
+} from "../../../protocol/base/limits.ts";
 import { BusyAllowance } from "../../../server/requests/busy-allowance.ts";
 import { FairTasks } from "../../../server/requests/fair-tasks.ts";
 

@@ -1,19 +1,19 @@
 /** What the intake does when there is no room, and with whom it shares its time (docs/protocol.md section 8). */
 import { describe, expect, it } from "vitest";
-import { Credentials } from "../../../client/credentials.ts";
-import { utf8 } from "../../../protocol/bytes.ts";
-import { decodeGatewayFrame, type Reply } from "../../../protocol/client-frames.ts";
-import type { Cluster } from "../../../protocol/cluster.ts";
-import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { newIdentity } from "../../../protocol/identity.ts";
+import { Credentials } from "../../../client/connections/credentials.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
 import {
   BUSY_PER_CLIENT_MAX,
   BUSY_WINDOW_US,
   VERIFYING_MAX,
   WAITING_PER_CLIENT_MAX,
-} from "../../../protocol/limits.ts";
+} from "../../../protocol/base/limits.ts";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { newIdentity } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { decodeGatewayFrame, type Reply } from "../../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../../protocol/membership/cluster.ts";
 import {
   decodeRequest,
   EVERYBODY,
@@ -22,9 +22,9 @@ import {
   macAt,
   type Request,
   type RequestKind,
-} from "../../../protocol/request.ts";
-import type { Source } from "../../../server/consensus/client-queue.ts";
-import type { ClientConnection } from "../../../server/network/contract.ts";
+} from "../../../protocol/ordering/request.ts";
+import type { Source } from "../../../server/consensus/queue/client-queue.ts";
+import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import { Intake } from "../../../server/requests/intake.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";

@@ -1,20 +1,20 @@
 /** Requests of every kind for stages of the intake, and connections that keep what happened to them. */
-import { Credentials } from "../../../client/credentials.ts";
-import { type Digest, utf8 } from "../../../protocol/bytes.ts";
-import type { Cluster } from "../../../protocol/cluster.ts";
+import { Credentials } from "../../../client/connections/credentials.ts";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
+import { type Identity, identityFrom } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { type Identity, identityFrom } from "../../../protocol/identity.ts";
+import type { Cluster } from "../../../protocol/membership/cluster.ts";
 import {
   EVERYBODY,
   encodeEnvelope,
   encodeRequest,
   type RequestFields,
   requestStatement,
-} from "../../../protocol/request.ts";
-import type { ClientConnection } from "../../../server/network/contract.ts";
+} from "../../../protocol/ordering/request.ts";
+import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import type { KnownClients } from "../../../server/requests/authenticity.ts";
 import { CLUSTER, viewOfSize } from "../archive/fixture.ts";
-import { neutralSignature } from "../protocol/signature-vectors.ts";
+import { neutralSignature } from "../protocol/crypto/signature-vectors.ts";
 
 export const SELF = 2;
 export const cluster: Cluster = {

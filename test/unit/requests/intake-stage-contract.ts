@@ -3,12 +3,12 @@
  * each connection, within the same bounds, wherever it works.
  */
 import { afterEach, describe, expect, test } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { INTAKE_BYTES_PER_CLIENT_MAX, REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { INTAKE_BYTES_PER_CLIENT_MAX, REQUEST_BYTES_MAX } from "../../../protocol/limits.ts";
-import { decodeRequest } from "../../../protocol/request.ts";
-import type { ClientConnection } from "../../../server/network/contract.ts";
+import { decodeRequest } from "../../../protocol/ordering/request.ts";
+import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import type { IntakeStage, OpenIntakeStage, Outcome } from "../../../server/requests/intake-stage/contract.ts";

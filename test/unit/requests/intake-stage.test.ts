@@ -1,8 +1,12 @@
 /** Both stages of the intake against one suite, and what only threads can do: die. */
 import { expect, test } from "vitest";
-import type { Digest } from "../../../protocol/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import {
+  INTAKE_REQUESTS_PER_CLIENT_MAX,
+  VERIFYING_MAX,
+  WAITING_PER_CLIENT_MAX,
+} from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { INTAKE_REQUESTS_PER_CLIENT_MAX, VERIFYING_MAX, WAITING_PER_CLIENT_MAX } from "../../../protocol/limits.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { workerStage } from "../../../server/requests/intake-stage/worker-stage.ts";

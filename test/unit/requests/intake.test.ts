@@ -1,13 +1,13 @@
 /** What the intake makes of what its stage says (docs/protocol.md sections 2, 3 and 8), with a stage that says what it is told. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { type Digest, EMPTY } from "../../../protocol/bytes.ts";
-import { decodeGatewayFrame } from "../../../protocol/client-frames.ts";
-import type { Cluster } from "../../../protocol/cluster.ts";
+import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import { WAITING_PER_CLIENT_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { isRejection } from "../../../protocol/errors.ts";
-import { WAITING_PER_CLIENT_MAX } from "../../../protocol/limits.ts";
-import { decodeEnvelope, decodeRequest, LOCAL_READ } from "../../../protocol/request.ts";
-import type { ClientConnection } from "../../../server/network/contract.ts";
+import { decodeGatewayFrame } from "../../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../../protocol/membership/cluster.ts";
+import { decodeEnvelope, decodeRequest, LOCAL_READ } from "../../../protocol/ordering/request.ts";
+import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import { Intake } from "../../../server/requests/intake.ts";

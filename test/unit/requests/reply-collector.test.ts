@@ -1,8 +1,8 @@
 /** The leader's part in answering clients for a quorum (docs/protocol.md section 3, "One answer for all"). */
 import { beforeEach, describe, expect, test } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { decodeRequest } from "../../../protocol/request.ts";
+import { decodeRequest } from "../../../protocol/ordering/request.ts";
 import { macsByPlace, ReplyCollector } from "../../../server/requests/reply-collector.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { viewOfSize } from "../archive/fixture.ts";

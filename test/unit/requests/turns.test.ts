@@ -1,13 +1,13 @@
 /** Whose request a worker gets next, and in which order what it says leaves (docs/protocol.md section 8). */
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
-import { reject } from "../../../protocol/errors.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { reject } from "../../../protocol/base/errors.ts";
 import {
   INTAKE_BYTES_MAX,
   INTAKE_BYTES_PER_CLIENT_MAX,
   INTAKE_REQUESTS_MAX,
   INTAKE_REQUESTS_PER_CLIENT_MAX,
-} from "../../../protocol/limits.ts";
+} from "../../../protocol/base/limits.ts";
 import {
   type Answer,
   decodeAnswers,

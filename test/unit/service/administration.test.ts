@@ -1,17 +1,17 @@
 /** Statements of administrators at execution: signatures, replays, lateness (docs/protocol.md sections 2 and 7). */
 import { describe, expect, test } from "vitest";
+import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { STATEMENT_AHEAD_MS_MAX } from "../../../protocol/base/limits.ts";
+import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import {
   decodeAdministrationResult,
   encodeSignedStatement,
   type Statement,
   signStatement,
-} from "../../../protocol/administration.ts";
-import { EMPTY, hex, utf8 } from "../../../protocol/bytes.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { encodeListing } from "../../../protocol/grants.ts";
-import { type Identity, newIdentity } from "../../../protocol/identity.ts";
-import { STATEMENT_AHEAD_MS_MAX } from "../../../protocol/limits.ts";
-import type { Request } from "../../../protocol/request.ts";
+} from "../../../protocol/ordering/administration.ts";
+import { encodeListing } from "../../../protocol/ordering/grants.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
 import { ADMINISTRATION_KEY } from "../../../server/service/administration.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { Reconfigured } from "../protocol/view-fixture.ts";

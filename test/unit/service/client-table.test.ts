@@ -1,9 +1,14 @@
 /** docs/protocol.md section 3, "Clients, sessions, exactly once": a test per sentence, through the executor. */
 import { describe, expect, test } from "vitest";
-import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { Reader } from "../../../protocol/base/layout.ts";
+import {
+  CLIENT_IDLE_MS_MAX,
+  SESSION_AHEAD_MS_MAX,
+  SESSION_WINDOW,
+  SESSIONS_MAX,
+} from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { Reader } from "../../../protocol/layout.ts";
-import { CLIENT_IDLE_MS_MAX, SESSION_AHEAD_MS_MAX, SESSION_WINDOW, SESSIONS_MAX } from "../../../protocol/limits.ts";
 import {
   ALICE,
   Bench,

@@ -1,5 +1,5 @@
 /** A second, tiny service: proves that the Service contract does without the key-value store. */
-import { bytesOf, latin1 } from "../../../protocol/bytes.ts";
+import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import type { ExecutionContext, Service, ServiceState } from "../../../server/service/contract.ts";
 
 /** Counters by name: the command `+name` adds one, `?name` reads; anything else is answered with nothing. */

@@ -4,10 +4,10 @@
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
-import { type Command, encodeCommand } from "../../../protocol/commands.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { type Request, SESSION_END } from "../../../protocol/request.ts";
+import { type Request, SESSION_END } from "../../../protocol/ordering/request.ts";
+import { type Command, encodeCommand } from "../../../protocol/store/commands.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { searched } from "../../long.ts";
 import { ALICE, Bench, BOB, CAROL, dump, request, resolutionOf, resolve } from "./fixtures.ts";

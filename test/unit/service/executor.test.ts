@@ -1,10 +1,10 @@
 /** Execution of batches, groups of changes, unordered queries; and the Service contract with a second service. */
 import { describe, expect, test } from "vitest";
-import { EMPTY, latin1, textOf, utf8 } from "../../../protocol/bytes.ts";
-import { decodeResults } from "../../../protocol/commands.ts";
+import { EMPTY, latin1, textOf, utf8 } from "../../../protocol/base/bytes.ts";
+import { InvariantViolation, QuorateError } from "../../../protocol/base/errors.ts";
+import { EARLIER_LIMITS, FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { InvariantViolation, QuorateError } from "../../../protocol/errors.ts";
-import { EARLIER_LIMITS, FRAME_BYTES_MAX } from "../../../protocol/limits.ts";
+import { decodeResults } from "../../../protocol/store/commands.ts";
 import type { Service } from "../../../server/service/contract.ts";
 import { BATCH_RESULTS_BYTES_MAX } from "../../../server/service/executor.ts";
 import { CounterService } from "./counter-service.ts";

@@ -1,6 +1,10 @@
 /** Builders of requests, batches and executors for the tests of server/service. */
-import type { Batch } from "../../../protocol/batch.ts";
-import { type Digest, hex, utf8 } from "../../../protocol/bytes.ts";
+
+import { type Digest, hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import type { Batch } from "../../../protocol/ordering/batch.ts";
+import { decodeRequest, encodeRequest, encodeResolve, type Request } from "../../../protocol/ordering/request.ts";
+import { type View, viewOf } from "../../../protocol/ordering/view.ts";
 import {
   type Command,
   decodeResolution,
@@ -9,10 +13,7 @@ import {
   encodeCommand,
   type Resolution,
   type Result,
-} from "../../../protocol/commands.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { decodeRequest, encodeRequest, encodeResolve, type Request } from "../../../protocol/request.ts";
-import { type View, viewOf } from "../../../protocol/view.ts";
+} from "../../../protocol/store/commands.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
 import { Executor, type ExecutorOptions, type Founding, type OrderedReply } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";

@@ -1,8 +1,8 @@
 /** Clients that give way to others from level 1 on (docs/protocol.md section 3, "Clients that give way"). */
 import { describe, expect, test } from "vitest";
-import { type Digest, latin1, utf8 } from "../../../protocol/bytes.ts";
+import { type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { SESSION_END } from "../../../protocol/request.ts";
+import { SESSION_END } from "../../../protocol/ordering/request.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { ALICE, Bench, type BenchOptions, BOB, dump, request, resolutionOf, resolve } from "./fixtures.ts";
 

@@ -1,15 +1,15 @@
 /** Clients' rights at execution (docs/protocol.md section 2, "Rights"): who, which keys, until when, and how many. */
 import { describe, expect, test } from "vitest";
+import { type Digest, EMPTY, hex, latin1, textOf, utf8 } from "../../../protocol/base/bytes.ts";
+import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import {
   type AdministrationResult,
   decodeAdministrationResult,
   encodeSignedStatement,
   type StatementType,
   signStatement,
-} from "../../../protocol/administration.ts";
-import { type Digest, EMPTY, hex, latin1, textOf, utf8 } from "../../../protocol/bytes.ts";
-import { decodeResults } from "../../../protocol/commands.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+} from "../../../protocol/ordering/administration.ts";
 import {
   decodeListingPage,
   encodeClientLimit,
@@ -17,9 +17,9 @@ import {
   encodeListing,
   encodeRevocation,
   type Listing,
-} from "../../../protocol/grants.ts";
-import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/identity.ts";
-import { canonicalPrefixes, rangeOfKey } from "../../../protocol/key-ranges.ts";
+} from "../../../protocol/ordering/grants.ts";
+import { decodeResults } from "../../../protocol/store/commands.ts";
+import { canonicalPrefixes, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import type { AccessRules } from "../../../server/service/contract.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { type SnapshottedService, snapshotted } from "../../../server/service/snapshotted.ts";

@@ -1,8 +1,8 @@
 /** What a service hears of a batch as a whole, and services that keep their state in memory (docs/library.md). */
 import { describe, expect, test } from "vitest";
-import { textOf, utf8 } from "../../../protocol/bytes.ts";
-import { decodeResults } from "../../../protocol/commands.ts";
+import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { decodeResults } from "../../../protocol/store/commands.ts";
 import type { OrderedBatch, Service, ServiceState } from "../../../server/service/contract.ts";
 import { type SnapshottedService, snapshotted } from "../../../server/service/snapshotted.ts";
 import { ALICE, Bench, BOB, dump, request, resolve } from "./fixtures.ts";

@@ -1,15 +1,21 @@
 /** The key-value service: revisions, conditions, ranges, refusals. */
 import { describe, expect, test } from "vitest";
-import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
-import { type Command, decodeResult, encodeCommand, type Result, type ResultOf } from "../../../protocol/commands.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import {
   EARLIER_LIMITS,
   KEY_BYTES_MAX,
   RANGE_BYTES_MAX,
   RANGE_ENTRIES_MAX,
   REQUEST_BYTES_MAX,
-} from "../../../protocol/limits.ts";
+} from "../../../protocol/base/limits.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import {
+  type Command,
+  decodeResult,
+  encodeCommand,
+  type Result,
+  type ResultOf,
+} from "../../../protocol/store/commands.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 

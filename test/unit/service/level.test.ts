@@ -1,11 +1,11 @@
 /** The level in force (docs/protocol.md section 9). */
 import { describe, expect, test } from "vitest";
-import { decodeAdministrationResult } from "../../../protocol/administration.ts";
-import type { Batch } from "../../../protocol/batch.ts";
-import { EMPTY, utf8 } from "../../../protocol/bytes.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
+import { LEVEL_ENTRY } from "../../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { Writer } from "../../../protocol/layout.ts";
-import { LEVEL_ENTRY } from "../../../protocol/levels.ts";
+import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
+import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { Bench, type BenchOptions, only, request, type StoredMap } from "./fixtures.ts";
 import { batchOf, NOW, statement, upgrade, VIEW } from "./upgrade-fixture.ts";

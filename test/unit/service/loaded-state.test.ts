@@ -2,8 +2,8 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
-import { latin1, utf8 } from "../../../protocol/bytes.ts";
-import { Writer } from "../../../protocol/layout.ts";
+import { latin1, utf8 } from "../../../protocol/base/bytes.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
 import { Bench } from "./fixtures.ts";
 
 const KEYS = 100_000;

@@ -2,7 +2,9 @@
  * The rules of docs/protocol.md section 3 and the key-value service once more, as plainly as possible: objects and arrays,
  * no cleverness, nothing stored. Slow; obviously what the text says.
  */
-import { EMPTY, latin1, utf8 } from "../../../protocol/bytes.ts";
+import { EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
+import { decodeResolve, type Request } from "../../../protocol/ordering/request.ts";
 import {
   decodeCommand,
   encodeResolution,
@@ -10,9 +12,7 @@ import {
   encodeResults,
   type Resolution,
   type Result,
-} from "../../../protocol/commands.ts";
-import { Writer } from "../../../protocol/layout.ts";
-import { decodeResolve, type Request } from "../../../protocol/request.ts";
+} from "../../../protocol/store/commands.ts";
 import type { ClientTableLimits } from "../../../server/service/client-table.ts";
 
 export interface ModelAnswer {

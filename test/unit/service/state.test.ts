@@ -1,6 +1,6 @@
 /** The overlay in front of the stored state: current, in flight, cache, disk (docs/protocol.md section 6). */
 import { describe, expect, test } from "vitest";
-import { bytesOf, latin1 } from "../../../protocol/bytes.ts";
+import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { ReplicatedState } from "../../../server/service/state.ts";
 import { Arena, ValueCache } from "../../../server/service/value-cache.ts";
 

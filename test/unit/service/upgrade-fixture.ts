@@ -1,17 +1,17 @@
 /** UPGRADEs of one administrator, as requests and as batches. */
 import { expect } from "vitest";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { newIdentity } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import {
   encodeSignedStatement,
   encodeUpgrade,
   type Statement,
   type StatementType,
   signStatement,
-} from "../../../protocol/administration.ts";
-import { type Batch, decodeBatch, encodeBatch } from "../../../protocol/batch.ts";
-import { utf8 } from "../../../protocol/bytes.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { newIdentity } from "../../../protocol/identity.ts";
-import type { Request } from "../../../protocol/request.ts";
+} from "../../../protocol/ordering/administration.ts";
+import { type Batch, decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
 import { Bench, CLUSTER, request, viewWith } from "./fixtures.ts";
 
 export const NOW = 1_700_000_000_000;

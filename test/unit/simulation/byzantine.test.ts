@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { encodeBatch } from "../../../protocol/batch.ts";
-import { utf8 } from "../../../protocol/bytes.ts";
-import { certificateChecks } from "../../../protocol/certificate.ts";
-import { encodeCollectedReply, encodeLinks, encodeReply } from "../../../protocol/client-frames.ts";
-import { COLLECTOR_ASKED, encodeCollectorHint } from "../../../protocol/collector-hint.ts";
-import { encodeMessage, type Message, type StopData } from "../../../protocol/messages.ts";
-import { encodeEnvelope, encodeRequest } from "../../../protocol/request.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { COLLECTOR_ASKED, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
+import { encodeCollectedReply, encodeLinks, encodeReply } from "../../../protocol/gateway/client-frames.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
+import { certificateChecks } from "../../../protocol/ordering/certificate.ts";
+import { encodeMessage, type Message, type StopData } from "../../../protocol/ordering/messages.ts";
+import { encodeEnvelope, encodeRequest } from "../../../protocol/ordering/request.ts";
 import { attackerOf, TACTICS, type TacticName } from "../../simulation/byzantine/attacker.ts";
 import { Guild } from "../../simulation/byzantine/guild.ts";
 import { mutated } from "../../simulation/byzantine/mutate.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
-import { encodeCommand } from "../../../protocol/commands.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { encodeCommand } from "../../../protocol/store/commands.ts";
 import { CallsOnceChecker } from "../../simulation/checkers/calls-once.ts";
 import { CLIENT } from "../../simulation/core-replica.ts";
 

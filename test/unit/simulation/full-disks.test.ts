@@ -1,6 +1,6 @@
 /** More than f full disks (docs/protocol.md section 8): nothing is written, and everything can be read. */
 import { expect, test } from "vitest";
-import { decodeCommand } from "../../../protocol/commands.ts";
+import { decodeCommand } from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
 import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";

@@ -4,10 +4,10 @@
  * the request timeout.
  */
 import { describe, expect, it } from "vitest";
-import { decodeBatch, encodeBatch } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { MessageOf } from "../../../protocol/messages.ts";
+import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { Checkers } from "../../simulation/checkers/all.ts";
 import { assertLinearizable } from "../../simulation/checkers/wire-history.ts";
 import type { Attacker, Outgoing } from "../../simulation/contract.ts";

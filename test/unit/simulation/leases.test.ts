@@ -1,8 +1,8 @@
 /** Leases in whole clusters with the settings of a release, through the SDK (docs/store.md, "Leases"). */
 import { expect, test } from "vitest";
-import { fromHex, textOf } from "../../../protocol/bytes.ts";
-import { publicKeysBytes } from "../../../protocol/identity.ts";
-import { decodeStoreResult, encodeStoreCommand, type StoreCommand } from "../../../protocol/store-commands.ts";
+import { fromHex, textOf } from "../../../protocol/base/bytes.ts";
+import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
+import { decodeStoreResult, encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
 import { identityOf } from "../../simulation/crypto.ts";
 import { timeLiar } from "../../simulation/leases/time-lies.ts";
 import type { Machine } from "../../simulation/machine.ts";

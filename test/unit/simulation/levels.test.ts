@@ -1,9 +1,9 @@
 /** The level rises while clients write (docs/protocol.md section 9): whole replicas of two releases, on a virtual clock. */
 import { describe, expect, it } from "vitest";
-import { fromHex } from "../../../protocol/bytes.ts";
-import type { QuorateError } from "../../../protocol/errors.ts";
-import { decodeRequest } from "../../../protocol/request.ts";
-import { faultsTolerated, type Mode } from "../../../protocol/view.ts";
+import { fromHex } from "../../../protocol/base/bytes.ts";
+import type { QuorateError } from "../../../protocol/base/errors.ts";
+import { decodeRequest } from "../../../protocol/ordering/request.ts";
+import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
 import { foundingUpgradesText } from "../../../server/process/founding-upgrades.ts";
 import { Administrator, addressAt, administratorIn } from "../../simulation/administration.ts";
 import { AgreementChecker } from "../../simulation/checkers/agreement.ts";

@@ -1,9 +1,9 @@
 /** A removed member learns nothing new, and retires (docs/protocol.md section 7, "Removed members"). */
 import { describe, expect, it } from "vitest";
-import { isRejection } from "../../../protocol/errors.ts";
-import { decodeMessage, encodeMessage, type Message } from "../../../protocol/messages.ts";
-import type { Change } from "../../../protocol/reconfiguration.ts";
-import { VOCABULARY } from "../../../server/network/vocabulary.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import type { Change } from "../../../protocol/membership/reconfiguration.ts";
+import { decodeMessage, encodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
+import { VOCABULARY } from "../../../server/network/links/vocabulary.ts";
 import { Administrator, addressAt } from "../../simulation/administration.ts";
 import type { Machine } from "../../simulation/machine.ts";
 import { drawOddPlan } from "../../simulation/plan.ts";

@@ -5,7 +5,7 @@
 import { fork } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { LEVEL_NEWEST } from "../../../protocol/levels.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { LONG, SEARCH_MS_MAX, searched } from "../../long.ts";
 import { CALM } from "../../simulation/network.ts";
 import { drawOddPlan, drawPlan, RECURRING } from "../../simulation/plan.ts";

@@ -1,6 +1,6 @@
 /** Replicas with little left of their heaps (docs/protocol.md section 8, "Memory"): up to f of them hold nobody up, a quorum refuses. */
 import { expect, test } from "vitest";
-import { decodeCommand } from "../../../protocol/commands.ts";
+import { decodeCommand } from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
 import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";

@@ -1,12 +1,12 @@
 /** Views change while clients write (docs/protocol.md section 7): whole replicas, SDK included, on a virtual clock. */
 import { describe, expect, it } from "vitest";
-import { EMPTY } from "../../../protocol/bytes.ts";
-import { certificateChecks } from "../../../protocol/certificate.ts";
-import type { Identity } from "../../../protocol/identity.ts";
-import { encodeMessage, type Message, statusStatement, writeStatement } from "../../../protocol/messages.ts";
-import type { Change } from "../../../protocol/reconfiguration.ts";
-import { faultsTolerated, type Mode, memberOf, type ReplicaId, type View } from "../../../protocol/view.ts";
-import { encodeLink, type Link } from "../../../protocol/view-chain.ts";
+import { EMPTY } from "../../../protocol/base/bytes.ts";
+import type { Identity } from "../../../protocol/crypto/identity.ts";
+import type { Change } from "../../../protocol/membership/reconfiguration.ts";
+import { encodeLink, type Link } from "../../../protocol/membership/view-chain.ts";
+import { certificateChecks } from "../../../protocol/ordering/certificate.ts";
+import { encodeMessage, type Message, statusStatement, writeStatement } from "../../../protocol/ordering/messages.ts";
+import { faultsTolerated, type Mode, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
 import type { Driver } from "../../../server/replica/driver.ts";
 import { Administrator, addressAt, administratorIn } from "../../simulation/administration.ts";
 import { AgreementChecker } from "../../simulation/checkers/agreement.ts";

@@ -1,6 +1,6 @@
 /** Batches that the service wants (docs/protocol.md section 4), with whole replicas and no client that writes. */
 import { expect, test } from "vitest";
-import { faultsTolerated, type Mode } from "../../../protocol/view.ts";
+import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
 import { Administrator, addressAt } from "../../simulation/administration.ts";
 import { AgreementChecker } from "../../simulation/checkers/agreement.ts";
 import { StateRootsChecker } from "../../simulation/checkers/state-roots.ts";

@@ -3,11 +3,11 @@
  * while replicas lose power one after the other.
  */
 import { expect, test } from "vitest";
-import type { Kv } from "../../../client/kv.ts";
+import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
-import { latin1 } from "../../../protocol/bytes.ts";
-import type { QuorateError } from "../../../protocol/errors.ts";
-import { STORE_LEVEL } from "../../../protocol/levels.ts";
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import type { QuorateError } from "../../../protocol/base/errors.ts";
+import { STORE_LEVEL } from "../../../protocol/base/levels.ts";
 import { Administrator } from "../../simulation/administration.ts";
 import { identityOf } from "../../simulation/crypto.ts";
 import { WALL_START_MS } from "../../simulation/machine.ts";

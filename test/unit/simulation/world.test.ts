@@ -1,8 +1,8 @@
 /** The seams of a world: attackers speak for their replicas, twins share one identity, extra endpoints reach the gateways. */
 import { describe, expect, it } from "vitest";
-import type { ReplicaId } from "../../../protocol/view.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { noteSettled } from "../../../server/replica/settled.ts";
-import type { Storage } from "../../../storage/contract.ts";
+import type { Storage } from "../../../storage/base/contract.ts";
 import type { RunObserver } from "../../simulation/checkers/events.ts";
 import type { Attacker } from "../../simulation/contract.ts";
 import type { DiskCopy } from "../../simulation/disk.ts";

@@ -3,7 +3,7 @@
  * starts it kills it. Goes on after the newest instance it finds.
  */
 import { writeSync } from "node:fs";
-import { openStorage } from "../../../storage/leveldb.ts";
+import { openStorage } from "../../../storage/directory/on-disk.ts";
 import { asAppend, FOUNDING, historyOf } from "./history.ts";
 
 const storage = await openStorage({ directory: process.argv[2] ?? "", founding: FOUNDING });

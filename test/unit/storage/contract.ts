@@ -1,7 +1,7 @@
-/** The contract of `Storage` as a suite (storage/contract.ts): every implementation must pass it. */
+/** The contract of `Storage` as a suite (storage/base/contract.ts): every implementation must pass it. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { InvariantViolation, type QuorateError } from "../../../protocol/errors.ts";
-import type { Founding, InstanceRecord, Repair, Storage } from "../../../storage/contract.ts";
+import { InvariantViolation, type QuorateError } from "../../../protocol/base/errors.ts";
+import type { Founding, InstanceRecord, Repair, Storage } from "../../../storage/base/contract.ts";
 import { appendAll, asAppend, at, codeOf, FOUNDING, historyOf, plain } from "./history.ts";
 import { stateContract } from "./state-contract.ts";
 import { truncationContract } from "./truncation-contract.ts";

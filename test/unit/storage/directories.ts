@@ -3,9 +3,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { hex } from "../../../protocol/bytes.ts";
-import type { InstanceRecord, Storage } from "../../../storage/contract.ts";
-import { openStorage, prepareDirectory } from "../../../storage/leveldb.ts";
+import { hex } from "../../../protocol/base/bytes.ts";
+import type { InstanceRecord, Storage } from "../../../storage/base/contract.ts";
+import { openStorage, prepareDirectory } from "../../../storage/directory/on-disk.ts";
 import type { StorageHarness } from "./contract.ts";
 import { asAppend, FOUNDING, historyOf, plain } from "./history.ts";
 

@@ -1,9 +1,10 @@
 /** Journal records with true digests, the same for the same arguments: what the storage tests write and compare with. */
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { QuorateError } from "../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { QuorateError } from "../../../protocol/errors.ts";
-import type { Founding, InstanceRecord, JournalRecord, Storage } from "../../../storage/contract.ts";
+import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import type { Founding, InstanceRecord, JournalRecord, Storage } from "../../../storage/base/contract.ts";
 
 export const FOUNDING: Founding = { cluster: "c".repeat(32), replica: 2, genesis: "g".repeat(32) };
 

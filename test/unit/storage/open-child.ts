@@ -1,6 +1,6 @@
 /** Opens a directory in a process of its own, and says how that ended. */
-import { QuorateError } from "../../../protocol/errors.ts";
-import { openStorage } from "../../../storage/leveldb.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
+import { openStorage } from "../../../storage/directory/on-disk.ts";
 import { FOUNDING } from "./history.ts";
 
 try {

@@ -1,11 +1,11 @@
-/** What every implementation must do about the state (storage/contract.ts): snapshots, notes, staging, install, condemn. */
+/** What every implementation must do about the state (storage/base/contract.ts): snapshots, notes, staging, install, condemn. */
 import { describe, expect, it } from "vitest";
+import { assert, InvariantViolation } from "../../../protocol/base/errors.ts";
+import { CHUNK_BYTES_TARGET } from "../../../protocol/base/limits.ts";
+import type { Position } from "../../../protocol/base/position.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { assert, InvariantViolation } from "../../../protocol/errors.ts";
-import { ChunkBuilder } from "../../../protocol/image.ts";
-import { CHUNK_BYTES_TARGET } from "../../../protocol/limits.ts";
-import type { Position } from "../../../protocol/position.ts";
-import type { StagedChunk, StateSnapshot, StateStore, Storage } from "../../../storage/contract.ts";
+import { ChunkBuilder } from "../../../protocol/ordering/image.ts";
+import type { StagedChunk, StateSnapshot, StateStore, Storage } from "../../../storage/base/contract.ts";
 import { appendAll, asAppend, at, codeOf, FOUNDING, following, historyOf } from "./history.ts";
 
 export async function stateOf(state: StateStore): Promise<Record<string, string>> {

@@ -1,7 +1,7 @@
-/** What every implementation must do about the beginning of its log (storage/contract.ts): `truncate`, `base`, `digestAt`. */
+/** What every implementation must do about the beginning of its log (storage/base/contract.ts): `truncate`, `base`, `digestAt`. */
 import { describe, expect, it } from "vitest";
-import { InvariantViolation } from "../../../protocol/errors.ts";
-import type { Storage } from "../../../storage/contract.ts";
+import { InvariantViolation } from "../../../protocol/base/errors.ts";
+import type { Storage } from "../../../storage/base/contract.ts";
 import { appendAll, asAppend, at, FOUNDING, historyOf, plain } from "./history.ts";
 
 export function truncationContract(harness: { storage(): Storage; reopen(): Promise<Storage> }): void {

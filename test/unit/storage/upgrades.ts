@@ -1,8 +1,9 @@
 /** Journal records with batches that change the format of the journal. */
-import { encodeBatch, historyDigest } from "../../../protocol/batch.ts";
-import type { Digest } from "../../../protocol/bytes.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { InstanceRecord } from "../../../storage/contract.ts";
+import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
+import type { InstanceRecord } from "../../../storage/base/contract.ts";
 import { upgrade } from "../service/upgrade-fixture.ts";
 import { FOUNDING, following } from "./history.ts";
 

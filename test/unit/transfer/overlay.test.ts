@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../../protocol/bytes.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
 import { overlaid } from "../../../server/transfer/overlay.ts";
-import type { StateSnapshot } from "../../../storage/contract.ts";
+import type { StateSnapshot } from "../../../storage/base/contract.ts";
 import { seeded } from "../../simulation/random.ts";
 
 type Entries = Map<string, Uint8Array | null>;

@@ -1,8 +1,8 @@
 /** A storage in memory of which only the staged state can be used, and the live state's place. */
-import type { Digest } from "../../../protocol/bytes.ts";
-import { InvariantViolation } from "../../../protocol/errors.ts";
-import type { Position } from "../../../protocol/position.ts";
-import type { Journal, StagedChunk, StagedState, StateStore, Storage } from "../../../storage/contract.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { InvariantViolation } from "../../../protocol/base/errors.ts";
+import type { Position } from "../../../protocol/base/position.ts";
+import type { Journal, StagedChunk, StagedState, StateStore, Storage } from "../../../storage/base/contract.ts";
 
 type Entry = readonly [key: string, value: Uint8Array];
 

@@ -1,8 +1,8 @@
 /** The shell of a state transfer: real execution over a staged state, fake peers that serve real images (section 6). */
 import { describe, expect, it } from "vitest";
-import { decodeBatch } from "../../../protocol/batch.ts";
-import type { Cluster } from "../../../protocol/cluster.ts";
-import { decodeChunk } from "../../../protocol/image.ts";
+import type { Cluster } from "../../../protocol/membership/cluster.ts";
+import { decodeBatch } from "../../../protocol/ordering/batch.ts";
+import { decodeChunk } from "../../../protocol/ordering/image.ts";
 import { Views } from "../../../server/membership/views.ts";
 import type { Clock } from "../../../server/ports/clock.ts";
 import type { DriverLogger } from "../../../server/ports/logger.ts";

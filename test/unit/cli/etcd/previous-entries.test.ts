@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { PreviousEntries } from "../../../../cli/etcd/previous-entries.ts";
-import { EMPTY, utf8 } from "../../../../protocol/bytes.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 
 const change = (revision: number, version: number, value: string | Uint8Array | null, createRevision = 1) => ({
   key: utf8("a"),

@@ -1,7 +1,7 @@
 /** What `kv ui` gives away, and to whom: the page, its policy, the client's keys, and the files that lead to them. */
 import { readFileSync, statSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { chooseCluster } from "../../../../cli/globals.ts";
+import { chooseCluster } from "../../../../cli/input/globals.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
 import type { ClusterAnswer, Condition, LocalReplica } from "../../../../cli/ui/api.ts";
 import { contentPolicy, openConsole } from "../../../../cli/ui/console-server.ts";

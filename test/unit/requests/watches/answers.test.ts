@@ -1,11 +1,11 @@
 /** Watches behind the whole intake: what a client sends, and the frames that it gets (docs/store.md, "At the replicas"). */
 import { describe, expect, test } from "vitest";
-import { bytesOf } from "../../../../protocol/bytes.ts";
-import { decodeGatewayFrame, type Reply } from "../../../../protocol/client-frames.ts";
-import { NO_COMMAND } from "../../../../protocol/commands.ts";
+import { bytesOf } from "../../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { isRejection } from "../../../../protocol/errors.ts";
-import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { decodeGatewayFrame, type Reply } from "../../../../protocol/gateway/client-frames.ts";
+import { NO_COMMAND } from "../../../../protocol/store/commands.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { threadPoolVerifier } from "../../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../../server/requests/authenticity.ts";
 import { Intake } from "../../../../server/requests/intake.ts";

@@ -2,8 +2,8 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
+import { RANGE_DELETED_KEYS_MAX } from "../../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { RANGE_DELETED_KEYS_MAX } from "../../../../protocol/limits.ts";
 import { filterOf } from "../../../../server/requests/watches/filter.ts";
 import { Statements } from "../../../../server/requests/watches/statements.ts";
 import { watchOf } from "./watching.ts";

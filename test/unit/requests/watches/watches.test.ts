@@ -1,8 +1,8 @@
 /** The replicas' side of watches (docs/store.md, "At the replicas"). */
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
-import type { Rights } from "../../../../protocol/grants.ts";
-import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../../protocol/limits.ts";
+import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../../protocol/base/limits.ts";
+import type { Rights } from "../../../../protocol/ordering/grants.ts";
 import { clientNamed, prefix, Reader, resultIn, told, type Wanted, WatchedStore, watchOf } from "./watching.ts";
 
 let replica: WatchedStore;

@@ -3,12 +3,18 @@
  * calls `turn` as often as the watches ask for it.
  */
 import { expect } from "vitest";
-import { bytesOf, type Digest, latin1 } from "../../../../protocol/bytes.ts";
-import { decodeResults } from "../../../../protocol/commands.ts";
+import { bytesOf, type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { ALL_RIGHTS, type Rights } from "../../../../protocol/grants.ts";
-import { EVERY_KEY, type KeyRange } from "../../../../protocol/key-ranges.ts";
-import { decodeRequest, type Envelope, EVERYBODY, encodeRequest, type Request } from "../../../../protocol/request.ts";
+import { ALL_RIGHTS, type Rights } from "../../../../protocol/ordering/grants.ts";
+import {
+  decodeRequest,
+  type Envelope,
+  EVERYBODY,
+  encodeRequest,
+  type Request,
+} from "../../../../protocol/ordering/request.ts";
+import { decodeResults } from "../../../../protocol/store/commands.ts";
+import { EVERY_KEY, type KeyRange } from "../../../../protocol/store/key-ranges.ts";
 import {
   decodeStoreResult,
   encodeStoreCommand,
@@ -16,7 +22,7 @@ import {
   type StoreCommandOf,
   type StoreResult,
   type StoreResultOf,
-} from "../../../../protocol/store-commands.ts";
+} from "../../../../protocol/store/store-commands.ts";
 
 import { Watches } from "../../../../server/requests/watches/watches.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";

@@ -2,14 +2,14 @@
  * Random commands for the recordings (script.ts). The same seed must always make the same commands. So code that a recording has used
  * may not change the order or the number of its random choices: new commands belong to a new list for their level.
  */
-import { bytesOf, EMPTY, latin1, utf8 } from "../../../../protocol/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/levels.ts";
+import { bytesOf, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   type Comparison,
   encodeStoreCommand,
   isOperation,
   type StoreCommand,
-} from "../../../../protocol/store-commands.ts";
+} from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
 
 type Type = Exclude<StoreCommand["type"], "revokeLeaseOf" | "raiseRevision">;

@@ -1,6 +1,6 @@
 /** Many leases and keys for the recordings (script.ts): more than one batch ends, and more than one revision deletes. */
-import { utf8 } from "../../../../protocol/bytes.ts";
-import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { set, txn } from "../store/fixture.ts";
 
 interface Crowd {

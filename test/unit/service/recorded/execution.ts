@@ -2,10 +2,11 @@
  * Executes recorded batches (docs/protocol.md section 9). Replicas that run a later release must come to the same results and the same
  * state as the release that made the recording, byte for byte.
  */
-import { decodeBatch } from "../../../../protocol/batch.ts";
-import { type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/bytes.ts";
+
+import { type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { type View, viewOf } from "../../../../protocol/view.ts";
+import { decodeBatch } from "../../../../protocol/ordering/batch.ts";
+import { type View, viewOf } from "../../../../protocol/ordering/view.ts";
 import { Executor, type ExecutorOptions, type OrderedReply } from "../../../../server/service/executor.ts";
 import { ALICE, byteOrder, CLUSTER, GENESIS, kv } from "../fixtures.ts";
 

@@ -1,7 +1,7 @@
 /** Keys that are the same in each run of a recording (script.ts). */
-import { bytesOf, utf8 } from "../../../../protocol/bytes.ts";
+import { bytesOf, utf8 } from "../../../../protocol/base/bytes.ts";
+import { type Identity, identityFrom } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { type Identity, identityFrom } from "../../../../protocol/identity.ts";
 
 const known = new Map<string, Identity>();
 

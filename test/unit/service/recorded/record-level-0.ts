@@ -2,15 +2,20 @@
  * Prints the recording of level 0 (execution.ts), made with the code that lies around it: in a checkout of the release,
  * `npx tsx test/unit/service/recorded/record-level-0.ts > level-0.json`. Uses nothing that release 0.1.0 lacks.
  */
-import { encodeSignedStatement, type StatementType, signStatement } from "../../../../protocol/administration.ts";
-import { encodeBatch } from "../../../../protocol/batch.ts";
-import { type Digest, hex, latin1, utf8 } from "../../../../protocol/bytes.ts";
+
+import { type Digest, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { encodeGrant, encodeListing, encodeRevocation } from "../../../../protocol/grants.ts";
-import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/identity.ts";
-import { changedView } from "../../../../protocol/next-view.ts";
-import { encodeReconfiguration } from "../../../../protocol/reconfiguration.ts";
-import type { Request } from "../../../../protocol/request.ts";
+import { changedView } from "../../../../protocol/membership/next-view.ts";
+import { encodeReconfiguration } from "../../../../protocol/membership/reconfiguration.ts";
+import {
+  encodeSignedStatement,
+  type StatementType,
+  signStatement,
+} from "../../../../protocol/ordering/administration.ts";
+import { encodeBatch } from "../../../../protocol/ordering/batch.ts";
+import { encodeGrant, encodeListing, encodeRevocation } from "../../../../protocol/ordering/grants.ts";
+import type { Request } from "../../../../protocol/ordering/request.ts";
 import { ALICE, BOB, CLUSTER, command, get, put, request, resolve } from "../fixtures.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 

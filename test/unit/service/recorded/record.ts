@@ -5,9 +5,9 @@
  * With a seed and the number of a batch, it prints what this batch contained and did: `record.ts 3 2 41`. If a test finds a difference,
  * compare this output with that of the release.
  */
-import { latin1 } from "../../../../protocol/bytes.ts";
-import { decoded } from "../../../../protocol/errors.ts";
-import { decodeStoreCommand } from "../../../../protocol/store-commands.ts";
+import { latin1 } from "../../../../protocol/base/bytes.ts";
+import { decoded } from "../../../../protocol/base/errors.ts";
+import { decodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../../server/service/executor.ts";
 import { plain } from "../store/fixture.ts";
 import { recorded } from "./recording.ts";

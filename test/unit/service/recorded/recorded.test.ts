@@ -1,7 +1,13 @@
 /** Each release executes old levels like the release that brought them (docs/protocol.md section 9). */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { ENCRYPTION_LEVEL, ETCD_LEVEL, REPAIRS_LEVEL, SPEED_LEVEL, STORE_LEVEL } from "../../../../protocol/levels.ts";
+import {
+  ENCRYPTION_LEVEL,
+  ETCD_LEVEL,
+  REPAIRS_LEVEL,
+  SPEED_LEVEL,
+  STORE_LEVEL,
+} from "../../../../protocol/base/levels.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
 import { Run } from "./script.ts";

@@ -6,12 +6,13 @@
  * service wants the next batch. The digests belong to the batch, the replies, the changed entries, and all entries. Then come the kinds of
  * results.
  */
-import { encodeBatch } from "../../../../protocol/batch.ts";
-import { type Digest, hex, latin1 } from "../../../../protocol/bytes.ts";
-import { decodeResults } from "../../../../protocol/commands.ts";
-import { STORE_LEVEL } from "../../../../protocol/levels.ts";
-import type { Request } from "../../../../protocol/request.ts";
-import { decodeStoreResult, type StoreResult } from "../../../../protocol/store-commands.ts";
+
+import { type Digest, hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
+import { encodeBatch } from "../../../../protocol/ordering/batch.ts";
+import type { Request } from "../../../../protocol/ordering/request.ts";
+import { decodeResults } from "../../../../protocol/store/commands.ts";
+import { decodeStoreResult, type StoreResult } from "../../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../../server/service/executor.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
 import { ALICE, BOB, CAROL, get, request, resolve } from "../fixtures.ts";

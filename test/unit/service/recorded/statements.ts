@@ -1,21 +1,27 @@
 /** Random statements of administrators for the recordings (script.ts), also changes of the view. The rule of commands.ts applies, too. */
+
+import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
+import { ENCRYPTION_LEVEL } from "../../../../protocol/base/levels.ts";
+import { clientIdOf, type Identity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { changedView } from "../../../../protocol/membership/next-view.ts";
+import { type Change, encodeReconfiguration } from "../../../../protocol/membership/reconfiguration.ts";
 import {
   encodeSignedStatement,
   encodeUpgrade,
   type Statement,
   type StatementType,
   signStatement,
-} from "../../../../protocol/administration.ts";
-import { type Digest, utf8 } from "../../../../protocol/bytes.ts";
-import { encodeClientEncryption } from "../../../../protocol/client-encryption.ts";
-import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { encodeClientLimit, encodeGrant, encodeListing, encodeRevocation } from "../../../../protocol/grants.ts";
-import { clientIdOf, type Identity, publicKeysBytes } from "../../../../protocol/identity.ts";
-import { ENCRYPTION_LEVEL } from "../../../../protocol/levels.ts";
-import { changedView } from "../../../../protocol/next-view.ts";
-import { type Change, encodeReconfiguration } from "../../../../protocol/reconfiguration.ts";
-import { encodeRetention } from "../../../../protocol/retention.ts";
-import type { View } from "../../../../protocol/view.ts";
+} from "../../../../protocol/ordering/administration.ts";
+import { encodeClientEncryption } from "../../../../protocol/ordering/client-encryption.ts";
+import {
+  encodeClientLimit,
+  encodeGrant,
+  encodeListing,
+  encodeRevocation,
+} from "../../../../protocol/ordering/grants.ts";
+import { encodeRetention } from "../../../../protocol/ordering/retention.ts";
+import type { View } from "../../../../protocol/ordering/view.ts";
 import type { Random } from "../../../simulation/random.ts";
 import { CLUSTER, GENESIS } from "../fixtures.ts";
 import { ADMINISTRATOR, identityOf } from "./identities.ts";

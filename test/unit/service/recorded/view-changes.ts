@@ -1,9 +1,9 @@
 /** Changes of views for the recordings (script.ts): possible ones, and one for each reason to refuse a change. */
-import { latin1 } from "../../../../protocol/bytes.ts";
+import { latin1 } from "../../../../protocol/base/bytes.ts";
+import type { Identity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import type { Identity } from "../../../../protocol/identity.ts";
-import { type Change, type Ready, readyStatement } from "../../../../protocol/reconfiguration.ts";
-import type { Member, View } from "../../../../protocol/view.ts";
+import { type Change, type Ready, readyStatement } from "../../../../protocol/membership/reconfiguration.ts";
+import type { Member, View } from "../../../../protocol/ordering/view.ts";
 import { CLUSTER, GENESIS } from "../fixtures.ts";
 import { ADMINISTRATOR, identityOf } from "./identities.ts";
 

@@ -1,8 +1,8 @@
 /** The rights that commands need (docs/store.md, "Transactions"). */
 import { expect, test } from "vitest";
-import { utf8 } from "../../../../protocol/bytes.ts";
-import { LEVEL_NEWEST } from "../../../../protocol/levels.ts";
-import type { StoreCommand } from "../../../../protocol/store-commands.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { accessOf as accessAt } from "../../../../server/service/store/access.ts";
 import { compare, count, deleteRange, get, getAt, lease, put, range, rangeAt, remove, set, txn } from "./fixture.ts";
 

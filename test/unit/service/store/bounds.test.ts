@@ -1,7 +1,7 @@
 /** Bounds of the store's commands (docs/store.md, "Transactions"): on one transaction, and on all commands of a batch. */
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../../../protocol/bytes.ts";
-import type { StoreCommand } from "../../../../protocol/store-commands.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { Bench, compare, count, deleteRange, get, getAt, ManyKeys, put, rangeAt, remove, set, txn } from "./fixture.ts";
 import { ModelStore } from "./model-store.ts";
 

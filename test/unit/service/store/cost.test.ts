@@ -1,10 +1,10 @@
 /** What commands cost beyond their requests (docs/protocol.md section 8, "Work and results"). */
 import { expect, it } from "vitest";
-import { EMPTY, utf8 } from "../../../../protocol/bytes.ts";
-import { uncountedCommands } from "../../../../protocol/command-count.ts";
-import { LEVEL_NEWEST } from "../../../../protocol/levels.ts";
-import { COMMAND_COST, ENTRY_COST, KEY_COST, REQUEST_COMMANDS_MAX } from "../../../../protocol/limits.ts";
-import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { COMMAND_COST, ENTRY_COST, KEY_COST, REQUEST_COMMANDS_MAX } from "../../../../protocol/base/limits.ts";
+import { uncountedCommands } from "../../../../protocol/ordering/command-count.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { ReplicatedState, ServiceSpace } from "../../../../server/service/state.ts";
 

@@ -1,6 +1,6 @@
 /** What the tests of the store's commands share: a store in memory, and results in a form that is easy to compare. */
-import { bytesOf, type Digest, EMPTY, latin1, utf8 } from "../../../../protocol/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/levels.ts";
+import { bytesOf, type Digest, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   type Comparison,
   decodeStoreResult,
@@ -10,7 +10,7 @@ import {
   type StoreCommandOf,
   type StoreResult,
   TARGETS,
-} from "../../../../protocol/store-commands.ts";
+} from "../../../../protocol/store/store-commands.ts";
 import type { ExecutionContext } from "../../../../server/service/contract.ts";
 import { type KeyCommand, StoreCommands } from "../../../../server/service/store/commands.ts";
 import type { LeaseRights, Scan, Version } from "../../../../server/service/store/contract.ts";

@@ -3,8 +3,8 @@
  * the whole store for each revision, copies it again for each transaction, and tries all branches to find keys that are written twice. It
  * knows no bounds.
  */
-import { hex, latin1 } from "../../../../protocol/bytes.ts";
-import type { Comparison, StoreCommandOf } from "../../../../protocol/store-commands.ts";
+import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import type { Comparison, StoreCommandOf } from "../../../../protocol/store/store-commands.ts";
 import type { Plain } from "./fixture.ts";
 
 export type Leaf = StoreCommandOf<

@@ -1,7 +1,7 @@
 /** The parts of level 2 together, in a replica's executor: transactions, leases, history, and the older commands beside them. */
 import { expect, test } from "vitest";
-import { bytesOf, utf8 } from "../../../../protocol/bytes.ts";
-import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { bytesOf, utf8 } from "../../../../protocol/base/bytes.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { dump } from "../fixtures.ts";
 import { txn } from "./fixture.ts";
 import { Raised } from "./raised.ts";

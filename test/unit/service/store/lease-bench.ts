@@ -1,14 +1,14 @@
 /** Leases on a store in memory, with a Map for the replicated state. */
 
-import { bytesOf, type Digest, latin1, utf8 } from "../../../../protocol/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/levels.ts";
+import { bytesOf, type Digest, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   decodeStoreResult,
   encodeStoreResult,
   type StoreCommandOf,
   type StoreResult,
   type StoreResultOf,
-} from "../../../../protocol/store-commands.ts";
+} from "../../../../protocol/store/store-commands.ts";
 import type { ServiceState } from "../../../../server/service/contract.ts";
 import type { Scan, Store, StoreWrite, Version } from "../../../../server/service/store/contract.ts";
 import { LeasedStore } from "../../../../server/service/store/leased-store.ts";

@@ -1,15 +1,15 @@
 /** Nobody takes over a lease (docs/store.md, "Ids of leases"). */
 import { describe, expect, test } from "vitest";
-import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/bytes.ts";
-import { decodeResults, NO_COMMAND } from "../../../../protocol/commands.ts";
+import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL, LEVEL_ENTRY, SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { HARDENING_LEVEL, LEVEL_ENTRY, SPEED_LEVEL } from "../../../../protocol/levels.ts";
+import { decodeResults, NO_COMMAND } from "../../../../protocol/store/commands.ts";
 import {
   decodeStoreResult,
   encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
-} from "../../../../protocol/store-commands.ts";
+} from "../../../../protocol/store/store-commands.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
 import { ALICE, Bench, BOB, byteOrder, CLUSTER, request, type StoredMap } from "../fixtures.ts";

@@ -1,8 +1,8 @@
 /** Random batches with leases, beside a model that is written to be obviously right (docs/store.md, "Leases"). */
 
 import { expect, test } from "vitest";
-import { type Digest, utf8 } from "../../../../protocol/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/levels.ts";
+import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
+import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import type { ExecutionContext, OrderedBatch, Service, ServiceState } from "../../../../server/service/contract.ts";
 import { LeasedStore } from "../../../../server/service/store/leased-store.ts";
 import { Leases } from "../../../../server/service/store/leases.ts";

@@ -1,9 +1,9 @@
 /** Leases at one replica (docs/store.md, "Leases"). */
 
 import { describe, expect, test } from "vitest";
-import { latin1, utf8 } from "../../../../protocol/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/levels.ts";
-import { LEASE_SECONDS_MAX } from "../../../../protocol/limits.ts";
+import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
+import { LEASE_SECONDS_MAX } from "../../../../protocol/base/limits.ts";
 import { ENDED_KEYS_MAX, ENDED_MAX } from "../../../../server/service/store/leases.ts";
 import { Work } from "../../../../server/service/store/work.ts";
 import { ALICE, BOB } from "../fixtures.ts";

@@ -1,9 +1,9 @@
 /** What level 6 changes in the store: its limits, a raised revision, and history that ends without further writes. */
 import { describe, expect, test } from "vitest";
-import { EMPTY, utf8 } from "../../../../protocol/bytes.ts";
-import { NO_COMMAND } from "../../../../protocol/commands.ts";
-import { FRAME_BYTES_MAX, RAISED_REVISION_MAX, VALUE_BYTES_MAX } from "../../../../protocol/limits.ts";
-import { encodeStoreCommand, NO_OPERATION, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+import { FRAME_BYTES_MAX, RAISED_REVISION_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { NO_COMMAND } from "../../../../protocol/store/commands.ts";
+import { encodeStoreCommand, NO_OPERATION, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { request } from "../fixtures.ts";
 import { compare, deleteRange, get, getAt, put, txn } from "./fixture.ts";
 import { Raised } from "./raised.ts";

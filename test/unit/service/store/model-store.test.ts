@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { latin1, utf8 } from "../../../../protocol/bytes.ts";
+import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import type { StoredChange, Version } from "../../../../server/service/store/contract.ts";
 import { ModelStore } from "./model-store.ts";
 

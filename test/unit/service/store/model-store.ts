@@ -2,8 +2,8 @@
  * A store in memory that keeps every version, for tests of what is built on `Store & StoreHistory`. It is written to be obviously right,
  * not to be fast, and checks that callers keep the contract.
  */
-import { copyOf } from "../../../../protocol/bytes.ts";
-import { assert } from "../../../../protocol/errors.ts";
+import { copyOf } from "../../../../protocol/base/bytes.ts";
+import { assert } from "../../../../protocol/base/errors.ts";
 import type {
   Scan,
   Store,

@@ -1,12 +1,12 @@
 /** The key-value service at level 2, through an executor: what clients of older commands see, the UPGRADE, HISTORY, and damage. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type AdministrationResult, decodeAdministrationResult } from "../../../../protocol/administration.ts";
-import { EMPTY, hex, utf8 } from "../../../../protocol/bytes.ts";
-import { type Command, encodeCommand } from "../../../../protocol/commands.ts";
+import { EMPTY, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { DEFAULT_RETENTION, encodeRetention, type Retention } from "../../../../protocol/retention.ts";
-import { decodeStoreResult, encodeStoreCommand } from "../../../../protocol/store-commands.ts";
+import { type AdministrationResult, decodeAdministrationResult } from "../../../../protocol/ordering/administration.ts";
+import { DEFAULT_RETENTION, encodeRetention, type Retention } from "../../../../protocol/ordering/retention.ts";
+import { type Command, encodeCommand } from "../../../../protocol/store/commands.ts";
+import { decodeStoreResult, encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Service } from "../../../../server/service/contract.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { searched } from "../../../long.ts";

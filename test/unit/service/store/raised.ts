@@ -1,7 +1,7 @@
 /** A replica's executor at a chosen level, with a clock that the test moves. */
-import { latin1, utf8 } from "../../../../protocol/bytes.ts";
-import { decodeResults } from "../../../../protocol/commands.ts";
-import { decodeStoreResult, encodeStoreCommand, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { decodeResults } from "../../../../protocol/store/commands.ts";
+import { decodeStoreResult, encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { Bench, request } from "../fixtures.ts";
 
 const START_MS = 1_800_000_000_000;

@@ -1,7 +1,7 @@
 /** Reads at a revision (docs/store.md, "Reading"). */
 import { expect, test } from "vitest";
-import { utf8 } from "../../../../protocol/bytes.ts";
-import type { StoreCommandOf } from "../../../../protocol/store-commands.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import type { StoreCommandOf } from "../../../../protocol/store/store-commands.ts";
 import type { KeyCommand } from "../../../../server/service/store/commands.ts";
 import type { StoreWrite } from "../../../../server/service/store/contract.ts";
 import { Bench, count, deleteRange, getAt, lease, ManyKeys, type Plain, rangeAt, set, txn } from "./fixture.ts";

@@ -1,6 +1,6 @@
 /** A store on a Map for a disk, batch by batch, beside a model that keeps every version of every key. */
 import { expect } from "vitest";
-import { hex, utf8 } from "../../../../protocol/bytes.ts";
+import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import type { NamedEntries, ServiceState } from "../../../../server/service/contract.ts";
 import type { StoredChange, StoreWrite, Version } from "../../../../server/service/store/contract.ts";
 import { KvStore } from "../../../../server/service/store/kv-store.ts";

@@ -4,15 +4,15 @@
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { EMPTY, utf8 } from "../../../../protocol/bytes.ts";
-import { decoded, isRejection } from "../../../../protocol/errors.ts";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../../../protocol/levels.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../../protocol/base/errors.ts";
+import { ETCD_LEVEL, STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   decodeStoreCommand,
   encodeStoreCommand,
   type StoreCommand,
   type StoreCommandOf,
-} from "../../../../protocol/store-commands.ts";
+} from "../../../../protocol/store/store-commands.ts";
 import { accessOf } from "../../../../server/service/store/access.ts";
 import type { KeyCommand } from "../../../../server/service/store/commands.ts";
 import { searched } from "../../../long.ts";

@@ -1,8 +1,8 @@
 /** The rules for transactions (docs/store.md, "Transactions"), one by one. */
 import { describe, expect, test } from "vitest";
-import { EMPTY, latin1, utf8 } from "../../../../protocol/bytes.ts";
-import { ETCD_LEVEL } from "../../../../protocol/levels.ts";
-import { isOperation, type StoreCommand } from "../../../../protocol/store-commands.ts";
+import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { ETCD_LEVEL } from "../../../../protocol/base/levels.ts";
+import { isOperation, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import {
   Bench,
   compare,

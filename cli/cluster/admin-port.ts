@@ -1,0 +1,185 @@
+/**
+ * Asks the admin ports of replicas (docs/protocol.md section 2, "The admin port"). Requests are encrypted and signed with the user's key if
+ * there is a key. Guarantees:
+ * - Each request has a time limit, and each answer a size limit.
+ * - No function here throws.
+ * - With `secret`, nobody on the way can read the answer, unless the replica's release is too old to encrypt it.
+ */
+
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { type Digest, fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
+import type { Signer } from "../../protocol/crypto/contract.ts";
+import type { Identity, PublicKeys } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { type AdminRequest, authorizationText } from "../../protocol/gateway/admin-request.ts";
+import { SEALED_PATH, sealRequest, UNSEALED_PARAMETER } from "../../protocol/gateway/sealed-request.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import { isLoopback } from "../../server/ports/this-machine.ts";
+import type { ClusterChoice } from "../input/globals.ts";
+import { isSecure } from "./network.ts";
+
+export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
+  /** The replica's key, as bytes or hexadecimal digits. Without it, requests cannot be encrypted. */
+  readonly boxKey?: Uint8Array | string;
+  /** True for the address at which the replica itself listens, behind any proxy. */
+  readonly direct?: boolean;
+};
+
+/** The client or administrator for whom `kv` asks. */
+export interface Asker {
+  readonly cluster: Digest;
+  readonly keys: PublicKeys;
+  readonly sign: Signer;
+}
+
+export function askerOf(clusterId: string, identity: Identity): Asker {
+  return { cluster: latin1(fromHex(clusterId)), keys: identity, sign: nodeCrypto.signer(identity.signSeed) };
+}
+
+/**
+ * Returns the client or administrator for whom `kv` asks: the owner of the key file that the user named, otherwise of client.key or
+ * admin.key beside the cluster file. Returns null if there is no such file, because many replicas answer without a signature.
+ * @throws QuorateError KEY_FILE_* if the user named the file
+ */
+export async function askerFor(
+  { identity }: { readonly identity?: string | undefined },
+  cluster: ClusterChoice,
+): Promise<Asker | null> {
+  const beside = ["client.key", "admin.key"].map((name) => join(dirname(cluster.path), name));
+  const path = identity ?? beside.find((file) => existsSync(file));
+  if (path === undefined) return null;
+  try {
+    return askerOf(cluster.file.clusterId, await readIdentityFile(path));
+  } catch (error) {
+    if (identity !== undefined || !(error instanceof QuorateError)) throw error;
+    return null;
+  }
+}
+
+export interface Limits {
+  readonly timeoutMs: number;
+  readonly bytesMax: number;
+}
+
+export interface AdminGet extends Limits {
+  readonly asker: Asker | null;
+  /** True if nobody on the way may read the answer. */
+  readonly secret?: boolean;
+  /** The real network by default. */
+  readonly fetch?: typeof globalThis.fetch;
+}
+
+export type HttpBytes =
+  | { readonly bytes: Uint8Array; readonly problem: null }
+  /** `status` is the HTTP status, if there was an answer. */
+  | { readonly problem: string; readonly status?: number };
+
+export const FORBIDDEN = 403;
+const UNKNOWN_PATH = 404;
+/** An encrypted answer is longer by at most this many bytes. */
+const SEAL_BYTES_MAX = 256;
+
+export function adminUrl({ host, adminPort, direct }: Omit<AdminAddress, "id">, path: string): string {
+  return `${isSecure() && !direct ? "https" : "http"}://${hostPort(host, adminPort)}${path}`;
+}
+
+/** Sends a GET for this path, which may have a query, to the admin port of a replica. */
+export async function adminGet(member: AdminAddress, path: string, options: AdminGet): Promise<HttpBytes> {
+  const { asker, secret = false } = options;
+  const { boxKey } = member;
+  const plain = (): Promise<HttpBytes> => plainGet(member, path, options);
+  if (!asker || boxKey === undefined) return plain();
+  const sealed = (): Promise<HttpBytes | null> => sealedGet({ ...member, boxKey }, path, { ...options, asker });
+  if (!secret && isLoopback(member.host)) {
+    const answer = await plain();
+    // The replica may be in a container or behind a tunnel, although its address here is a loopback address. For the replica, this program
+    // is then on another machine, so the replica may refuse a plain request.
+    return answer.problem !== null && answer.status === FORBIDDEN ? ((await sealed()) ?? answer) : answer;
+  }
+  return (await sealed()) ?? plain();
+}
+
+/**
+ * Sends a request without encryption, so anybody on the way can read it. If only some clients may get the answer, the request is signed to
+ * show who asks.
+ */
+async function plainGet(member: AdminAddress, path: string, options: AdminGet): Promise<HttpBytes> {
+  const { asker, secret } = options;
+  if (!secret || !asker) return httpBytes(adminUrl(member, path), options);
+  const marked = `${path}${path.includes("?") ? "&" : "?"}${UNSEALED_PARAMETER}`;
+  const headers = { authorization: authorizationOf(asker, member.id, marked, "GET") };
+  const answer = await httpBytes(adminUrl(member, marked), { ...options, headers });
+  const refused = answer.problem !== null && answer.status === FORBIDDEN;
+  return refused ? { ...answer, problem: "can encrypt, but something on the way hides that (HTTP 403)" } : answer;
+}
+
+/** Sends an encrypted and signed request. Returns null if the replica does not know encrypted requests. */
+async function sealedGet(
+  member: AdminAddress & { readonly boxKey: Uint8Array | string },
+  path: string,
+  options: AdminGet & { readonly asker: Asker },
+): Promise<HttpBytes | null> {
+  const { asker, bytesMax } = options;
+  const { id: replica } = member;
+  const boxKey = typeof member.boxKey === "string" ? fromHex(member.boxKey) : member.boxKey;
+  const request = { path, authorization: authorizationOf(asker, replica, path, "SEALED") };
+  const sealed = sealRequest(nodeCrypto, { cluster: asker.cluster, replica, boxKey }, request);
+  const url = adminUrl(member, SEALED_PATH);
+  const answer = await httpBytes(url, { ...options, bytesMax: bytesMax + SEAL_BYTES_MAX, body: sealed.message });
+  if (answer.problem !== null) return answer.status === UNKNOWN_PATH ? null : answer;
+  const opened = sealed.open(answer.bytes);
+  if (!opened) return { problem: "answers something else" };
+  const { status, body: bytes } = opened;
+  if (status === 200) return { bytes, problem: null };
+  const why =
+    status === FORBIDDEN ? /^[ -~]{1,120}(?=\n$)/.exec(Buffer.from(bytes).toString("latin1"))?.[0] : undefined;
+  return { problem: why === undefined ? `HTTP ${status}` : `refuses: ${why}`, status };
+}
+
+function authorizationOf(asker: Asker, replica: number, path: string, method: AdminRequest["method"]): string {
+  const { cluster, keys, sign } = asker;
+  return authorizationText({ cluster, replica, timestampMs: Date.now(), method, path }, { keys, sign });
+}
+
+/** Sends a GET, or a POST if there is a body. */
+export async function httpBytes(
+  url: string,
+  options: Limits & {
+    readonly headers?: Record<string, string>;
+    readonly body?: Uint8Array;
+    readonly fetch?: typeof globalThis.fetch;
+  },
+): Promise<HttpBytes> {
+  const { timeoutMs, bytesMax, headers = {}, body, fetch = globalThis.fetch } = options;
+  try {
+    const signal = AbortSignal.timeout(timeoutMs);
+    const method = body ? { method: "POST", body: Uint8Array.from(body) } : {};
+    const response = await fetch(url, { signal, redirect: "error", headers, ...method });
+    if (!response.ok || !response.body) {
+      await response.body?.cancel();
+      const { status } = response;
+      return { problem: status === FORBIDDEN ? "answers only with a key (--identity)" : `HTTP ${status}`, status };
+    }
+    const chunks: Uint8Array[] = [];
+    let length = 0;
+    for await (const chunk of response.body) {
+      length += chunk.length;
+      if (length > bytesMax) return { problem: "answers too much" };
+      chunks.push(chunk);
+    }
+    return { bytes: Buffer.concat(chunks), problem: null };
+  } catch (error) {
+    return { problem: problemOf(error) };
+  }
+}
+
+function problemOf(error: unknown): string {
+  if (error instanceof DOMException && error.name === "TimeoutError") return "no answer in time";
+  const { code } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
+  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "does not speak TLS (--secure)";
+  return code === "ECONNREFUSED" ? "not running" : `unreachable (${code ?? "no connection"})`;
+}

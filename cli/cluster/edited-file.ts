@@ -1,0 +1,44 @@
+/** Finds out whether the user's cluster file, or that of a replica, was edited. Like all reports of replicas, the result is not proven. */
+import { hex, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { clusterFileFrom } from "../../protocol/config/file-text.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { editsOf } from "../../protocol/membership/cluster-edits.ts";
+import type { ClusterChoice } from "../input/globals.ts";
+import { printableText } from "../terminal/text.ts";
+import type { Asker } from "./admin-port.ts";
+import { adminText, type StatusAnswer } from "./replica-status.ts";
+import { newestFile } from "./session.ts";
+
+/** Returns one line for each other version of the file. The version that most replicas have counts as the first. */
+export async function editedLines(
+  choice: ClusterChoice,
+  answers: readonly StatusAnswer[],
+  asking: { readonly timeoutMs: number; readonly asker: Asker | null },
+): Promise<string[]> {
+  const own = hex(clusterOf(nodeCrypto, choice.file).genesis);
+  const holders = (genesis: string): number[] =>
+    answers.filter(({ status }) => status?.genesis === genesis).map(({ replica }) => replica);
+  const others = new Set(answers.flatMap(({ status }) => status?.genesis ?? []).filter((genesis) => genesis !== own));
+  const lines: string[] = [];
+  for (const genesis of others) {
+    const replicas = holders(genesis);
+    const member = (await newestFile(choice)).members.find(({ id }) => id === replicas[0]);
+    const answer = member && (await adminText(member, "/cluster.json", asking));
+    if (answer?.problem !== null) continue;
+    try {
+      const theirs = clusterFileFrom(utf8(answer.text), "");
+      if (hex(clusterOf(nodeCrypto, theirs).genesis) !== genesis) continue;
+      const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;
+      lines.push(
+        replicas.length > holders(own).length
+          ? `${choice.path} is an edited version of the file of ${who}: ${editsOf(theirs, choice.file)}. Put the first version back, and use these commands`
+          : `the cluster file of ${who} was edited: ${editsOf(choice.file, theirs)}. Put the first version back there, and run kv recover`,
+      );
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+    }
+  }
+  return lines.map(printableText);
+}

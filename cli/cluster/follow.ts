@@ -1,0 +1,76 @@
+/**
+ * Finds the current view before a command asks the members. This is necessary because the cluster file may be old, and the file with newer
+ * views beside it may be missing. Any connected replica can send the view links to newer views, and each view link contains its own proof.
+ * The same short visit shows whether the cluster orders requests.
+ */
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { type ClusterChoice, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
+import type { Io } from "../terminal/io.ts";
+import { networkOf } from "./network.ts";
+import { knownView, viewStoreOf } from "./session.ts";
+
+/** For at most this many milliseconds, `kv` looks for a replica that knows newer views. */
+const FOLLOW_MS = 2_000;
+/** The question for the outcome of this request is ordered, needs no right to any key, and never reaches the service. */
+const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
+
+/**
+ * Follows the chain of views up to the current view, and saves new views beside the cluster file. If no replica answers, nothing changes,
+ * and the next request reports the problem.
+ */
+export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice): Promise<void> {
+  await visit(globals, io, cluster, false);
+}
+
+/** Asks with a request that changes nothing. */
+export function orders(globals: Globals, io: Io, cluster: ClusterChoice): Promise<boolean> {
+  return visit(globals, io, cluster, true);
+}
+
+/** Connects to one replica, or to a quorum with `ordering`. Returns false if that fails. */
+async function visit(globals: Globals, io: Io, cluster: ClusterChoice, ordering: boolean): Promise<boolean> {
+  const { connectService, newIdentity } = await import("../../client/index.ts");
+  const key = globals.identity ?? join(dirname(cluster.path), "client.key");
+  const { n, blocking } = await knownView(cluster);
+  const hopeless = new AbortController();
+  const { signal } = hopeless;
+  const { transport } = await networkOf(io);
+  try {
+    const service = await connectService({
+      cluster: cluster.file,
+      identity: existsSync(key) ? key : newIdentity(),
+      views: viewStoreOf(cluster),
+      transport: watched(transport, ordering ? blocking : n, () => hopeless.abort()),
+      timeoutMs: ordering ? (globals.timeout ?? DEFAULT_TIMEOUT_MS) : FOLLOW_MS,
+      consistency: ordering ? "linearizable" : "local",
+      signal,
+    });
+    if (ordering) await service.outcome(NEVER_SENT, { signal }).finally(() => service.close());
+    else await service.close();
+    return true;
+  } catch (error) {
+    if (error instanceof QuorateError) return false;
+    throw error;
+  }
+}
+
+/** Returns a transport that calls `hopeless` when the channels to `most` members have ended without a frame. */
+function watched(transport: Transport, most: number, hopeless: () => void): Transport {
+  const failed = new Set<number>();
+  const heard = new Set<number>();
+  const watching = (replica: number, events: ChannelEvents): ChannelEvents => ({
+    onFrame: (bytes) => {
+      heard.add(replica);
+      failed.delete(replica);
+      events.onFrame(bytes);
+    },
+    onClosed: (closed) => {
+      events.onClosed(closed);
+      if (!heard.has(replica) && failed.add(replica).size >= most) hopeless();
+    },
+  });
+  return { open: (member, events) => transport.open(member, watching(member.id, events)) };
+}

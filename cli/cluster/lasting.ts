@@ -1,0 +1,60 @@
+/** The connection of a command that runs for long. It waits for a cluster that starts later, and says on stderr when it has no quorum. */
+import { setTimeout as pause } from "node:timers/promises";
+import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import type { Globals } from "../input/globals.ts";
+import { interruptible, type Signals } from "../terminal/interrupt.ts";
+import type { Io } from "../terminal/io.ts";
+import { terminalText } from "../terminal/text.ts";
+import { type BytesKv, openKv, type SessionOptions } from "./session.ts";
+
+const NO_ANSWER: ReadonlySet<ErrorCode> = new Set(["TIMEOUT", "QUORUM_UNAVAILABLE", "UNKNOWN_OUTCOME", "BUSY"]);
+const AGAIN_MS = 200;
+
+export function isNoAnswer(error: unknown): error is QuorateError {
+  return error instanceof QuorateError && NO_ANSWER.has(error.code);
+}
+
+export interface LastingOptions extends SessionOptions {
+  /** After this time of `performance.now()`, no further attempt to reach the cluster begins. */
+  readonly until?: number | undefined;
+}
+
+/** Returns the result of `use`, or null after a signal (see `interruptible`). */
+export function withLastingKv<T>(
+  globals: Globals,
+  io: Io,
+  use: (kv: BytesKv, signals: Signals) => Promise<T>,
+  options: LastingOptions = {},
+): Promise<T | null> {
+  let waits = false;
+  const tell = (reached: boolean, why: string): void => {
+    if (reached !== waits) return;
+    waits = !reached;
+    io.stderr.write(reached ? "kv: the cluster answers now\n" : `kv: waiting for the cluster: ${terminalText(why)}\n`);
+  };
+  const reach = async (signal: AbortSignal): Promise<BytesKv> => {
+    for (; ; await pause(AGAIN_MS)) {
+      let kv: BytesKv | undefined;
+      try {
+        kv = await openKv(globals, io, { ...options, signal });
+        // Replicas accept clients before their cluster can answer.
+        await kv.level({ signal });
+        return kv;
+      } catch (error) {
+        await kv?.close();
+        if (!isNoAnswer(error) || performance.now() >= (options.until ?? Number.POSITIVE_INFINITY)) throw error;
+        tell(false, error.message);
+      }
+    }
+  };
+  return interruptible(async (signals) => {
+    const kv = await reach(signals.asked);
+    tell(true, "");
+    kv.service.onQuorum(tell);
+    try {
+      return await use(kv, signals);
+    } finally {
+      await kv.close();
+    }
+  });
+}

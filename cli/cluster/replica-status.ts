@@ -1,0 +1,210 @@
+/**
+ * Reads what replicas report about themselves over admin HTTP. This module checks the form of each answer. The content of an answer is not
+ * proven, because it comes from a single replica.
+ */
+import { z } from "zod";
+import { credibleMaximum } from "../../client/requests/quorum.ts";
+import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
+import { REPLICAS_MAX } from "../../protocol/base/limits.ts";
+import { type ClusterFile, keySchema } from "../../protocol/membership/cluster.ts";
+import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
+import { type AdminAddress, type Asker, adminGet, FORBIDDEN } from "./admin-port.ts";
+
+const count = z.int().min(0);
+/** Milliseconds since 1970. JavaScript cannot convert a higher number to a date. */
+const timeMs = count.max(8_640_000_000_000_000);
+
+/** For each member whose vote arrived: the time of its arrival, in microseconds after the replica got the PROPOSE. */
+const stepTimes = z.record(z.string().regex(/^\d{1,9}$/), z.number());
+
+/** The fields of `/status` that the command line uses. A replica may send more fields, and a replica of an earlier version sends fewer. */
+const statusSchema = z.object({
+  replica: count,
+  cluster: keySchema,
+  /** The digest of the cluster file with which the replica runs. */
+  genesis: z.optional(keySchema),
+  view: count,
+  regency: count,
+  leader: count,
+  /** The members that recently failed as leaders. Only clusters in which leaders take turns report them. */
+  onProbation: z.array(count).max(REPLICAS_MAX).optional(),
+  decided: count,
+  executed: count,
+  revision: z.union([count, z.string().regex(/^\d{1,16}$/)]).transform(String),
+  historyDigest: z.string().max(128),
+  state: z.string().max(32).optional(),
+  /** Whether the replica takes part in ordering, and what it knows of the others. Earlier releases do not report `votes`. */
+  votes: z.boolean().optional(),
+  peers: z
+    .array(z.object({ connected: z.boolean(), votes: z.boolean().optional() }))
+    .max(REPLICAS_MAX)
+    .optional(),
+  /** The level in force, and the newest level that the replica knows. */
+  level: count.optional(),
+  levelNewest: count.optional(),
+  /** How much history the replica keeps, and the limits. Null below level 2. */
+  history: z
+    .object({
+      oldest: z.string().regex(/^\d{1,16}$/),
+      changes: count,
+      bytes: count,
+      most: z.object({ seconds: count, changes: count, bytes: count }),
+    })
+    .nullable()
+    .optional(),
+  /** Whether clients must encrypt, and which clients connect without encryption. */
+  clientsMustEncrypt: z.boolean().optional(),
+  plainClients: z
+    .object({
+      count,
+      newest: z.array(z.object({ client: z.string().regex(/^[0-9a-f]{64}$/), lastMs: timeMs })).max(100),
+    })
+    .optional(),
+  watches: count.optional(),
+  pid: count.optional(),
+  /** How many requests the replica has handled since it started. */
+  requests: z.object({ admitted: count, unordered: count }).optional(),
+  /** How often other replicas broke the protocol, as this replica reports it. */
+  faults: z
+    .array(z.object({ replica: count, code: z.string().max(64), count }))
+    .max(100)
+    .optional(),
+  /** For each of a few recent instances: the times of its steps at this replica (server/replica/instance-steps.ts). */
+  steps: z
+    .array(
+      z.object({
+        instance: count,
+        leader: count,
+        timestampMs: count,
+        digest: z.string().max(128),
+        requests: count,
+        writes: stepTimes,
+        accepts: stepTimes,
+        otherVotes: z.array(count).max(REPLICAS_MAX),
+        decidedUs: z.number(),
+        executedUs: z.number().nullable(),
+      }),
+    )
+    .max(16)
+    .optional(),
+  recovery: z
+    .object({
+      phase: z.string().max(32),
+      donor: count.nullable(),
+      sources: z.array(count).max(REPLICAS_MAX),
+      instance: count,
+      bytes: count,
+      bytesTotal: count,
+      bytesPerSecond: z.number().min(0),
+      secondsLeft: z.number().min(0).nullable(),
+      startedMs: count,
+    })
+    .nullable()
+    .optional(),
+  alarms: z
+    .array(z.object({ code: z.string().max(64), detail: z.string().max(1_000), sinceMs: count }))
+    .max(100)
+    .optional(),
+  checkpoints: z
+    .object({
+      newest: z.object({ instance: count, root: z.string().max(64), bytes: count, chunks: count }).nullable(),
+      computing: z.boolean(),
+      period: count,
+    })
+    .optional(),
+  log: z.object({ first: count, last: count, bytes: count }).optional(),
+  disk: z
+    .object({
+      journalBytes: count,
+      stateBytes: count,
+      low: z.boolean().optional(),
+      stagingBytes: count.optional(),
+      asideBytes: count.optional(),
+      freeableBytes: count.optional(),
+    })
+    .optional(),
+});
+export type ReplicaStatus = z.output<typeof statusSchema>;
+export type Steps = NonNullable<ReplicaStatus["steps"]>[number];
+export type RecoveryStatus = NonNullable<ReplicaStatus["recovery"]>;
+
+/** Returns the levels that a replica reports. An early release reports none, because it does not know levels. */
+export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL }: ReplicaStatus): {
+  readonly level: number;
+  readonly newest: number;
+} {
+  return { level, newest: levelNewest };
+}
+
+/**
+ * Returns the level in force, as the members report it. This is the highest level that at least W members have reached, according to their
+ * reports: one of these members is correct, and the level never falls. Returns null if fewer than n-f members answer, because the others
+ * may know a higher level.
+ */
+export function levelInForce({ n, f, mode }: Pick<View, "n" | "f" | "mode">, said: readonly number[]): number | null {
+  return said.length < n - f ? null : credibleMaximum({ weakQuorum: weakQuorumOf({ f, mode }) }, said);
+}
+
+export interface StatusAnswer {
+  readonly replica: number;
+  readonly host: string;
+  readonly adminPort: number;
+  readonly status: ReplicaStatus | null;
+  /** The reason why there is no status, or null if there is one. */
+  readonly problem: string | null;
+  /** True if the replica answers, but not to this caller. */
+  readonly refuses?: boolean;
+}
+
+export type Member = ClusterFile["members"][number];
+
+/** Asks all replicas at the same time. Resolves when all replicas have answered or `timeoutMs` has passed. */
+export function askReplicas(
+  { clusterId, members }: ClusterFile,
+  timeoutMs: number,
+  asker: Asker | null = null,
+): Promise<StatusAnswer[]> {
+  return Promise.all(members.map((member) => askReplica(member, { clusterId, timeoutMs, asker })));
+}
+
+/** Asks one replica. An answer does not count if it comes from another replica or another cluster at the same address. */
+export async function askReplica(
+  member: AdminAddress,
+  { clusterId, ...limits }: { clusterId: string; timeoutMs: number; asker: Asker | null },
+): Promise<StatusAnswer> {
+  const { id: replica, host, adminPort } = member;
+  const about = { replica, host, adminPort };
+  const body = await adminText(member, "/status", limits);
+  if (body.problem !== null)
+    return { ...about, status: null, problem: body.problem, refuses: body.status === FORBIDDEN };
+  const status = parseStatus(body.text);
+  if (!status) return { ...about, status: null, problem: "answers something else" };
+  if (status.cluster !== clusterId) return { ...about, status: null, problem: "belongs to another cluster" };
+  if (status.replica !== replica) return { ...about, status: null, problem: `is replica ${status.replica}` };
+  return { ...about, status, problem: null };
+}
+
+/** Parses an answer to `/status`. Returns null if the text is not a valid answer. */
+export function parseStatus(text: string): ReplicaStatus | null {
+  return statusSchema.safeParse(parseJson(text)).data ?? null;
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
+  }
+}
+
+const ANSWER_BYTES_MAX = 1024 * 1024;
+
+/** Returns the text that the admin port of a replica sends for this path, or the reason why there is none. */
+export async function adminText(
+  member: AdminAddress,
+  path: string,
+  { timeoutMs, asker }: { readonly timeoutMs: number; readonly asker: Asker | null },
+): Promise<{ readonly text: string; readonly problem: null } | { readonly problem: string; readonly status?: number }> {
+  const answer = await adminGet(member, path, { timeoutMs, bytesMax: ANSWER_BYTES_MAX, asker });
+  return answer.problem === null ? { text: Buffer.from(answer.bytes).toString("utf8"), problem: null } : answer;
+}

@@ -1,0 +1,215 @@
+/**
+ * Formats the status of a cluster, for users and for scripts. The status shows what replicas report about themselves. These reports are not
+ * proven.
+ */
+import type { Mode } from "../../protocol/ordering/view.ts";
+import { formatBytes } from "../terminal/byte-size.ts";
+import { formatDurationMs } from "../terminal/duration.ts";
+import { printableText, tableText } from "../terminal/text.ts";
+import {
+  levelInForce,
+  levelsIn,
+  type RecoveryStatus,
+  type ReplicaStatus,
+  type StatusAnswer,
+} from "./replica-status.ts";
+
+export interface ClusterStatus {
+  readonly mode: Mode;
+  readonly n: number;
+  readonly f: number;
+  readonly quorum: number;
+  /** The number of instances in a leader's turn. 0 means that a leader stays until it fails. */
+  readonly rotation: number;
+  readonly reachable: number;
+  readonly replicas: readonly StatusAnswer[];
+}
+
+const COLUMNS = [
+  "REPLICA",
+  "REACHABLE",
+  "VIEW",
+  "REGENCY",
+  "LEADER",
+  "DECIDED",
+  "EXECUTED",
+  "REVISION",
+  "LAG",
+  "STATE",
+];
+/** The columns that the table has only with the option `-o table`. */
+const WIDE_COLUMNS = ["CHECKPOINT", "LOG", "DISK", "WATCHES"];
+
+function furthest(cluster: ClusterStatus): number {
+  return Math.max(0, ...cluster.replicas.map(({ status }) => status?.executed ?? 0));
+}
+
+function shareOf({ bytes, bytesTotal }: RecoveryStatus): number {
+  return bytesTotal > 0 ? Math.min(100, Math.floor((100 * bytes) / bytesTotal)) : 0;
+}
+
+function stateOf(status: ReplicaStatus, lag: number): string {
+  return printableText(status.state ?? (lag === 0 ? "ready" : "behind"));
+}
+
+/** Returns the STATE cell of the table. While a replica recovers, the cell also shows its progress. */
+function stateCell(status: ReplicaStatus, lag: number): string {
+  const state = stateOf(status, lag);
+  return status.recovery ? `${state} ${shareOf(status.recovery)}%` : state;
+}
+
+/** Returns the mode and the fault model of the cluster, which were set when the cluster was created. */
+export function modeText({ mode, rotation }: Pick<ClusterStatus, "mode" | "rotation">): string {
+  return `mode=${mode}${rotation > 0 ? ` fault-model=malicious rotation=${rotation}` : ""}`;
+}
+
+export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; nowMs?: number } = {}): string {
+  const { n, f, quorum, reachable } = cluster;
+  const { wide = false, nowMs = Date.now() } = options;
+  const top = furthest(cluster);
+  const header = wide ? [...COLUMNS.slice(0, -1), ...WIDE_COLUMNS, "STATE"] : COLUMNS;
+  const rows = cluster.replicas.map(({ replica, status, problem }) => {
+    if (!status) return [String(replica), "no", ...header.slice(3).map(() => "-"), printableText(problem ?? "")];
+    const { view, regency, leader, decided, executed, revision } = status;
+    const lag = top - executed;
+    const cells = [replica, "yes", view, regency, leader, decided, executed, revision, lag];
+    return [...cells, ...(wide ? wideCells(status) : []), stateCell(status, lag)].map(String);
+  });
+  const sizes = `n=${n} f=${f} quorum=${quorum} reachable=${reachable} ${modeText(cluster)} level=${levelOf(cluster) ?? "-"}`;
+  const below = [
+    ...turnLines(cluster),
+    ...historyLines(cluster),
+    ...diskLines(cluster),
+    ...recoveryLines(cluster),
+    ...alarmLines(cluster, nowMs),
+  ].map((line) => `${line}\n`);
+  return `${sizes}\n${tableText(header, rows)}${below.join("")}`;
+}
+
+function levelOf(cluster: ClusterStatus): number | null {
+  const said = cluster.replicas.flatMap(({ status }) => (status ? [levelsIn(status).level] : []));
+  return levelInForce(cluster, said);
+}
+
+function wideCells({ checkpoints, log, disk, watches }: ReplicaStatus): string[] {
+  const newest = checkpoints?.newest;
+  const computing = checkpoints?.computing ? "+" : "";
+  return [
+    newest ? `${newest.instance}${computing}` : checkpoints?.computing ? "computing" : "-",
+    log ? `${log.first}-${log.last}` : "-",
+    disk ? `${formatBytes(bytesOnDisk(disk))}${disk.low ? " low" : ""}` : "-",
+    String(watches ?? "-"),
+  ];
+}
+
+/** Returns how many bytes all stores of the replica use on the disk. This includes the old stores that `kv recover` has moved aside. */
+function bytesOnDisk({
+  journalBytes,
+  stateBytes,
+  stagingBytes = 0,
+  asideBytes = 0,
+}: NonNullable<ReplicaStatus["disk"]>): number {
+  return journalBytes + stateBytes + stagingBytes + asideBytes;
+}
+
+/**
+ * If leaders take turns, returns a line about the current turn: its leader, its last instance, and the members on probation. These facts
+ * come from the replica that has decided the most instances.
+ */
+function turnLines({ rotation, replicas }: ClusterStatus): string[] {
+  const furthest = replicas.map(({ status }) => status).sort((a, b) => (b?.decided ?? 0) - (a?.decided ?? 0))[0];
+  if (rotation === 0 || !furthest) return [];
+  const { leader, decided, onProbation = [] } = furthest;
+  const last = (Math.floor((decided + 1) / rotation) + 1) * rotation - 1;
+  const failed = onProbation.length > 0 ? `; on probation: ${onProbation.join(",")}` : "";
+  return [`replica ${leader} leads up to instance ${last}${failed}`];
+}
+
+/**
+ * From level 2 on, returns a line about the old changes of keys that the store still keeps. Its numbers come from the replica that has
+ * executed the most instances.
+ */
+function historyLines({ replicas }: ClusterStatus): string[] {
+  const [newest] = replicas.map(({ status }) => status).sort((a, b) => (b?.executed ?? 0) - (a?.executed ?? 0));
+  if (!newest?.history) return [];
+  const { oldest, changes, bytes, most } = newest.history;
+  const limits = `${most.seconds} seconds, ${most.changes} changes, ${formatBytes(most.bytes)}`;
+  return [`history from revision ${oldest} on: ${changes} changes, ${formatBytes(bytes)} (limits: ${limits})`];
+}
+
+/** A line about the replica that uses the most disk space. */
+function diskLines({ replicas }: ClusterStatus): string[] {
+  const measured = replicas.flatMap(({ replica, status }) =>
+    status?.disk ? [{ replica, status, disk: status.disk }] : [],
+  );
+  const [largest] = measured.sort((a, b) => bytesOnDisk(b.disk) - bytesOnDisk(a.disk));
+  if (!largest) return [];
+  const { replica, status, disk } = largest;
+  const { freeableBytes, asideBytes = 0 } = disk;
+  const parts = [`disk: up to ${formatBytes(bytesOnDisk(disk))} (replica ${replica})`];
+  if (freeableBytes !== undefined) {
+    const how = status.history && freeableBytes > 0 ? " with kv compact" : "";
+    parts.push(`about ${formatBytes(freeableBytes)} can be freed${how}`);
+  }
+  if (asideBytes > 0) parts.push(`${formatBytes(asideBytes)} are old stores in aside/, which you may delete`);
+  return [parts.join("; ")];
+}
+
+/**
+ * Returns one line for each replica that recovers. The line shows the phase, the fetched bytes, the total number of bytes, the rate, the
+ * remaining time, and which replicas send the checkpoint and the log.
+ */
+export function recoveryLines(cluster: ClusterStatus): string[] {
+  return cluster.replicas.flatMap(({ replica, status }) =>
+    status?.recovery ? [`replica ${replica}: ${recoveryText(status.recovery)}`] : [],
+  );
+}
+
+export function recoveryText(recovery: RecoveryStatus): string {
+  const { phase, bytes, bytesTotal, bytesPerSecond, secondsLeft, donor, sources, instance } = recovery;
+  const parts = [printableText(phase)];
+  if (bytesTotal > 0) parts.push(`${shareOf(recovery)}%`, `${formatBytes(bytes)} of ${formatBytes(bytesTotal)}`);
+  if (bytesPerSecond > 0) parts.push(`${formatBytes(bytesPerSecond)}/s`);
+  if (secondsLeft !== null) parts.push(`${formatDurationMs(secondsLeft * 1_000)} left`);
+  if (instance > 0) parts.push(`instance ${instance}`);
+  if (donor !== null) parts.push(`checkpoint from ${donor}`);
+  if (sources.length > 0) parts.push(`log from ${sources.join(",")}`);
+  return parts.join(" · ");
+}
+
+export function alarmLines(cluster: Pick<ClusterStatus, "replicas">, nowMs: number): string[] {
+  return cluster.replicas.flatMap(({ replica, status }) =>
+    (status?.alarms ?? []).map(({ code, detail, sinceMs }) => {
+      const since = formatDurationMs(Math.max(0, nowMs - sinceMs));
+      return `replica ${replica}: ALARM ${printableText(code)}: ${printableText(detail)} (for ${since})`;
+    }),
+  );
+}
+
+/** Returns one line per replica, for a log file. Each line begins with the time and the replica's id, so that users can search the log. */
+export function statusLines(cluster: ClusterStatus, nowMs: number): string {
+  const top = furthest(cluster);
+  const time = new Date(nowMs).toISOString();
+  const lines = cluster.replicas.map(({ replica, status, problem }) => {
+    if (!status) return `replica ${replica}: ${printableText(problem ?? "")}`;
+    const lag = top - status.executed;
+    const progress = status.recovery ? ` · ${recoveryText(status.recovery)}` : "";
+    return `replica ${replica}: ${stateOf(status, lag)} · executed ${status.executed} · lag ${lag}${progress}`;
+  });
+  return [...lines, ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
+}
+
+export function statusJson(cluster: ClusterStatus): string {
+  const top = furthest(cluster);
+  const replicas = cluster.replicas.map(({ replica, status, problem }) => {
+    if (!status) return { replica, reachable: false, state: problem };
+    const { view, regency, leader, onProbation, decided, executed, revision, historyDigest } = status;
+    const { recovery, alarms, checkpoints, log, disk, history, watches } = status;
+    const lag = top - executed;
+    const { level, newest: levelNewest } = levelsIn(status);
+    const where = { view, regency, leader, onProbation, decided, executed, revision, lag, level, levelNewest };
+    const more = { recovery, alarms, checkpoints, log, disk, history, watches };
+    return { replica, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...more };
+  });
+  return `${JSON.stringify({ ...cluster, replicas })}\n`;
+}

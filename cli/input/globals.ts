@@ -1,0 +1,160 @@
+/** The options that every command takes, before or after its name, and their defaults. */
+
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { systemCause } from "../../files/system-cause.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { clusterFileFrom } from "../../protocol/config/file-text.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
+import { parseDurationMs } from "../terminal/duration.ts";
+import { usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
+
+export const FORMATS = ["simple", "json", "table", "raw"] as const;
+export type Format = (typeof FORMATS)[number];
+
+export const DEFAULT_TIMEOUT_MS = 5_000;
+export const DEFAULT_DIRECTORY = ".kv";
+
+export interface Globals {
+  readonly cluster?: string;
+  readonly identity?: string;
+  readonly output: Format;
+  /**
+   * True if the output form comes from the environment and not from an option. A command that does not have this form then uses its default
+   * form.
+   */
+  readonly outputIsHabit?: boolean;
+  /** The value of `--timeout`. Undefined if the user does not give this option, because some commands have a longer default. */
+  readonly timeout?: number;
+  readonly secure?: boolean;
+}
+
+/** Adds the global options to the program; commander accepts them before and after the name of the command. */
+export function addGlobalOptions(program: Command): void {
+  program
+    .option("--cluster <file>", "cluster file (default: $KV_CLUSTER, else .kv/cluster.json)")
+    .option(
+      "--identity <file>",
+      "key file of the client (default: $KV_IDENTITY, else client.key beside the cluster file)",
+    )
+    .addOption(
+      new Option("-o, --output <format>", "form of the results (default: $KV_OUTPUT, else simple)").choices(FORMATS),
+    )
+    .option(
+      "--timeout <duration>",
+      "how long to wait for the cluster: 500ms, 3s, 1m (default: $KV_TIMEOUT, else 5s)",
+      parseDurationMs,
+    )
+    .option("--secure", "reach the replicas with TLS (wss: and https:), as through a proxy (default: $KV_SECURE)")
+    .setOptionValueWithSource("output", "simple", "default");
+}
+
+/** Returns the name of the environment variable that replaces a missing global option: KV_CLUSTER, KV_IDENTITY, and so on. */
+function variableOf(option: Option): string {
+  return `KV_${option.attributeName().toUpperCase()}`;
+}
+
+function flagIn(text: string): boolean {
+  if (!/^(1|true|0|false)$/i.test(text)) throw new InvalidArgumentError("Write 1 or 0.");
+  return /^(1|true)$/i.test(text);
+}
+
+/** Sets missing global options from the environment. @throws CommandExit (usage), which names the variable */
+export function takeEnvironment(program: Command, { env }: Pick<Io, "env">): void {
+  for (const option of program.options) {
+    const name = option.attributeName();
+    const variable = variableOf(option);
+    const text = env[variable];
+    if (!text || program.getOptionValueSource(name) === "cli") continue;
+    try {
+      const value = option.isBoolean() ? flagIn(text) : (option.parseArg?.(text, undefined) ?? text);
+      program.setOptionValueWithSource(name, value, "env");
+    } catch (error) {
+      if (error instanceof InvalidArgumentError) throw usageError(`${variable}=${text}: ${error.message}`);
+      throw error;
+    }
+  }
+}
+
+export function globalsOf(command: Command): Globals {
+  const outputIsHabit = command.getOptionValueSourceWithGlobals("output") === "env";
+  return { ...command.optsWithGlobals<Globals>(), outputIsHabit };
+}
+
+/** Refuses an output form that the command does not have. @throws CommandExit (usage) */
+export function requireFormat<F extends Format>(globals: Globals, formats: readonly F[]): F {
+  const format = formats.find((known) => known === globals.output) ?? (globals.outputIsHabit ? formats[0] : undefined);
+  if (!format) throw usageError(`-o ${globals.output} is not a form of this command; use ${formats.join(", ")}`);
+  return format;
+}
+
+export interface ClusterChoice {
+  readonly path: string;
+  readonly file: ClusterFile;
+}
+
+/**
+ * Returns the cluster file that the user named, or null. Some commands also work without a cluster file. They use this function, because
+ * the default file may belong to another cluster.
+ */
+export function namedCluster(globals: Globals): ClusterChoice | null {
+  return globals.cluster === undefined ? null : chooseCluster(globals);
+}
+
+/** Returns the path of the cluster file that the user named, or of the default one. */
+export function clusterPathOf({ cluster }: Pick<Globals, "cluster">): string {
+  return cluster ?? join(DEFAULT_DIRECTORY, "cluster.json");
+}
+
+/**
+ * Reads the cluster file that the user named, or the default one.
+ * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID
+ */
+export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice {
+  const path = clusterPathOf(globals);
+  let bytes: Uint8Array;
+  try {
+    bytes = readFileSync(path);
+  } catch (cause) {
+    throw unreadableCluster({ path, named: globals.cluster !== undefined }, cause);
+  }
+  const file = clusterFileFrom(bytes, path);
+  clusterOf(nodeCrypto, file);
+  return { path, file };
+}
+
+/**
+ * Returns the client's key file: the one that the user named, otherwise client.key beside the cluster file.
+ * @throws QuorateError KEY_FILE_UNREADABLE
+ */
+export function chooseIdentity(globals: Globals, cluster: ClusterChoice): string {
+  const path = globals.identity ?? join(dirname(cluster.path), "client.key");
+  if (existsSync(path)) return path;
+  const todo = "name a client key with --identity, or create one with: kv client-key FILE";
+  throw new QuorateError("KEY_FILE_UNREADABLE", `key file ${path} does not exist; ${todo}`, { path });
+}
+
+function unreadableCluster(choice: { path: string; named: boolean }, cause: unknown): QuorateError {
+  const { code } = cause as NodeJS.ErrnoException;
+  if (code !== "ENOENT" && code !== "ENOTDIR") {
+    const why = `cannot be read ${systemCause(cause)}`;
+    return new QuorateError("CONFIG_INVALID", `cluster file ${choice.path} ${why}`, {}, cause);
+  }
+  const todo = choice.named
+    ? "name the cluster.json that kv init wrote"
+    : "start a local cluster with: kv dev, or name a cluster file with --cluster";
+  return new QuorateError("CONFIG_MISSING", `cluster file ${choice.path} does not exist; ${todo}`, {}, cause);
+}
+
+/** Returns the end of a command's help: the description of the JSON output, if the command has one, and examples that users can run. */
+export function helpTail(parts: { json?: string; notes?: string; examples: readonly string[] }): string {
+  const blocks = [
+    parts.notes === undefined ? "" : `\n${parts.notes}\n`,
+    parts.json === undefined ? "" : `\nWith -o json (stable): ${parts.json}\n`,
+    `\nExamples:\n${parts.examples.map((example) => `  $ ${example}`).join("\n")}`,
+  ];
+  return blocks.join("");
+}

@@ -1,0 +1,184 @@
+/**
+ * Reads and writes records as JSON lines, the format of `kv import` and `kv export`: `{"key":…,"value":…}`, with `keyBase64` and
+ * `valueBase64` for bytes that are not UTF-8. Every key and value is restored byte for byte. A line with any other content is refused with
+ * the reason, never partly accepted.
+ */
+import { bytesField, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { FileDecoder } from "../../protocol/config/file-text.ts";
+import { jsonFaults } from "../../protocol/config/json-text.ts";
+import { base64Bytes } from "../terminal/text.ts";
+import { checkKey, checkValue } from "./keys.ts";
+
+export interface KeyValue {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** The id of the key's lease, if it has one. */
+  readonly lease?: string | undefined;
+}
+
+/** The maximum length of a line. It is enough for the largest key and the largest value with every byte escaped (`\u0000`). */
+export const LINE_BYTES_MAX = 10 * 1024 * 1024;
+
+/** Fields that `kv range -o json` writes in addition to key and value. An import ignores them. */
+const PASSED_OVER = new Set(["createRevision", "modRevision", "version"]);
+const KNOWN = new Set(["key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
+
+/**
+ * Says why a line is not a record. `unread` is true if the error happened before the caller counted the line. The number of the line is
+ * then one higher than the caller's count.
+ */
+export class LineError extends Error {
+  override name = "LineError";
+  readonly unread: boolean;
+  constructor(message: string, unread = false) {
+    super(message);
+    this.unread = unread;
+  }
+}
+
+/** Returns one record as a line, without the newline. */
+export function recordLine(record: KeyValue): string {
+  return JSON.stringify({
+    ...bytesField("key", record.key),
+    ...bytesField("value", record.value),
+    lease: record.lease,
+  });
+}
+
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** @throws LineError */
+export function parseRecordLine(line: Uint8Array): KeyValue {
+  let text: string;
+  try {
+    text = strictUtf8.decode(line);
+  } catch {
+    throw new LineError("not UTF-8; save the file as UTF-8, or write other bytes as keyBase64 and valueBase64");
+  }
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch {
+    throw new LineError(`not JSON${placeIn(text)}; each line must be {"key":"…","value":"…"}`);
+  }
+  if (typeof json !== "object" || json === null || Array.isArray(json)) {
+    throw new LineError('not an object; each line must be {"key":"…","value":"…"}');
+  }
+  const fields = json as Record<string, unknown>;
+  for (const name of Object.keys(fields)) {
+    if (!KNOWN.has(name)) throw new LineError(`unknown field ${JSON.stringify(name)}; a record has key and value`);
+  }
+  // If an object has the same name twice, JSON.parse would silently use the last value.
+  const { repeated } = jsonFaults(text);
+  if (repeated !== null) throw new LineError(`${JSON.stringify(repeated)} is given twice; write it once`);
+  // Lines that were made from the JSON of etcd may have a number here, with 0 for no lease.
+  const lease = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
+  return checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
+}
+
+/**
+ * Describes a JSON syntax error without its line number. That number would mislead users, because it counts the lines of this record, not
+ * of the file.
+ */
+function placeIn(text: string): string {
+  const { syntax } = jsonFaults(text);
+  return syntax === null ? "" : ` (${syntax.replace(/^line \d+: /, "")})`;
+}
+
+/** @throws LineError if the store would refuse the key or the value */
+export function checkedRecord(record: KeyValue): KeyValue {
+  try {
+    checkKey(record.key);
+    checkValue(record.value);
+    return record;
+  } catch (error) {
+    if (error instanceof QuorateError) throw new LineError(error.message);
+    throw error;
+  }
+}
+
+/**
+ * Returns the bytes of the field `name`. The value of this field is text. For bytes that are not valid text, the record has a field with
+ * base64 instead, whose name ends with `Base64` (for example `keyBase64`).
+ * @throws LineError
+ */
+export function part(fields: Readonly<Record<string, unknown>>, name: string): Uint8Array {
+  const text = fields[name];
+  const base64 = fields[`${name}Base64`];
+  if (text !== undefined && base64 !== undefined) throw new LineError(`both ${name} and ${name}Base64; give one`);
+  if (base64 !== undefined) return fromBase64(base64, `${name}Base64`);
+  if (text === undefined) throw new LineError(`${name} is missing`);
+  if (typeof text !== "string") throw new LineError(`${name} is not a string`);
+  if (/\p{Surrogate}/u.test(text))
+    throw new LineError(`${name} contains half of a surrogate pair, which is not valid text`);
+  return utf8(text);
+}
+
+export function fromBase64(value: unknown, name: string): Uint8Array {
+  if (typeof value !== "string") throw new LineError(`${name} is not a string`);
+  const decoded = base64Bytes(value);
+  if (!decoded) throw new LineError(`${name} is not base64 (RFC 4648, padded)`);
+  return decoded;
+}
+
+const NEWLINE = 0x0a;
+
+/** The lines in one chunk of the input, and the number of bytes that were read so far. */
+export interface LineGroup {
+  readonly lines: readonly Uint8Array[];
+  readonly bytesRead: number;
+}
+
+/** Splits text of any encoding and line ending into lines. The last line may have no ending. @throws LineError when a line is too long */
+export async function* lineGroups(stream: AsyncIterable<Uint8Array | string>): AsyncGenerator<LineGroup> {
+  let rest: Uint8Array[] = [];
+  let restBytes = 0;
+  let bytesRead = 0;
+  for await (const { chunk, read } of decodedPieces(stream)) {
+    bytesRead += read;
+    const lines: Uint8Array[] = [];
+    let start = 0;
+    for (let at = chunk.indexOf(NEWLINE); at >= 0; at = chunk.indexOf(NEWLINE, start)) {
+      lines.push(joined(rest, chunk.subarray(start, at)));
+      rest = [];
+      restBytes = 0;
+      start = at + 1;
+    }
+    if (start < chunk.length) {
+      rest.push(chunk.subarray(start));
+      restBytes += chunk.length - start;
+    }
+    yield { lines, bytesRead };
+    if (restBytes > LINE_BYTES_MAX)
+      throw new LineError(`longer than ${LINE_BYTES_MAX} bytes; give each record a line`, true);
+  }
+  if (restBytes > 0) yield { lines: [joined(rest, new Uint8Array(0))], bytesRead };
+}
+
+export async function* decodedPieces(
+  stream: AsyncIterable<Uint8Array | string>,
+): AsyncGenerator<{ chunk: Uint8Array; read: number }> {
+  const decoder = new FileDecoder();
+  const decode = (step: () => Uint8Array): Uint8Array => {
+    try {
+      return step();
+    } catch {
+      throw new LineError("damaged UTF-16; save the file as UTF-8", true);
+    }
+  };
+  for await (const piece of stream) {
+    const bytes = typeof piece === "string" ? utf8(piece) : piece;
+    yield { chunk: decode(() => decoder.push(bytes)), read: bytes.length };
+  }
+  yield { chunk: decode(() => decoder.end()), read: 0 };
+}
+
+function joined(rest: readonly Uint8Array[], last: Uint8Array): Uint8Array {
+  return rest.length === 0 ? last : Buffer.concat([...rest, last]);
+}
+
+/** Returns true if a line contains only white space. An import ignores it. */
+export function isBlank(line: Uint8Array): boolean {
+  return line.every((byte) => byte === 0x20 || byte === 0x09 || byte === 0x0d);
+}

@@ -1,0 +1,63 @@
+/**
+ * Checks KEY arguments before anything connects. The limits are the same as in the service, so a wrong key is refused without a request.
+ */
+import { Option } from "commander";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { usageError } from "../terminal/exit.ts";
+import { base64Bytes } from "../terminal/text.ts";
+import { argumentBytes } from "./exact-arguments.ts";
+
+/** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE */
+export function checkKey(key: Uint8Array): Uint8Array {
+  if (key.length === 0) throw new QuorateError("KEY_EMPTY", "the key is empty; a key holds 1 to 4096 bytes");
+  if (key.length > KEY_BYTES_MAX) {
+    const why = `the key has ${key.length} bytes; a key holds at most ${KEY_BYTES_MAX}`;
+    throw new QuorateError("KEY_TOO_LARGE", why, { limit: KEY_BYTES_MAX });
+  }
+  return key;
+}
+
+/** The option that says in which form the arguments contain keys and values. */
+export interface ArgumentForm {
+  readonly base64?: true;
+}
+
+/**
+ * Creates the option --base64 for commands that take a key or a value. With this option, users can give any bytes, even those that an
+ * argument cannot contain.
+ */
+export function base64Option(): Option {
+  return new Option("--base64", "keys and values among the arguments are base64, for bytes that are not UTF-8");
+}
+
+/** @throws CommandExit (usage) */
+export function argumentIn(text: string, { base64 }: ArgumentForm, name: string): Uint8Array {
+  if (!base64) return argumentBytes(text);
+  const bytes = base64Bytes(text);
+  if (bytes) return bytes;
+  throw usageError(`${name} is not base64 (RFC 4648, padded); leave --base64 out for text`);
+}
+
+/** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE; CommandExit (usage) */
+export function keyArgument(text: string, form: ArgumentForm): Uint8Array {
+  return checkKey(argumentIn(text, form, "KEY"));
+}
+
+/**
+ * Returns the prefix of the keys to delete. Refuses an empty prefix, because it often comes from a variable that is not set.
+ * @throws CommandExit (usage)
+ */
+export function prefixToDelete(prefix: Uint8Array): Uint8Array {
+  if (prefix.length > 0) return prefix;
+  throw usageError("an empty prefix would delete every key; name one with at least one character");
+}
+
+/** @throws QuorateError VALUE_TOO_LARGE */
+export function checkValue(value: Uint8Array): Uint8Array {
+  if (value.length > VALUE_BYTES_MAX) {
+    const why = `the value has ${value.length} bytes; a value holds at most ${VALUE_BYTES_MAX}`;
+    throw new QuorateError("VALUE_TOO_LARGE", why, { limit: VALUE_BYTES_MAX });
+  }
+  return value;
+}

@@ -1,0 +1,117 @@
+/**
+ * Runs the COMMAND of `kv watch` and `kv lock`. Guarantees:
+ * - No shell interprets the words of COMMAND.
+ * - COMMAND gets keys and other data from the store only in its environment and its standard input.
+ * - If COMMAND calls `kv`, that `kv` uses the same cluster and client key as this process.
+ */
+import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { constants } from "node:os";
+import { resolve } from "node:path";
+import type { Command } from "commander";
+import { textOf } from "../../protocol/base/bytes.ts";
+import { clusterPathOf, type Globals } from "../input/globals.ts";
+import type { Io } from "../terminal/io.ts";
+import { printable } from "../terminal/text.ts";
+import type { Tree } from "./process-tree.ts";
+
+/**
+ * Returns the words before `--`, and the words of COMMAND after it. `after` is null if there is no `--`. Commander joins both lists, so
+ * this function finds the position of `--` in the whole command line.
+ */
+export function wordsOf(command: Command): {
+  readonly own: readonly string[];
+  readonly after: readonly string[] | null;
+} {
+  let program: Command & { rawArgs?: readonly string[] } = command;
+  while (program.parent) program = program.parent;
+  const given = program.rawArgs ?? [];
+  const dashes = given.indexOf("--");
+  const { args } = command;
+  const length = given.length - dashes - 1;
+  // A `--` before the verb does not begin a COMMAND.
+  if (dashes < 0 || length > args.length) return { own: args, after: null };
+  return { own: args.slice(0, args.length - length), after: args.slice(args.length - length) };
+}
+
+/**
+ * Returns the environment of COMMAND. It names the cluster file, and the client key if the user chose one. The paths are absolute, because
+ * COMMAND may change its folder.
+ */
+export function environmentOf(
+  { env }: Pick<Io, "env">,
+  globals: Pick<Globals, "cluster" | "identity">,
+  variables: Readonly<Record<string, string | undefined>>,
+): NodeJS.ProcessEnv {
+  return {
+    ...env,
+    KV_CLUSTER: resolve(clusterPathOf(globals)),
+    ...(globals.identity === undefined ? {} : { KV_IDENTITY: resolve(globals.identity) }),
+    ...variables,
+  };
+}
+
+/**
+ * Returns a key as the value of an environment variable. If the key is text without a zero byte, it does not change. Otherwise the value
+ * contains escape sequences, as `printable` creates them. The value is never empty, because a key has at least one byte.
+ */
+export function keyVariable(key: Uint8Array): string {
+  const text = textOf(key);
+  return text === null || text.includes("\0") ? printable(key) : text;
+}
+
+/**
+ * The exit codes with which shells report that a command was not found, that it could not be started, or that a signal ended it. The number
+ * of the signal is added to the last code.
+ */
+const NOT_FOUND = 127;
+const NOT_STARTED = 126;
+const SIGNALLED = 128;
+
+export const codeOfSignal = (signal: NodeJS.Signals): number => SIGNALLED + constants.signals[signal];
+
+export interface Running {
+  readonly child: ChildProcess;
+  /** Resolves when COMMAND has ended and this process has read its output. The value is the exit code that a shell would report. */
+  readonly ended: Promise<number>;
+}
+
+/**
+ * In a terminal, COMMAND stays in the job of `kv`, so that it can use the terminal. Otherwise it gets its own process group: nothing can
+ * leave that by accident, and the SIGHUP at a logout does not reach it.
+ */
+export function getsOwnGroup({ stdin, stdout, stderr }: Io): boolean {
+  return process.platform !== "win32" && !(stdin.isTTY || stdout.isTTY || stderr.isTTY);
+}
+
+/** The processes of a COMMAND that `startCommand` is to start. */
+export function newTree(): { -readonly [K in keyof Tree]: Tree[K] } {
+  return { root: null, group: null, mark: `KV_RUN_${randomBytes(8).toString("hex")}` };
+}
+
+/** Starts COMMAND, and keeps `tree` up to date. If the start fails, the reason goes to stderr. */
+export function startCommand(
+  [file = "", ...args]: readonly string[],
+  io: Io,
+  { tree, env, stdio }: { tree: ReturnType<typeof newTree>; env: NodeJS.ProcessEnv; stdio: StdioOptions },
+): Running {
+  const detached = getsOwnGroup(io);
+  const child = spawn(file, args, { env: { ...env, [tree.mark]: "1" }, stdio, detached });
+  tree.root = child.pid ?? null;
+  if (detached) tree.group = tree.root;
+  child.on("exit", () => {
+    tree.root = null;
+  });
+  const ended = new Promise<number>((end) => {
+    child.on("error", (error: NodeJS.ErrnoException) => {
+      // If an error comes after the start, for example because a signal could not be sent, the child is still running.
+      if (child.pid !== undefined) return;
+      const missing = error.code === "ENOENT";
+      const why = missing ? "was not found" : `cannot be started (${error.code ?? error.message})`;
+      io.stderr.write(`kv: the command ${printable(Buffer.from(file))} ${why}\n`);
+      end(missing ? NOT_FOUND : NOT_STARTED);
+    });
+    child.on("close", (code, signal) => end(code ?? codeOfSignal(signal ?? "SIGKILL")));
+  });
+  return { child, ended };
+}

@@ -1,0 +1,55 @@
+/**
+ * The signals of commands that run for long. They are those of `kv-server` (server/process/stop-request.ts): SIGINT and SIGTERM ask the
+ * command to end, and a second one ends the process at once. SIGHUP ends it only if its terminal was closed. SIGUSR1 and SIGUSR2 do nothing.
+ */
+import { onAbort } from "../../client/base/cancelling.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { EXIT_AT_ONCE, terminalWatch } from "../../server/process/stop-request.ts";
+
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
+
+export interface Signals {
+  /** Its reason is the name of the signal that has asked the command to end. */
+  readonly asked: AbortSignal;
+  /** While this is set, it gets all signals instead. */
+  diverted: ((signal: NodeJS.Signals) => void) | null;
+}
+
+let interrupted = false;
+
+export function wasInterrupted(): boolean {
+  return interrupted;
+}
+
+/** Returns the result of `use`, or null if `use` was asked to end and threw ABORTED. */
+export async function interruptible<T>(use: (signals: Signals) => Promise<T>): Promise<T | null> {
+  const stop = new AbortController();
+  const signals: Signals = { asked: stop.signal, diverted: null };
+  const terminalClosed = terminalWatch();
+  const handlers = SIGNALS.map((signal) => {
+    const handle = (): void => {
+      const isPlea = signal === "SIGINT" || signal === "SIGTERM";
+      const ends = isPlea || (signal === "SIGHUP" && terminalClosed());
+      if (signals.diverted) signals.diverted(signal);
+      else if (isPlea && stop.signal.aborted) process.exit(EXIT_AT_ONCE);
+      else if (ends) {
+        interrupted = true;
+        stop.abort(signal);
+      }
+    };
+    process.on(signal, handle);
+    return () => process.off(signal, handle);
+  });
+  try {
+    return await use(signals);
+  } catch (error) {
+    if (stop.signal.aborted && error instanceof QuorateError && error.code === "ABORTED") return null;
+    throw error;
+  } finally {
+    for (const remove of handlers) remove();
+  }
+}
+
+export function whenAsked(asked: AbortSignal): Promise<void> {
+  return new Promise((resolve) => void onAbort(asked, resolve));
+}

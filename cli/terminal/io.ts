@@ -1,0 +1,58 @@
+/** The parts of the process that a command may use: the three streams, the environment and the network. Tests pass their own. */
+import { once } from "node:events";
+import type { Readable, Writable } from "node:stream";
+import type { Transport } from "../../client/base/ports.ts";
+import type { Asker } from "../cluster/admin-port.ts";
+import { terminalBytes, terminalText } from "./text.ts";
+
+export interface OutputStream extends Writable {
+  readonly isTTY?: boolean;
+  readonly columns?: number;
+}
+
+export interface InputStream extends Readable {
+  readonly isTTY?: boolean;
+}
+
+export interface Io {
+  readonly stdin: InputStream;
+  /** True if another program is certainly reading standard input, too (shared-input.ts). */
+  readonly sharesStdin: () => boolean;
+  readonly stdout: OutputStream;
+  readonly stderr: OutputStream;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** The network to use. By default the real network. */
+  readonly network?: Network;
+}
+
+/** The functions that connect to the replicas: to their gateways for clients and to their admin ports. */
+export interface Network {
+  readonly transport: Transport;
+  readonly fetch: typeof fetch;
+  /** The identity with which `kv` signs its requests to admin ports. Some replicas answer only requests with a signature. */
+  readonly asker?: Asker | null;
+}
+
+/**
+ * Writes a result. If the reader of stdout is slow, this function waits for the reader, so that an export does not fill the memory. On a
+ * terminal, characters that could control the terminal are escaped, because any client may have stored them. Files and pipes get the bytes
+ * unchanged.
+ */
+export async function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
+  const { stdout } = io;
+  const written = !stdout.isTTY ? chunk : typeof chunk === "string" ? terminalText(chunk) : terminalBytes(chunk);
+  if (!stdout.write(written)) await once(stdout, "drain");
+}
+
+/** Reads a stream to its end and returns its bytes. Returns null as soon as the stream is longer than `bytesMax`. */
+export async function readAll(stream: Readable, bytesMax: number): Promise<Uint8Array | null> {
+  const chunks: Buffer[] = [];
+  let length = 0;
+  for await (const chunk of stream) {
+    const bytes = typeof chunk === "string" ? Buffer.from(chunk) : (chunk as Buffer);
+    length += bytes.length;
+    if (length > bytesMax) return null;
+    chunks.push(bytes);
+  }
+  return Buffer.concat(chunks);
+}

@@ -1,0 +1,68 @@
+/**
+ * The common parts of all commands for administrators: the options, the keys for signing, and a connection that can change clients' rights
+ * and the level. The keys are in the files that `--admin-key` names, or in `admin.key` beside the cluster file.
+ */
+
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { Administration } from "../../client/admin/administration.ts";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { networkOf } from "../cluster/network.ts";
+import { viewStoreOf } from "../cluster/session.ts";
+import { type ClusterChoice, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
+import type { Io } from "../terminal/io.ts";
+
+export const ADMIN_KEY_OPTION = [
+  "--admin-key <file...>",
+  "administrators' key files (default: admin.key beside the cluster file)",
+] as const;
+export const SIGN_ONLY_OPTION = [
+  "--sign-only <file>",
+  "do not make the change, but write it to this file, so that other administrators can sign it with kv sign",
+] as const;
+
+/** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID */
+export async function administratorsOf(
+  cluster: ClusterChoice,
+  named: readonly string[] | undefined,
+): Promise<[Identity, ...Identity[]]> {
+  const beside = join(dirname(cluster.path), "admin.key");
+  if (named === undefined && !existsSync(beside)) {
+    const message = `there is no administrator's key ${beside}; name key files with --admin-key`;
+    throw new QuorateError("KEY_FILE_UNREADABLE", message, { path: beside });
+  }
+  return (await Promise.all((named ?? [beside]).map(readIdentityFile))) as [Identity, ...Identity[]];
+}
+
+/** Runs `use` with a connection that has the administrators' keys, and closes the connection afterwards. */
+export async function administered<T>(
+  {
+    globals,
+    io,
+    cluster,
+    adminKey,
+  }: {
+    readonly globals: Globals;
+    readonly io: Io;
+    readonly cluster: ClusterChoice;
+    readonly adminKey: readonly string[] | undefined;
+  },
+  use: (administration: Administration) => Promise<T>,
+): Promise<T> {
+  const administrators = await administratorsOf(cluster, adminKey);
+  const { connectAdministration } = await import("../../client/index.ts");
+  const administration = await connectAdministration({
+    cluster: cluster.file,
+    administrators,
+    timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS,
+    transport: (await networkOf(io)).transport,
+    views: viewStoreOf(cluster),
+  });
+  try {
+    return await use(administration);
+  } finally {
+    await administration.close();
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Reads and writes a public file with a statement or a list of addresses. Several administrators sign it one after the other, each on their
+ * own machine (`--sign-only`, `kv sign`), until there are enough signatures.
+ */
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { z } from "zod";
+import { systemCause } from "../../files/system-cause.ts";
+import { type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { jsonFileText } from "../../protocol/config/file-text.ts";
+import {
+  decodeAddressList,
+  encodeAddressList,
+  type SignedAddressList,
+} from "../../protocol/membership/address-list.ts";
+import { keySchema } from "../../protocol/membership/cluster.ts";
+import {
+  decodeSignedStatement,
+  encodeSignedStatement,
+  type SignedStatement,
+} from "../../protocol/ordering/administration.ts";
+import { usageError } from "../terminal/exit.ts";
+
+/** How long the signed statement is valid by default. The administrators need time to pass the file on. */
+export const HANDED_ROUND_MS = 24 * 60 * 60_000;
+
+export type Order =
+  | { readonly type: "statement"; readonly signed: SignedStatement }
+  | { readonly type: "addresses"; readonly list: SignedAddressList };
+
+const schema = z.strictObject({
+  format: z.literal(1),
+  clusterId: keySchema,
+  type: z.enum(["statement", "addresses"]),
+  signed: z.string().regex(/^([0-9a-f]{2})+$/),
+});
+
+/**
+ * Writes a statement or a list of addresses to a file, so that more administrators can sign it.
+ * @throws CommandExit (usage) when that fails
+ */
+export function writeOrderFile(path: string, cluster: Digest, order: Order): void {
+  const signed = order.type === "statement" ? encodeSignedStatement(order.signed) : encodeAddressList(order.list);
+  const file = { format: 1, clusterId: hex(cluster), type: order.type, signed: hex(signed) };
+  try {
+    writeFileSync(path, `${JSON.stringify(file, null, 2)}\n`);
+  } catch (error) {
+    throw usageError(`cannot write ${path} ${systemCause(error)}`);
+  }
+}
+
+/** Reads the file without verifying its signatures. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, CLUSTER_MISMATCH */
+export function readOrderFile(path: string, cluster: Digest): Order {
+  let bytes: Uint8Array;
+  try {
+    bytes = readFileSync(path);
+  } catch (cause) {
+    throw new QuorateError(
+      "CONFIG_MISSING",
+      `${path} cannot be read ${systemCause(cause)}; name a file written with --sign-only`,
+      { path },
+      cause,
+    );
+  }
+  const invalid = new QuorateError("CONFIG_INVALID", `${path} is not a file that was written with --sign-only`, {
+    path,
+  });
+  const file = schema.safeParse(JSON.parse(jsonFileText(bytes, () => invalid))).data;
+  if (!file) throw invalid;
+  if (latin1(fromHex(file.clusterId)) !== cluster) {
+    throw new QuorateError("CLUSTER_MISMATCH", `${path} was made for another cluster; name a file of this cluster`, {
+      path,
+    });
+  }
+  const signed = fromHex(file.signed);
+  const order = decoded((): Order => {
+    if (file.type === "statement") return { type: "statement", signed: decodeSignedStatement(signed) };
+    const list = decodeAddressList(signed);
+    if (isRejection(list)) throw invalid;
+    return { type: "addresses", list };
+  });
+  if (isRejection(order)) throw invalid;
+  return order;
+}

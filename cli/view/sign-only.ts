@@ -1,0 +1,65 @@
+/** The option `--sign-only`: signs a statement and writes it to a file, so that other administrators can sign it with `kv sign`. */
+
+import { areAdministrators, signersOf } from "../../client/admin/statements.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { type Statement, signStatement } from "../../protocol/ordering/administration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { networkOf } from "../cluster/network.ts";
+import { knownView } from "../cluster/session.ts";
+import { type ClusterChoice, chooseCluster, type Globals } from "../input/globals.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { administratorsOf } from "./administrators.ts";
+import { administrationOf, handedOnText } from "./change.ts";
+import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
+
+/**
+ * Signs a statement and writes it to a file. `kv` asks the cluster for its current view only if the newest view that `kv` knows does not
+ * contain the given administrators. Other administrators sign the same file, and the last one submits the statement to the cluster.
+ */
+export async function signedTo(
+  file: string,
+  { globals, io, adminKey }: { globals: Globals; io: Io; adminKey?: readonly string[] | undefined },
+  statement: Pick<Statement, "type" | "body">,
+): Promise<void> {
+  const cluster = chooseCluster(globals);
+  const identities = await administratorsOf(cluster, adminKey);
+  const view = await viewSignedFor(cluster, { globals, io, adminKey, identities });
+  const nowMs = Date.now();
+  const times = { number: nowMs * 1_000, notAfterMs: nowMs + HANDED_ROUND_MS };
+  const signed = signStatement(view.cluster, { ...statement, ...times }, signersOf(nodeCrypto, identities));
+  writeOrderFile(file, view.cluster, { type: "statement", signed });
+  await writeOut(io, handedOnText(file, view, { ...signed, io, globals }));
+}
+
+/**
+ * Returns the newest view that `kv` knows. If the given keys do not belong to the administrators of this view, asks the cluster for the
+ * current view and returns the current view.
+ * @throws QuorateError NOT_ADMINISTRATOR
+ */
+async function viewSignedFor(
+  cluster: ClusterChoice,
+  options: {
+    globals: Globals;
+    io: Io;
+    adminKey: readonly string[] | undefined;
+    identities: readonly Identity[];
+  },
+): Promise<View> {
+  const { globals, io, adminKey, identities } = options;
+  const view = await knownView(cluster);
+  if (areAdministrators(view, identities)) return view;
+  const network = await networkOf(io);
+  const administration = await administrationOf({
+    globals,
+    cluster,
+    network,
+    options: adminKey ? { adminKey } : {},
+    partial: true,
+  });
+  try {
+    return administration.view;
+  } finally {
+    await administration.close();
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Handles the statements of administrators, for callers that have administrators' keys (docs/protocol.md sections 2 and 7). Every client
+ * and command that signs a statement uses this module. It decides who must sign, sends the signed statement to the cluster, and reads the
+ * result.
+ */
+
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import {
+  type AdministrationResult,
+  decodeAdministrationResult,
+  encodeSignedStatement,
+  type SignedStatement,
+  type SigningAdministrator,
+} from "../../protocol/ordering/administration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { unexpected } from "../base/results.ts";
+import type { Session, WaitOptions } from "../session/session.ts";
+
+/** Converts the keys of administrators to the form that `signStatement` needs. */
+export function signersOf(crypto: Pick<Crypto, "signer">, identities: readonly Identity[]): SigningAdministrator[] {
+  return identities.map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
+}
+
+/** Returns true if every given key belongs to an administrator of this view. */
+export function areAdministrators({ administrators }: View, given: readonly Pick<Identity, "signKey">[]): boolean {
+  const known = new Set(administrators.map(latin1));
+  return given.every(({ signKey }) => known.has(latin1(signKey)));
+}
+
+/**
+ * Checks that the given keys may sign for this view: all of them belong to its administrators, and there are at least `least` of them. By
+ * default `least` is the number of administrators who must sign. A caller passes 1 if other administrators will sign the same statement
+ * elsewhere.
+ * @throws QuorateError NOT_ADMINISTRATOR
+ */
+export function requireAdministrators(
+  view: View,
+  given: readonly Pick<Identity, "signKey">[],
+  { least = view.administratorThreshold, cause }: { readonly least?: number; readonly cause?: unknown } = {},
+): void {
+  const count = new Set(given.map(({ signKey }) => latin1(signKey))).size;
+  if (count < least || !areAdministrators(view, given)) throw notAdministrators(view, given, cause);
+}
+
+/**
+ * Returns the error for the case that too few administrators of this view have signed, or that one of the keys belongs to no administrator.
+ */
+export function notAdministrators(
+  view: View,
+  given: readonly Pick<Identity, "signKey">[],
+  cause?: unknown,
+): QuorateError {
+  const need = view.administratorThreshold;
+  const keys = new Map(given.map((identity) => [latin1(identity.signKey), identity]));
+  const strange = [...keys.values()].filter((identity) => !areAdministrators(view, [identity])).length;
+  const which = strange === 0 ? "" : `, and ${strange} of them ${strange === 1 ? "is" : "are"} not an administrator's`;
+  const message = `${need} of the cluster's administrators must sign; keys given: ${keys.size}${which}`;
+  const todo = "name the administrators' key files with --admin-key (kv view show -o json lists their public keys)";
+  return new QuorateError("NOT_ADMINISTRATOR", `${message}; ${todo}`, { have: keys.size, need }, cause);
+}
+
+/**
+ * Sends a signed statement, and returns the result that a quorum gave.
+ * @throws QuorateError NOT_ADMINISTRATOR, BUSY (another statement came first), the reason of a refusal, and the errors of
+ *   `Session.administer`
+ */
+export async function submitStatement(
+  session: Session,
+  signed: SignedStatement,
+  wait: WaitOptions,
+): Promise<Exclude<AdministrationResult, { type: "refused" | "overtaken" }>> {
+  /** Adds to the error how many signatures there are and how many are needed, as far as this client knows. */
+  const counted = (error: unknown): unknown => {
+    if (!(error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR")) return error;
+    const keys = signed.signatures.map(({ key }) => ({ signKey: key }));
+    return notAdministrators(session.chain.newest, keys, error);
+  };
+  const bytes = await session.administer(encodeSignedStatement(signed), wait).catch((error: unknown) => {
+    throw counted(error);
+  });
+  const result = decoded(() => decodeAdministrationResult(bytes));
+  if (isRejection(result)) throw unexpected(`an unreadable result (${result.code})`);
+  switch (result.type) {
+    case "executed":
+    case "listed":
+      return result;
+    case "refused": {
+      const [reason] = result.message.split(":");
+      throw counted(new QuorateError(result.code as ErrorCode, `the change is refused: ${result.message}`, { reason }));
+    }
+    case "overtaken": {
+      const message =
+        "another administrator's change came first, and yours was not made; look at the result, then try again";
+      throw new QuorateError("BUSY", message, { outcome: "not-executed" });
+    }
+    default:
+      return assertNever(result);
+  }
+}

@@ -1,0 +1,66 @@
+/** The ways in which a caller ends a wait (docs/store.md, "Waiting"). */
+import { QuorateError } from "../../protocol/base/errors.ts";
+
+export function aborted(signal: AbortSignal | undefined): QuorateError {
+  return new QuorateError("ABORTED", "aborted by the caller's signal", {}, signal?.reason);
+}
+
+/** A signal gets one listener for all waits, because Node warns of a leak at the eleventh. */
+const waits = new WeakMap<AbortSignal, { readonly all: Set<() => void>; readonly listener: () => void }>();
+
+/** Runs `run` when the signal aborts, at once if it has aborted. Returns the function that takes this back. */
+export function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
+  if (signal?.aborted) run();
+  if (!signal || signal.aborted) return () => undefined;
+  let known = waits.get(signal);
+  if (!known) {
+    const all = new Set<() => void>();
+    const listener = (): void => {
+      for (const each of all) each();
+    };
+    known = { all, listener };
+    waits.set(signal, known);
+    signal.addEventListener("abort", listener, { once: true });
+  }
+  const { all, listener } = known;
+  const own = (): void => run();
+  all.add(own);
+  return () => {
+    if (!all.delete(own) || all.size > 0) return;
+    waits.delete(signal);
+    signal.removeEventListener("abort", listener);
+  };
+}
+
+/**
+ * A generator queues `return` and `throw` behind a pending `next`, which may wait for ever. In the generator that this function returns,
+ * they abort the signal of `items` first. The pending `next` then says that the iteration is done.
+ */
+export function cancellable<T>(
+  signal: AbortSignal | undefined,
+  items: (signal: AbortSignal) => AsyncGenerator<T, void, undefined>,
+): AsyncGenerator<T, void, undefined> {
+  const stop = new AbortController();
+  let cancelled = false;
+  const generator = (async function* () {
+    const forget = onAbort(signal, () => stop.abort(signal?.reason));
+    try {
+      yield* items(stop.signal);
+    } catch (error) {
+      if (!cancelled || !(error instanceof QuorateError && error.code === "ABORTED")) throw error;
+    } finally {
+      forget();
+    }
+  })();
+  const cancelling =
+    <A, R>(end: (argument: A) => R) =>
+    (argument: A): R => {
+      cancelled = true;
+      stop.abort();
+      return end.call(generator, argument);
+    };
+  generator.return = cancelling(generator.return);
+  generator.throw = cancelling(generator.throw);
+  generator[Symbol.asyncDispose] = async () => void (await generator.return());
+  return generator;
+}

@@ -1,0 +1,187 @@
+/** The types of the options and results of `Kv`. Revisions and versions are bigints. */
+
+import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import type { StoreResult } from "../../protocol/store/store-commands.ts";
+import type { Lease } from "../leases/leases.ts";
+import type { LeaseId } from "./store-types.ts";
+
+/** A key: UTF-8 text or bytes, from 1 byte to 4 KiB. Keys are ordered by their bytes. */
+export type Key = string | Uint8Array;
+
+/** Options of every call. */
+export interface CallOptions {
+  /** Aborts the call. If the call is a write that was already sent, its outcome is unknown (`UnknownOutcomeError`, code ABORTED). */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * The call ends after this many milliseconds at the latest. By default the connection's `timeoutMs` applies. This default does not count
+   * the time in which the cluster answers earlier calls.
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Options of every write. */
+export interface WriteOptions extends CallOptions {
+  /**
+   * The deadline of the write, in milliseconds since 1970 in the cluster's time. If the cluster orders the write after the deadline, the
+   * cluster does not execute the write (code DEADLINE). By default there is no deadline.
+   */
+  readonly deadlineMs?: number | undefined;
+}
+
+/** Options of `Kv.put`. */
+export interface PutOptions extends WriteOptions {
+  /** Write only if the key has this modRevision. 0n means: write only if the key is absent. */
+  readonly ifRevision?: bigint | undefined;
+  /** Write only if the key is absent. */
+  readonly ifAbsent?: true | undefined;
+  /**
+   * The lease of the key: the object that `kv.lease()` returned, or the id of the lease. When the lease ends, the key is deleted. A write
+   * without this option detaches the key from the lease that it had.
+   */
+  readonly lease?: Lease | LeaseId | undefined;
+}
+
+/** Options of `Kv.delete`. */
+export interface DeleteOptions extends WriteOptions {
+  /** Delete only if the key has this modRevision. */
+  readonly ifRevision?: bigint | undefined;
+}
+
+/** Options of `Kv.cas`. */
+export interface CasOptions<T> extends WriteOptions {
+  /** The modRevision that the key must have, or "absent". */
+  readonly expect: bigint | "absent";
+  /** The value to write. */
+  readonly value: T;
+}
+
+/**
+ * The consistency of a read: what the read guarantees.
+ * - "linearizable": a quorum gives the answer. It includes every write that was acknowledged before the read.
+ * - "local": one replica answers from its last executed state. The answer may be out of date by any amount, a later read may return an
+ *   older state, and the client believes a lying replica. Such a read costs one round trip to one replica and needs no quorum.
+ *
+ * Writes are always linearizable.
+ */
+export type Consistency = "linearizable" | "local";
+
+/** Options of every read. */
+export interface ReadOptions extends CallOptions {
+  /** The consistency of this read. By default the `consistency` option of the connection. */
+  readonly consistency?: Consistency | undefined;
+  /**
+   * Order the read like a write, instead of asking a quorum directly. The read is linearizable in both cases. False by default. Not
+   * possible for "local" reads.
+   */
+  readonly ordered?: boolean | undefined;
+}
+
+/** Options of a read that can return an older state. */
+export interface PastOptions extends ReadOptions {
+  /** Read the state that the store had at this revision (1n or higher). By default the newest state. */
+  readonly revision?: bigint | undefined;
+}
+
+/** A key and its revisions. */
+export interface KeyEntry {
+  /** The key as text. Bytes that are not UTF-8 are shown as U+FFFD; `keyBytes` is exact. */
+  readonly key: string;
+  /** The exact bytes of the key. */
+  readonly keyBytes: Uint8Array;
+  /** The store revision at which the key was created. */
+  readonly createRevision: bigint;
+  /** The store revision of the last write of the key. */
+  readonly modRevision: bigint;
+  /** How often the key was written since it was created; 1 after the first write. */
+  readonly version: bigint;
+}
+
+/** A key with its value and revisions. */
+export interface Entry<T> extends KeyEntry {
+  readonly value: T;
+}
+
+/** The state of the key after a write. `revision` is the entry's modRevision. */
+export interface Written {
+  readonly revision: bigint;
+  readonly createRevision: bigint;
+  readonly version: bigint;
+}
+
+/** The result of a delete. */
+export interface Deleted {
+  /** False if the key did not exist. */
+  readonly deleted: boolean;
+  /** The store revision after the delete. */
+  readonly revision: bigint;
+}
+
+/**
+ * The result of `Kv.cas`. If `swapped` is true, `revision` is the key's new modRevision. Otherwise it is the key's current modRevision, or
+ * 0n if the key is absent.
+ */
+export type Swap = { readonly swapped: boolean; readonly revision: bigint };
+
+/** Selects keys: all keys that start with `prefix`, or all keys from `from` up to, but not including, `to`. By default all keys. */
+export interface Bounds {
+  /** Use either `prefix`, or `from` and `to`. */
+  readonly prefix?: Key | undefined;
+  /** The range begins with this key. */
+  readonly from?: Key | undefined;
+  /** The range ends before this key. */
+  readonly to?: Key | undefined;
+}
+
+/** Options that say which entries of a range are returned, and in which order. */
+export interface RangeOptions extends Bounds, PastOptions {
+  /** The greatest number of entries. By default there is no limit, but a page ends after 10,000 entries or 256 KiB. */
+  readonly limit?: number | undefined;
+  /** Return the entries in descending order of their keys. False by default. */
+  readonly reverse?: boolean | undefined;
+  /** Leave the values out. False by default. */
+  readonly keysOnly?: boolean | undefined;
+}
+
+/** Options of `Kv.range`. */
+export interface ScanOptions extends RangeOptions {
+  /** How many entries each request fetches. By default each request fetches a full page (256 KiB or 10,000 entries). */
+  readonly pageSize?: number | undefined;
+}
+
+/** Options of `Kv.page`. */
+export interface PageOptions extends RangeOptions {
+  /**
+   * The `continuation` of the previous page: the new page begins where the previous page ended. All other options must be the same as for
+   * the previous page. To see the same state on all pages, set `revision` to the `revision` of the first page.
+   */
+  readonly continuation?: string | undefined;
+}
+
+/** One atomic page. All its entries belong to one store revision. */
+export interface Page<E> {
+  readonly entries: E[];
+  /** The store revision to which the entries belong. */
+  readonly revision: bigint;
+  /** Pass this to the next call to get the next page. Null if this is the last page. */
+  readonly continuation: string | null;
+}
+
+/** The outcome of a write whose result the client did not receive. */
+export type Outcome =
+  /**
+   * The cluster executed the write, and the replicas still have its result. This can also be a refusal, for example because the condition
+   * of the write was false. `status` is "OK". `bytes` is the result as the client received it. `result` is the decoded result, or null if
+   * the bytes are not a result of the key-value service.
+   */
+  | {
+      readonly type: "replied";
+      readonly status: ReplyStatus;
+      readonly result: StoreResult | null;
+      readonly bytes: Uint8Array;
+    }
+  /** The write was executed, but no replica has its result any more. */
+  | { readonly type: "executed" }
+  /** The cluster did not execute the write, and it will never execute it. */
+  | { readonly type: "cancelled" }
+  /** The replicas have forgotten the session of the write, so its outcome cannot be found out any more. */
+  | { readonly type: "unknown" };

@@ -1,0 +1,68 @@
+/**
+ * The interfaces through which a client session reaches the outside: channels to replicas, time and randomness. `transport-ws.ts` (for
+ * Node), `transport-browser.ts` and `clock.ts` implement them. A simulator has its own implementations, so it can replay every retry, every
+ * time-out and every random choice of a client from a seed (docs/protocol.md section 3; ARCHITECTURE.md, "The core's ports").
+ */
+import type { Member } from "../../protocol/ordering/view.ts";
+
+/**
+ * A connection to one replica, open or being opened. Each binary message is one frame. Frames stay in order. If the channel closes, the
+ * last frames may be lost.
+ */
+export interface Channel {
+  /** Queues one frame. The bytes may be shared with other channels and are never changed. */
+  send(frame: Uint8Array): void;
+  /** The number of bytes that `send` accepted and that have not left this process yet. */
+  readonly queuedBytes: number;
+  /** How many bytes of an incomplete frame have arrived. Missing if the channel cannot see this, as in browsers. */
+  readonly arrivingBytes?: number | undefined;
+  /**
+   * True if nobody on the way can read or change the frames. If this is false, an attacker may have turned off the encryption. Then the
+   * client sends no requests until the replica has proved that it does not encrypt (plain-gateway.ts).
+   */
+  readonly encrypted?: boolean;
+  /** True if the gateway can encrypt. Then the client's AUTH begins the encryption. */
+  readonly encrypts?: boolean;
+  /** Closes the channel permanently. `onClosed` follows, if it has not been called yet. */
+  close(): void;
+}
+
+/** What a channel reports. `onClosed` is called exactly once and is the last call. */
+export interface ChannelEvents {
+  /** Receives one frame. The receiver may keep the bytes: nothing else writes to them. */
+  onFrame(bytes: Uint8Array): void;
+  onClosed(closed: ChannelClosed): void;
+}
+
+/** Says why a channel ended. `code` is the WebSocket close code, or 0 if the channel never opened. `reason` is a text for users. */
+export interface ChannelClosed {
+  readonly code: number;
+  readonly reason: string;
+}
+
+/** Opens channels. `open` returns immediately. The channel reports no event before `open` has returned. */
+export interface Transport {
+  open(member: Member, events: ChannelEvents): Channel;
+}
+
+/** A scheduled call. `cancel` does nothing after the call ran. */
+export interface Scheduled {
+  cancel(): void;
+}
+
+/** Time and randomness. */
+export interface Clock {
+  /** A time in milliseconds that never goes back. It counts from an arbitrary moment, and it is used for time-outs. */
+  monotonicMs(): number;
+  /** The time of the machine's clock, in milliseconds since 1970. It is used for session numbers. */
+  wallMs(): number;
+  /** Calls `run` once, after the delay. */
+  after(delayMs: number, run: () => void): Scheduled;
+  /**
+   * Calls `run` at the end of this turn of the event loop, after everything else that is ready. So the client can send all commands that
+   * callers issue before that moment in one request.
+   */
+  turnEnd(run: () => void): void;
+  /** Returns a random number from 0 up to, but not including, 1. Do not use it for secrets. */
+  random(): number;
+}

@@ -1,0 +1,118 @@
+/** Reads the results that a quorum gave for commands of the key-value service, and creates the errors for refused commands. */
+
+import { decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { EARLIER_LIMITS } from "../../protocol/base/limits.ts";
+import { COMMANDS, type Command, encodeResult, levelOfCommand, NO_COMMAND } from "../../protocol/store/commands.ts";
+import { carriesLargeValue } from "../../protocol/store/large-values.ts";
+import {
+  decodeStoreResult,
+  levelOfStoreCommand,
+  NO_OPERATION,
+  type StoreCommand,
+  type StoreResult,
+} from "../../protocol/store/store-commands.ts";
+import { ConflictError } from "./errors.ts";
+import type { Deleted, Swap, Written } from "./kv-types.ts";
+
+/** The codes with which a service may refuse a command. Other codes are reported as REFUSED. */
+const REFUSAL_CODES: ReadonlySet<string> = new Set<ErrorCode>([
+  "INVALID_ARGUMENT",
+  "KEY_EMPTY",
+  "KEY_TOO_LARGE",
+  "VALUE_TOO_LARGE",
+  "REQUEST_TOO_LARGE",
+  "DECODE_FAILED",
+  "STORAGE_FULL",
+  "NOT_PERMITTED",
+  "BUSY",
+  "FUTURE_REVISION",
+  "DUPLICATE_KEY",
+  "TXN_TOO_LARGE",
+  "LEASE_NOT_FOUND",
+  "LEASE_EXISTS",
+]);
+
+/** @throws QuorateError DECODE_FAILED */
+export function readResult(bytes: Uint8Array): StoreResult {
+  const result = decoded(() => decodeStoreResult(bytes));
+  if (isRejection(result)) throw unexpected(`an unreadable result (${result.code})`, NOT_THE_STORE);
+  return result;
+}
+
+const NOT_THE_STORE = ", or does this cluster run another service than the key-value store";
+
+export function unexpected(what: string, orElse = ""): QuorateError {
+  const doubt = `do client and servers have the same version${orElse}?`;
+  return new QuorateError("DECODE_FAILED", `the cluster answered ${what}; ${doubt}`);
+}
+
+const isOlder = (command: StoreCommand): command is Command => Object.hasOwn(COMMANDS, command.type);
+
+/**
+ * Checks the result of a valid command. If the cluster's level is too low for the command, the cluster answers that the bytes are not a
+ * command. This function then throws an error that names the real reason.
+ * @throws QuorateError LEVEL_TOO_LOW
+ */
+export function atLevel(command: StoreCommand, result: StoreResult): StoreResult {
+  if (result.type !== "refused" || (result.message !== NO_COMMAND.message && result.message !== NO_OPERATION))
+    return result;
+  if (result.message === NO_OPERATION || carriesLargeValue(command)) {
+    const message = `below level ${HARDENING_LEVEL} a value has at most ${EARLIER_LIMITS.valueBytes} bytes; kv view upgrade raises the level`;
+    return { type: "refused", code: "VALUE_TOO_LARGE", message };
+  }
+  const level = isOlder(command) ? levelOfCommand(command) : levelOfStoreCommand(command);
+  if (level === 0) return result;
+  throw levelTooLow(level);
+}
+
+export function levelTooLow(needed: number): QuorateError {
+  const message = `the cluster is below level ${needed}, which this call needs; raise it with kv view upgrade`;
+  return new QuorateError("LEVEL_TOO_LOW", message, { needed });
+}
+
+/** Returns the error for a result that says that the command was refused, or that does not fit the command. */
+export function refusal(result: StoreResult): QuorateError {
+  if (result.type === "compacted") {
+    const message = `the revision is not kept any more; the oldest one that can be read is ${result.oldest}`;
+    return new QuorateError("COMPACTED", message, { oldest: BigInt(result.oldest) });
+  }
+  if (result.type !== "refused") return unexpected(`"${result.type}" to another command`, NOT_THE_STORE);
+  const { code } = result;
+  // The text is part of released levels, but a client cannot follow its advice.
+  const message = result.message.replace("kv client list shows", "an administrator can see with kv client list");
+  if (REFUSAL_CODES.has(code)) return new QuorateError(code as ErrorCode, message);
+  return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });
+}
+
+/** Converts the result of a put for the caller. @throws ConflictError, QuorateError */
+export function writtenOf(result: StoreResult): Written {
+  if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
+  if (result.type !== "written") throw refusal(result);
+  const { modRevision, createRevision, version } = result;
+  return { revision: BigInt(modRevision), createRevision: BigInt(createRevision), version: BigInt(version) };
+}
+
+/** Converts the result of a delete for the caller. @throws ConflictError, QuorateError */
+export function deletedOf(result: StoreResult): Deleted {
+  if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
+  if (result.type !== "deleted" && result.type !== "absent") throw refusal(result);
+  return { deleted: result.type === "deleted", revision: BigInt(result.revision) };
+}
+
+/** Converts the result of a compare-and-swap for the caller. @throws QuorateError */
+export function swapOf(result: StoreResult): Swap {
+  if (result.type !== "written" && result.type !== "conflict") throw refusal(result);
+  return { swapped: result.type === "written", revision: BigInt(result.modRevision) };
+}
+
+/**
+ * If a reply has no room for a result, it contains a refusal with the code BUSY instead. Every such refusal begins with these bytes, and
+ * its message follows.
+ */
+const CROWDED_OUT = encodeResult({ type: "refused", code: "BUSY", message: "" }).slice(0, -1);
+
+/** Returns true if the reply had no room for this read's result, because earlier results of the same request filled the reply. */
+export function crowdedOut(bytes: Uint8Array): boolean {
+  return bytes[0] === CROWDED_OUT[0] && CROWDED_OUT.every((byte, index) => bytes[index] === byte);
+}

@@ -1,0 +1,83 @@
+/** Converts changes of keys, as replicas send them, to the objects that `Kv.history` and `Kv.watch` return. */
+import { bytesField, hex } from "../../protocol/base/bytes.ts";
+import type { WireChange } from "../../protocol/store/store-commands.ts";
+import { textOfKey } from "../base/arguments.ts";
+import type { Entry, KeyEntry } from "../base/kv-types.ts";
+import type { LeaseId } from "../base/store-types.ts";
+import { StoredEntry, StoredKey, withJson } from "./entries.ts";
+import type { Scope } from "./scope.ts";
+import type { Deletion, KeyPut, Put } from "./watch-types.ts";
+
+/** A write of a key, without its value. */
+class StoredKeyPut extends StoredKey implements KeyPut {
+  readonly type = "put";
+  readonly revision: bigint;
+  readonly lease: LeaseId | null;
+
+  constructor(entry: KeyEntry, lease: LeaseId | null) {
+    super(entry.key, entry.keyBytes, entry);
+    this.revision = entry.modRevision;
+    this.lease = lease;
+  }
+
+  override toJSON(): object {
+    return { type: this.type, revision: `${this.revision}`, ...super.toJSON(), lease: this.lease };
+  }
+}
+
+/** A write of a key, with its value. */
+class StoredPut<T> extends StoredEntry<T> implements Put<T> {
+  readonly type = "put";
+  readonly revision: bigint;
+  readonly lease: LeaseId | null;
+
+  constructor(entry: Entry<T>, lease: LeaseId | null) {
+    super(entry.key, entry.keyBytes, entry.value, entry);
+    this.revision = entry.modRevision;
+    this.lease = lease;
+  }
+
+  override toJSON(): object {
+    return { type: this.type, revision: `${this.revision}`, ...super.toJSON(), lease: this.lease };
+  }
+}
+
+class StoredDeletion implements Deletion {
+  readonly type = "delete";
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  readonly revision: bigint;
+
+  constructor(keyBytes: Uint8Array, revision: bigint) {
+    this.key = textOfKey(keyBytes);
+    this.keyBytes = keyBytes;
+    this.revision = revision;
+  }
+
+  toJSON(): object {
+    return { type: this.type, ...bytesField("key", this.keyBytes), revision: `${this.revision}` };
+  }
+}
+
+/**
+ * Returns a change for the caller. The object has a method for `JSON.stringify`, which supports neither bigints nor bytes. `more` contains
+ * additional fields for this object.
+ */
+export function changeOf<T>(
+  scope: Scope<T>,
+  change: WireChange,
+  { keysOnly = false, more }: { readonly keysOnly?: boolean | undefined; readonly more?: object },
+): Put<T> | KeyPut | Deletion {
+  const told = toldOf(scope, change, keysOnly);
+  if (!more) return told;
+  const toJSON = told.toJSON.bind(told);
+  return withJson(Object.assign(told, more), () => ({ ...toJSON(), ...more }));
+}
+
+function toldOf<T>(scope: Scope<T>, change: WireChange, keysOnly: boolean) {
+  const { key, revision: modRevision, value, createRevision, version } = change;
+  if (version === 0) return new StoredDeletion(scope.seen(key), BigInt(modRevision));
+  const lease = change.lease.length === 0 ? null : hex(change.lease);
+  const entry = { key, value, createRevision, modRevision, version };
+  return keysOnly ? new StoredKeyPut(scope.keyEntry(entry), lease) : new StoredPut(scope.entry(entry), lease);
+}

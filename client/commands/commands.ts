@@ -1,0 +1,101 @@
+/** Sends the commands of the key-value service, and reads their results. All `Kv` objects of one connection share one `Commands` object. */
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { encodeStoreCommand, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
+import type { RequestId } from "../base/errors.ts";
+import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "../base/kv-types.ts";
+import type { Clock } from "../base/ports.ts";
+import { atLevel, crowdedOut, readResult } from "../base/results.ts";
+import type { ServiceProxy } from "../session/service-proxy.ts";
+
+/**
+ * If the reply to a request has no room for the result of a write, the replicas do not execute the write. The client then sends the write
+ * again, at most this many times. Each time the request contains fewer other commands, because some of them have got their results.
+ */
+const CROWDED_OUT_MAX = 8;
+/** How long a refusal is held back to find out the outcome. A cluster with full disks cannot answer. */
+const OUTCOME_MS = 1_000;
+
+const isFuture = (result: StoreResult): boolean => result.type === "refused" && result.code === "FUTURE_REVISION";
+
+export interface CommandsOptions {
+  readonly clock: Clock;
+  /** True if all reads are ordered requests, like writes. */
+  readonly orderedReads: boolean;
+  readonly consistency: Consistency;
+}
+
+export class Commands {
+  readonly service: ServiceProxy;
+  readonly clock: Clock;
+  readonly #options: CommandsOptions;
+
+  constructor(service: ServiceProxy, options: CommandsOptions) {
+    this.service = service;
+    this.clock = options.clock;
+    this.#options = options;
+  }
+
+  /**
+   * Sends a write. `command` is a function that creates the command. If this function throws because of a wrong argument, the promise
+   * rejects with the error.
+   */
+  async write<C extends StoreCommand, R>(
+    options: WriteOptions,
+    command: () => C,
+    decode: (result: StoreResult, command: C) => R,
+  ): Promise<R> {
+    const { timeoutMs, deadlineMs, signal } = options;
+    const made = command();
+    const bytes = encodeStoreCommand(made);
+    const begunAt = this.clock.monotonicMs();
+    let result = await this.#ordered(bytes, { timeoutMs, deadlineMs, signal });
+    // If earlier results of the same request filled the reply, the replicas have not executed this write. So the client can send it again.
+    for (let again = 0; again < CROWDED_OUT_MAX && crowdedOut(result); again++) {
+      const leftMs = timeoutMs === undefined ? undefined : begunAt + timeoutMs - this.clock.monotonicMs();
+      result = await this.#ordered(bytes, { timeoutMs: leftMs, deadlineMs, signal });
+    }
+    return decode(atLevel(made, readResult(result)), made);
+  }
+
+  /** A write that a quorum has refused may still be executed (docs/errors.md). The cluster can say which it is, so it is asked. */
+  #ordered(bytes: Uint8Array, options: WriteOptions): Promise<Uint8Array> {
+    return this.service.invokeOrderedHashed(bytes, options).catch(async (error: unknown) => {
+      if (!(error instanceof QuorateError) || error.detail.reason === undefined || !error.detail.requestId) throw error;
+      const asked = { signal: options.signal, timeoutMs: Math.min(options.timeoutMs ?? OUTCOME_MS, OUTCOME_MS) };
+      const outcome = await this.service.outcome(error.detail.requestId as RequestId, asked).catch(() => null);
+      if (outcome?.type === "replied") return outcome.bytes;
+      if (outcome?.type !== "cancelled") throw error;
+      throw new QuorateError(error.code, error.message, { ...error.detail, outcome: "not-executed" });
+    });
+  }
+
+  async read<C extends StoreCommand, R>(
+    options: ReadOptions,
+    command: () => C,
+    decode: (result: StoreResult, command: C) => R,
+  ): Promise<R> {
+    const { timeoutMs, signal, consistency = this.#options.consistency } = options;
+    const ordered = options.ordered ?? (consistency !== "local" && this.#options.orderedReads);
+    const made = command();
+    const submit = { timeoutMs, signal, consistency, ordered, crowdedOut };
+    const bytes = encodeStoreCommand(made);
+    let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+    // The replicas answer local reads in turn. The revision may be that of an earlier page, from a replica that is further than this one.
+    for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
+      result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+    }
+    return decode(atLevel(made, result), made);
+  }
+
+  /**
+   * Sends a command that may be executed several times. The command is ordered. Its outcome is never unknown, because the client can always
+   * send it again.
+   */
+  repeat<C extends StoreCommand, R>(
+    options: CallOptions,
+    command: () => C,
+    decode: (result: StoreResult, command: C) => R,
+  ): Promise<R> {
+    return this.read({ ...options, consistency: "linearizable", ordered: true }, command, decode);
+  }
+}

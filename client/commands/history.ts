@@ -1,0 +1,102 @@
+/** Reads the history of a key, several keys at one revision, how much history the store keeps, and its level. */
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
+import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
+import type { Entry, Key, PastOptions, ReadOptions } from "../base/kv-types.ts";
+import { refusal, unexpected } from "../base/results.ts";
+import type { HistoryOptions, HistoryState } from "../base/store-types.ts";
+import { changeOf } from "./changes.ts";
+import type { Commands } from "./commands.ts";
+import type { Scope } from "./scope.ts";
+import type { Deletion, KeyPut, Put } from "./watch-types.ts";
+
+export async function* versionsOf<T>(
+  commands: Commands,
+  scope: Scope<T>,
+  key: Key,
+  options: HistoryOptions,
+): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined> {
+  const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false } = options;
+  let left = countOf(limit, "limit");
+  let below = before === undefined ? 0 : numberOf(before);
+  // End here, because no version is older than revision 1. The client must not send 0 as the revision: in the command, 0 means "begin with
+  // the newest version".
+  if (before !== undefined && below <= 1) return;
+  while (left > 0) {
+    const size = Math.min(left, RANGE_ENTRIES_MAX);
+    const page = await commands.read(
+      options,
+      () => ({ type: "versions", key: scope.key(key), below, limit: size, keysOnly }) as const,
+      versionsIn,
+    );
+    for (const change of page.versions) yield changeOf(scope, change, { keysOnly });
+    left -= page.versions.length;
+    if (!page.more) return;
+    const oldest = page.versions.at(-1);
+    if (oldest === undefined) throw unexpected("an empty page that is not the last");
+    below = oldest.revision;
+  }
+}
+
+function versionsIn(result: StoreResult): StoreResultOf<"versions"> {
+  if (result.type !== "versions") throw refusal(result);
+  return result;
+}
+
+export function getAtCommand(scope: Scope<unknown>, key: Key, revision: number): StoreCommandOf<"getAt"> {
+  return { type: "getAt", key: scope.key(key), revision };
+}
+
+export function entryAtOf(result: StoreResult): StoreResultOf<"entryAt"> {
+  if (result.type !== "entryAt") throw refusal(result);
+  return result;
+}
+
+/**
+ * Reads several keys at one revision. All reads are sent in one request, so replicas normally answer all of them from one state. If the
+ * answers have different revisions, the keys with an older revision are read again at the newest of these revisions.
+ */
+export async function getMany<T>(
+  commands: Commands,
+  scope: Scope<T>,
+  keys: readonly Key[],
+  options: PastOptions,
+): Promise<(Entry<T> | null)[]> {
+  const asked = readRevisionOf(options.revision);
+  const readAt = (key: Key, revision: number) =>
+    commands.read(options, () => getAtCommand(scope, key, revision), entryAtOf);
+  const read = await Promise.all(keys.map((key) => readAt(key, asked)));
+  const newest = read.reduce((highest, { revision }) => Math.max(highest, revision), 0);
+  const same = await Promise.all(
+    read.map((each, index) => (each.revision === newest ? each : readAt(keys[index] as Key, newest))),
+  );
+  return same.map(({ entry }) => entry && scope.entry(entry));
+}
+
+export async function levelOf(commands: Commands, options: ReadOptions): Promise<number> {
+  try {
+    return await commands.read(
+      options,
+      () => ({ type: "level" }) as const,
+      (result) => {
+        if (result.type !== "level") throw refusal(result);
+        return result.level;
+      },
+    );
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return 0;
+    throw error;
+  }
+}
+
+export function oldestOf(result: StoreResult): bigint {
+  if (result.type !== "compacted") throw refusal(result);
+  return BigInt(result.oldest);
+}
+
+export function historyStateOf(result: StoreResult): HistoryState {
+  if (result.type !== "history") throw refusal(result);
+  const { revision, oldest, seconds, changes, bytes } = result;
+  return { revision: BigInt(revision), oldest: BigInt(oldest), seconds, changes, bytes };
+}

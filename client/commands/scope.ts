@@ -1,0 +1,159 @@
+/**
+ * Converts the keys and values of a `Kv` to those in the store, and back. A `Kv` has a codec for its values. In a namespace, all its keys
+ * in the store begin with a prefix. Callers do not see this prefix, and they cannot access keys that do not begin with it.
+ */
+import { concat, EMPTY, prefixEndBytes } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
+import { boundOf, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
+import type { Codec } from "../base/codecs.ts";
+import type { Bounds, Entry, Key, KeyEntry, PutOptions } from "../base/kv-types.ts";
+import { refusal, unexpected } from "../base/results.ts";
+import { StoredEntry, StoredKey } from "./entries.ts";
+
+interface WireRevisions {
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+}
+
+export interface WireEntry extends WireRevisions {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | null;
+}
+
+/** The keys in the store with from <= key < to. If `to` is null, the range has no end. */
+export interface WireRange {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array | null;
+}
+
+export class Scope<T> {
+  readonly codec: Codec<T>;
+  /** The prefix of all keys of the namespace. It is empty if there is no namespace. */
+  readonly prefix: Uint8Array;
+
+  constructor(codec: Codec<T>, prefix: Uint8Array = EMPTY) {
+    this.codec = codec;
+    this.prefix = prefix;
+  }
+
+  withCodec<U>(codec: Codec<U>): Scope<U> {
+    return new Scope(codec, this.prefix);
+  }
+
+  /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT */
+  namespace(prefix: Key): Scope<T> {
+    return new Scope(this.codec, this.key(prefix));
+  }
+
+  /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT */
+  key(key: Key): Uint8Array {
+    const bytes = keyOf(key);
+    const { prefix } = this;
+    if (prefix.length === 0) return bytes;
+    if (prefix.length + bytes.length <= KEY_BYTES_MAX) return concat([prefix, bytes]);
+    const room = `behind the prefix of its namespace, at most ${KEY_BYTES_MAX - prefix.length} are possible`;
+    throw new QuorateError("KEY_TOO_LARGE", `the key has ${bytes.length} bytes; ${room}`, {
+      bytes: prefix.length + bytes.length,
+      max: KEY_BYTES_MAX,
+    });
+  }
+
+  /**
+   * Returns the range that the bounds select. Without bounds, the range has all keys.
+   * @throws QuorateError KEY_TOO_LARGE, INVALID_ARGUMENT
+   */
+  range({ prefix, from, to }: Bounds): WireRange {
+    if (prefix === undefined) return { from: this.#from(boundOf(from ?? "")), to: this.#to(to) };
+    if (from !== undefined || to !== undefined) {
+      throw new QuorateError("INVALID_ARGUMENT", "give either prefix, or from and to");
+    }
+    const start = boundOf(prefix);
+    return { from: this.#from(start), to: prefixEndBytes(concat([this.prefix, start])) };
+  }
+
+  /**
+   * Returns the part of a range that begins at `key`. In reverse order, returns the part that ends before `key`. `key` is the key as
+   * callers see it, without the prefix of the namespace.
+   */
+  after({ from, to }: WireRange, key: Uint8Array, reverse: boolean): WireRange {
+    const bound = concat([this.prefix, key]);
+    return reverse ? { from, to: bound } : { from: bound, to };
+  }
+
+  /**
+   * Returns the first key of a range. A namespace does not contain the key that equals its prefix, because callers would see an empty key.
+   * So an empty bound stands for the first possible key after the prefix.
+   */
+  #from(bound: Uint8Array): Uint8Array {
+    if (this.prefix.length === 0) return bound;
+    return concat([this.prefix, bound.length === 0 ? Uint8Array.of(0) : bound]);
+  }
+
+  #to(bound: Key | undefined): Uint8Array | null {
+    return bound === undefined ? prefixEndBytes(this.prefix) : concat([this.prefix, boundOf(bound)]);
+  }
+
+  /** Returns a copy of a key in the store without the prefix, as callers see it. */
+  seen(key: Uint8Array): Uint8Array {
+    return new Uint8Array(this.prefix.length === 0 ? key : key.subarray(this.prefix.length));
+  }
+
+  /** @throws QuorateError VALUE_TOO_LARGE, and what the codec throws */
+  value(value: T): Uint8Array {
+    return valueBytes(this.codec, value);
+  }
+
+  /** @throws QuorateError DECODE_FAILED, with the key in its message */
+  decode(key: string, value: Uint8Array): T {
+    try {
+      return this.codec.decode(value);
+    } catch (error) {
+      if (!(error instanceof QuorateError && error.code === "DECODE_FAILED")) throw error;
+      throw new QuorateError("DECODE_FAILED", `${JSON.stringify(key)}: ${error.message}`, { key }, error.cause);
+    }
+  }
+
+  /** @throws QuorateError DECODE_FAILED */
+  entry(entry: WireEntry): Entry<T> {
+    const keyBytes = this.seen(entry.key);
+    const key = textOfKey(keyBytes);
+    if (entry.value === null) throw unexpected("an entry without its value");
+    return new StoredEntry(key, keyBytes, this.decode(key, entry.value), revisions(entry));
+  }
+
+  keyEntry(entry: WireEntry): KeyEntry {
+    const keyBytes = this.seen(entry.key);
+    return new StoredKey(textOfKey(keyBytes), keyBytes, revisions(entry));
+  }
+
+  /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, VALUE_TOO_LARGE, INVALID_ARGUMENT */
+  put(key: Key, value: T, options: PutOptions): StoreCommandOf<"put"> | StoreCommandOf<"set"> {
+    const put = {
+      type: "put",
+      key: this.key(key),
+      value: this.value(value),
+      ifRevision: conditionOf(options),
+    } as const;
+    return options.lease === undefined ? put : { ...put, type: "set", lease: leaseIdOf(options.lease) };
+  }
+}
+
+/**
+ * Converts the result of a get for the caller. `sent` is the complete key in the store, with the prefix of the namespace.
+ * @throws QuorateError DECODE_FAILED, or the code with which the cluster refused the get
+ */
+export function foundOf<T>(scope: Scope<T>, key: Key, sent: Uint8Array, result: StoreResult): Entry<T> | null {
+  if (result.type === "absent") return null;
+  if (result.type !== "found") throw refusal(result);
+  const text = typeof key === "string";
+  const keyBytes = text && scope.prefix.length === 0 ? sent : scope.seen(sent);
+  const name = text ? key : textOfKey(keyBytes);
+  return new StoredEntry(name, keyBytes, scope.decode(name, result.value), revisions(result));
+}
+
+function revisions({ createRevision, modRevision, version }: WireRevisions): Omit<KeyEntry, "key" | "keyBytes"> {
+  return { createRevision: BigInt(createRevision), modRevision: BigInt(modRevision), version: BigInt(version) };
+}

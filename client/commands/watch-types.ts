@@ -1,0 +1,86 @@
+/** The types of the public API for watches, and for the changes in the history of a key. Revisions are bigints. */
+import type { Bounds, Entry, Key, KeyEntry } from "../base/kv-types.ts";
+import type { QuorumListener } from "../base/quorum-news.ts";
+import type { LeaseId } from "../base/store-types.ts";
+
+/** Options of `Kv.watch`. Without `key`, `prefix`, `from` and `to` all keys are watched. */
+export interface WatchOptions extends Bounds {
+  /** Watch only this key. Use either `key`, or `prefix`, or `from` and `to`. */
+  readonly key?: Key | undefined;
+  /**
+   * The watch begins with the changes of this revision. To miss no change after a read, use the `revision` of the read plus one. By default
+   * the watch returns only changes that happen after the loop has begun.
+   */
+  readonly fromRevision?: bigint | undefined;
+  /** Return writes of keys. True by default. */
+  readonly puts?: boolean | undefined;
+  /** Return deletions of keys. True by default. */
+  readonly deletes?: boolean | undefined;
+  /** Leave the values out. False by default. */
+  readonly keysOnly?: boolean | undefined;
+  /**
+   * Add to each change the entry that the key had before. For this, the client sends one additional request for each group of up to 64
+   * changes. If a transaction creates a key and deletes it again, a watch without puts leaves this deletion out. False by default.
+   */
+  readonly previous?: boolean | undefined;
+  /**
+   * Also return `Progress` objects, which say how far the watch has come, even if no key changes. The first `Progress` comes at the
+   * beginning. Another one comes about every 10 seconds, and also after changes if the watch has already come further than the last of them.
+   * False by default.
+   */
+  readonly progress?: boolean | undefined;
+  /** Learns that the watch is blind because it has lost its quorum, and that it goes on. If this function throws, the loop throws the error. */
+  readonly onQuorum?: QuorumListener | undefined;
+  /** Ends the watch. The loop then throws ABORTED. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A key was written. */
+export interface KeyPut extends KeyEntry {
+  readonly type: "put";
+  /** The store revision of the change. All changes of one transaction have the same revision. */
+  readonly revision: bigint;
+  /** The lease that this write gave to the key, or null. */
+  readonly lease: LeaseId | null;
+}
+
+/** A key was written with this value. */
+export interface Put<T> extends KeyPut {
+  readonly value: T;
+}
+
+/** A key was deleted. */
+export interface Deletion {
+  readonly type: "delete";
+  /** The key as text. Bytes that are not UTF-8 are shown as U+FFFD; `keyBytes` is exact. */
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  /** The store revision of the change. */
+  readonly revision: bigint;
+}
+
+/** Says that the watch has returned all changes up to this revision. */
+export interface Progress {
+  readonly type: "progress";
+  readonly revision: bigint;
+}
+
+/** The type of the value that the caller gave for the option `K`. */
+type Given<O, K extends PropertyKey> = O extends { readonly [P in K]?: infer V } ? V : undefined;
+type If<F, Yes, No> = F extends true ? Yes : No;
+type EntryOf<T, O> = If<Given<O, "keysOnly">, KeyEntry, Entry<T>>;
+
+/**
+ * The type of the objects that `Kv.watch` returns for the options `O`: a `Put` or a `Deletion`, and with `progress` also a `Progress`. With
+ * `keysOnly` a put has no `value`. With `previous` each change has a field `previous`: the entry before the change, or null if the change
+ * created the key.
+ */
+export type Change<T, O extends WatchOptions = Record<never, never>> =
+  | (Given<O, "puts"> extends false
+      ? never
+      : If<Given<O, "keysOnly">, KeyPut, Put<T>> &
+          If<Given<O, "previous">, { readonly previous: EntryOf<T, O> | null }, unknown>)
+  | (Given<O, "deletes"> extends false
+      ? never
+      : Deletion & If<Given<O, "previous">, { readonly previous: EntryOf<T, O> }, unknown>)
+  | If<Given<O, "progress">, Progress, never>;

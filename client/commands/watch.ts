@@ -1,0 +1,189 @@
+/**
+ * `Kv.watch`: reads the options, and converts proven changes to the objects that callers get (docs/store.md, "Watches"). With the option
+ * `previous`, the client also reads from the history the entries that the keys had before the changes. It does this for several changes at
+ * once.
+ */
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { rangeOfKey } from "../../protocol/store/key-ranges.ts";
+import type { WireChange } from "../../protocol/store/store-commands.ts";
+import { conditionOf } from "../base/arguments.ts";
+import { aborted, onAbort } from "../base/cancelling.ts";
+import { guarded } from "../base/quorum-news.ts";
+import { refusal, unexpected } from "../base/results.ts";
+import { compacted } from "../watch/ending.ts";
+import { changeOf } from "./changes.ts";
+import type { Commands } from "./commands.ts";
+import { withJson } from "./entries.ts";
+import type { Scope, WireEntry } from "./scope.ts";
+import type { Change, WatchOptions } from "./watch-types.ts";
+
+/**
+ * With the option `previous`, the client reads the previous entries for at most this many changes at once, because each entry may be large.
+ */
+const TOLD_AT_ONCE = 64;
+
+export async function* watch<T, O extends WatchOptions>(
+  commands: Commands,
+  scope: Scope<T>,
+  options: O,
+): AsyncGenerator<Change<T, O>, void, undefined> {
+  const { puts = true, deletes = true, keysOnly = false, progress = false, fromRevision, signal } = options;
+  if (!puts && !deletes)
+    throw new QuorateError("INVALID_ARGUMENT", "the watch would tell nothing: puts and deletes are false");
+  const range = rangeOf(scope, options);
+  const after = fromRevision === undefined ? await newest(commands, range, signal) : before(fromRevision);
+  const { feed, close } = commands.service.watch({ ranges: [range], puts, deletes, keysOnly }, after);
+  // The reader may never ask again, so the watch ends at the replicas at once.
+  const end = (error: unknown): void => {
+    feed.fail(error, { atOnce: true });
+    close();
+  };
+  const forget = onAbort(signal, () => end(aborted(signal)));
+  const deafen = commands.service.onQuorum(guarded(options.onQuorum, end));
+  // The type of a change depends on the options of the watch, and the compiler cannot derive this type.
+  const told = (change: object) => change as unknown as Change<T, O>;
+  try {
+    if (progress) yield told(progressAt(after));
+    for (;;) {
+      const { upTo, changes } = await feed.next();
+      const deleted = deletedPuts(options.previous ? changes : []);
+      for (let at = 0; at < changes.length; at += TOLD_AT_ONCE) {
+        const some = changes.slice(at, at + TOLD_AT_ONCE);
+        const entries = options.previous ? await entriesBefore(commands, some, { deleted, signal }) : [];
+        for (const [index, change] of some.entries()) {
+          if (signal?.aborted) throw aborted(signal);
+          const entry = entries[index];
+          // The same transaction has created this key, and the watch does not return puts. So no revision ever had this key.
+          if (entry === null && change.version === 0) continue;
+          yield told(toldOf(scope, change, options, entry));
+        }
+      }
+      // If nothing changes after this, no other report comes. So the caller must learn now that the watch is further than the last change.
+      if (progress && upTo > (changes.at(-1)?.revision ?? 0)) yield told(progressAt(upTo));
+    }
+  } catch (error) {
+    const unnamed = error instanceof QuorateError && error.code === "COMPACTED" && error.detail.oldest === undefined;
+    if (!unnamed) throw error;
+    // If the client cannot find out the oldest revision now, the error does not name it.
+    const known = await oldest(commands, signal).catch((failure: unknown) => {
+      if (signal?.aborted) throw failure;
+      return null;
+    });
+    throw compacted(known);
+  } finally {
+    forget();
+    deafen();
+    close();
+  }
+}
+
+function rangeOf(scope: Scope<unknown>, { key, prefix, from, to }: WatchOptions) {
+  if (key === undefined) return scope.range({ prefix, from, to });
+  if (prefix !== undefined || from !== undefined || to !== undefined) {
+    throw new QuorateError("INVALID_ARGUMENT", "give either key, or prefix, or from and to");
+  }
+  const only = scope.key(key);
+  return { from: only, to: bytesOf(rangeOfKey(latin1(only)).to ?? "") };
+}
+
+/** Returns the revision before `fromRevision`. @throws QuorateError INVALID_ARGUMENT */
+function before(fromRevision: bigint): number {
+  const first = conditionOf({ ifRevision: fromRevision }) ?? 0;
+  if (first === 0) throw new QuorateError("INVALID_ARGUMENT", "fromRevision is at least 1n");
+  return first - 1;
+}
+
+const LINEARIZABLE = { consistency: "linearizable" } as const;
+
+/** Returns the newest revision. The client gets this revision by a read of the watched range, so it needs no right to read other keys. */
+function newest(
+  commands: Commands,
+  range: ReturnType<typeof rangeOf>,
+  signal: AbortSignal | undefined,
+): Promise<number> {
+  return commands.read(
+    { ...LINEARIZABLE, signal },
+    () => ({ type: "range", ...range, limit: 1, reverse: false, keysOnly: true }) as const,
+    (result) => {
+      if (result.type !== "page") throw refusal(result);
+      return result.revision;
+    },
+  );
+}
+
+function oldest(commands: Commands, signal: AbortSignal | undefined): Promise<number> {
+  return commands.read(
+    { ...LINEARIZABLE, signal },
+    () => ({ type: "history" }) as const,
+    (result) => {
+      if (result.type !== "history") throw refusal(result);
+      return result.oldest;
+    },
+  );
+}
+
+/**
+ * From level 4 on, a transaction may put a key and then delete it. No revision has the entry that this deletion removes, so the entry must
+ * come from the put. Returns the puts of such keys, by their deletions.
+ */
+function deletedPuts(changes: readonly WireChange[]): ReadonlyMap<WireChange, WireChange> {
+  const puts = new Map<string, WireChange>();
+  const deleted = new Map<WireChange, WireChange>();
+  for (const change of changes) {
+    const key = latin1(change.key);
+    const put = puts.get(key);
+    if (change.version > 0) puts.set(key, change);
+    else if (put?.revision === change.revision) deleted.set(change, put);
+  }
+  return deleted;
+}
+
+/** Returns the entries that the keys had before these changes. All reads are sent in one request. `deleted` comes from `deletedPuts`. */
+function entriesBefore(
+  commands: Commands,
+  changes: readonly WireChange[],
+  { deleted, signal }: { deleted: ReadonlyMap<WireChange, WireChange>; signal: AbortSignal | undefined },
+): Promise<(WireEntry | null)[]> {
+  return Promise.all(
+    changes.map((change) => {
+      const put = deleted.get(change);
+      return put ? { ...put, modRevision: put.revision } : entryBefore(commands, change, signal);
+    }),
+  );
+}
+
+/** Returns the entry that a change replaced or deleted, or null if the transaction of this change has created the key. */
+async function entryBefore(
+  commands: Commands,
+  { key, revision, version }: WireChange,
+  signal: AbortSignal | undefined,
+): Promise<WireEntry | null> {
+  if (version === 1) return null;
+  const entry = await commands.read(
+    { ...LINEARIZABLE, timeoutMs: Number.POSITIVE_INFINITY, signal },
+    () => ({ type: "getAt", key, revision: revision - 1 }) as const,
+    (result) => {
+      if (result.type === "compacted") throw compacted(result.oldest);
+      if (result.type !== "entryAt") throw refusal(result);
+      return result.entry;
+    },
+  );
+  if (entry === null && version > 0) throw unexpected("a change without the entry before it");
+  return entry;
+}
+
+function progressAt(upTo: number): object {
+  const type = "progress";
+  return withJson({ type, revision: BigInt(upTo) }, () => ({ type, revision: `${upTo}` }));
+}
+
+/**
+ * Converts a change for the caller. `entry` is the key's entry before the change, or null if the key did not exist then. If the caller did
+ * not ask for the earlier entry, `entry` is undefined.
+ */
+function toldOf<T>(scope: Scope<T>, change: WireChange, { keysOnly }: WatchOptions, entry?: WireEntry | null): object {
+  if (entry === undefined) return changeOf(scope, change, { keysOnly });
+  const previous = entry && (keysOnly ? scope.keyEntry(entry) : scope.entry(entry));
+  return changeOf(scope, change, { keysOnly, more: { previous } });
+}

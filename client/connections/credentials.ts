@@ -1,0 +1,105 @@
+/**
+ * Does everything that needs the client's secret keys (docs/protocol.md section 2): this module authenticates connections and requests for
+ * every member, and checks replies. The client shares secret keys with each member. These keys never change, so the client derives them
+ * only once per member.
+ */
+import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
+import type { Crypto, MacKey, Signer } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, type Identity, publicKeysBytes, sharedMacKey } from "../../protocol/crypto/identity.ts";
+import { authStatement, encodeAuth, type Reply, verifyReply } from "../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { AUTHENTICATOR_BYTES, requestStatement } from "../../protocol/ordering/request.ts";
+
+interface MemberKeys {
+  readonly request: MacKey;
+  readonly reply: MacKey;
+  readonly connect: MacKey;
+}
+
+/** How one request is authenticated: with a MAC per member and, in signed mode, also with a signature. */
+export interface RequestProof {
+  readonly macs: string;
+  readonly signature: Uint8Array | null;
+}
+
+export class Credentials {
+  readonly client: Digest;
+  readonly publicKeys: Uint8Array;
+  readonly #crypto: Crypto;
+  readonly #cluster: Cluster;
+  readonly #keys: readonly MemberKeys[];
+  readonly #signSeed: Uint8Array;
+  #signer: Signer | null = null;
+  /**
+   * True if the identity belongs to an administrator, or could belong to an administrator of a view that the client does not know yet. The
+   * client then also signs the AUTH frame of each connection. A replica that knows the administrator's key accepts such a connection even
+   * if nobody granted rights to this client.
+   */
+  readonly #signsConnections: boolean;
+  readonly #ids: { readonly cluster: Digest; readonly client: Digest };
+
+  /**
+   * `administers` is true if the identity could belong to an administrator of a view that is later than the view in `cluster`.
+   * @throws QuorateError KEY_FILE_INVALID when a member's public key is of small order: anybody could compute the secret keys that the
+   *   client shares with this member.
+   */
+  constructor(crypto: Crypto, cluster: Cluster, identity: Identity, options: { administers?: boolean } = {}) {
+    const own = latin1(identity.signKey);
+    const known = cluster.view.administrators.some((key) => latin1(key) === own);
+    this.#signsConnections = known || options.administers === true;
+    this.#crypto = crypto;
+    this.#cluster = cluster;
+    this.client = clientIdOf(crypto, identity);
+    this.publicKeys = publicKeysBytes(identity);
+    this.#ids = { cluster: cluster.id, client: this.client };
+    this.#signSeed = identity.signSeed;
+    this.#keys = cluster.view.members.map((theirs) => {
+      const shared = { cluster: cluster.id, mine: identity, theirs };
+      // Compute the shared secret only once for all three keys, because this costs more than everything else here.
+      const secret = crypto.agree(identity.boxSecret, theirs.boxKey);
+      const agreed = { ...crypto, agree: () => secret };
+      return {
+        request: sharedMacKey(agreed, { ...shared, purpose: "client-to-replica" }),
+        reply: sharedMacKey(agreed, { ...shared, purpose: "replica-to-client" }),
+        connect: sharedMacKey(agreed, { ...shared, purpose: "connect" }),
+      };
+    });
+  }
+
+  /** The signer is created at the first signature, because most clients never sign. */
+  #sign(data: Uint8Array): Uint8Array {
+    this.#signer ??= this.#crypto.signer(this.#signSeed);
+    return this.#signer(data);
+  }
+
+  /** Returns the AUTH frame that answers a gateway's nonce. */
+  auth(
+    position: number,
+    options: { replica: number; nonce: Uint8Array; session: number; encrypted?: boolean },
+  ): Uint8Array {
+    const { replica, nonce, session, encrypted = false } = options;
+    const { connect } = this.#keys[position] as MemberKeys;
+    const statement = authStatement({
+      cluster: this.#cluster.id,
+      replica,
+      nonce,
+      client: this.client,
+      session,
+      encrypted,
+    });
+    const signature = this.#signsConnections ? this.#sign(statement) : null;
+    return encodeAuth({ keys: this.publicKeys, session, mac: this.#crypto.mac(connect, statement), signature });
+  }
+
+  prove(digest: Digest, signed: boolean): RequestProof {
+    const statement = requestStatement(this.#cluster.id, this.#cluster.view.id, digest);
+    let macs = "";
+    for (const { request } of this.#keys) macs += this.#crypto.mac(request, statement).slice(0, AUTHENTICATOR_BYTES);
+    return { macs, signature: signed ? this.#sign(statement) : null };
+  }
+
+  /** Returns true if the reply's header has a valid MAC of the member at `position`. */
+  verify(position: number, reply: Reply): boolean {
+    return verifyReply(this.#crypto, (this.#keys[position] as MemberKeys).reply, this.#ids, reply);
+  }
+}

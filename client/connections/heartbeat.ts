@@ -1,0 +1,123 @@
+/**
+ * Finds out whether a channel is dead (docs/protocol.md section 2, "Pings"). A quiet channel gets a ping. Without an answer, the replica may
+ * only be busy, so a second channel is opened as a test. The first one is dead if it stays silent although the second one gets an answer.
+ *
+ * Time is counted in looks, not by a clock. So the time in which this program was blocked does not count.
+ */
+
+import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX } from "../../protocol/base/limits.ts";
+import { encodeFetchLinks, type Links } from "../../protocol/gateway/client-frames.ts";
+import { BLIND_PING, frameBytesIn, NOTICE, PING, SLOW_BYTES, servesIn } from "../../protocol/gateway/pings.ts";
+import type { Channel, ChannelEvents } from "../base/ports.ts";
+
+/** A channel that is not quiet gets a ping this often, so that the gateway hears of a client that only receives. */
+const PING_MS_MAX = IDLE_CONNECTION_MS_MAX / 6;
+/** After this silence the replica counts as absent, and a test channel without an answer is replaced. */
+const ABSENT_MS = 3_000;
+/** While a ping may be stuck behind large frames, only the gateway's notices can arrive. They come every 3 s. */
+const NOTICES_MS = 3_000;
+/** The slowest line on which an announced frame arrives in time. */
+const BYTES_PER_MS_MIN = 4;
+const PINGS_MAX = 64;
+
+export class Heartbeat {
+  /** What the replica said in its last answer to a ping. Null if it is of a release that says nothing. */
+  serves: boolean | null = null;
+  readonly #channel: Channel;
+  readonly #dial: (events: ChannelEvents) => Channel;
+  #heard = false;
+  #quietMs = 0;
+  #unpingedMs = 0;
+  #arrivingBytes = 0;
+  #announcedBytes = 0;
+  #sentBytes = 0;
+  /** The value of `#sentBytes` at each unanswered ping, and at the last answered one. */
+  readonly #pings: number[] = [];
+  #confirmedBytes = 0;
+  #test: { readonly channel: Channel; readonly sinceMs: number; answered: boolean } | null = null;
+
+  constructor(channel: Channel, dial: (events: ChannelEvents) => Channel) {
+    this.#channel = channel;
+    this.#dial = dial;
+    this.#ping();
+  }
+
+  get absent(): boolean {
+    return !this.#heard && this.#quietMs - this.#allowedMs > ABSENT_MS;
+  }
+
+  sent(bytes: number): void {
+    this.#sentBytes += bytes;
+  }
+
+  heard(): void {
+    this.#heard = true;
+    this.#announcedBytes = 0;
+  }
+
+  /** Returns false if the frame is neither the answer to a ping nor a notice. */
+  take(frame: Links): boolean {
+    if (frame.fromView === NOTICE) {
+      this.#announcedBytes = frameBytesIn(frame);
+      // Otherwise a notice proves too little: the other direction may be dead.
+      this.#heard ||= this.#announcedBytes > 0 || this.#uploads;
+      return true;
+    }
+    if (frame.fromView !== PING && frame.fromView !== BLIND_PING) return false;
+    this.heard();
+    this.serves = servesIn(frame);
+    this.#confirmedBytes = this.#pings.shift() ?? this.#confirmedBytes;
+    return true;
+  }
+
+  /** Must run every `stepMs`. Returns false if the channel is dead. */
+  look(stepMs: number): boolean {
+    const { arrivingBytes = 0 } = this.#channel;
+    const alive = this.#heard || arrivingBytes !== this.#arrivingBytes;
+    this.#heard = false;
+    this.#arrivingBytes = arrivingBytes;
+    this.#quietMs = alive ? 0 : this.#quietMs + stepMs;
+    this.#unpingedMs += stepMs;
+    if ((!alive && this.#pings.length === 0) || this.#unpingedMs >= PING_MS_MAX) this.#ping();
+    const lateMs = this.#quietMs - this.#allowedMs;
+    if (lateMs <= stepMs) this.stop();
+    else if (this.#test?.answered || lateMs >= CLIENT_SILENCE_MS_MAX) return false;
+    else if (!this.#test || lateMs >= this.#test.sinceMs + ABSENT_MS) this.#beginTest(lateMs);
+    return true;
+  }
+
+  stop(): void {
+    this.#test?.channel.close();
+    this.#test = null;
+  }
+
+  get #uploads(): boolean {
+    return this.#sentBytes - this.#confirmedBytes > SLOW_BYTES;
+  }
+
+  get #blind(): boolean {
+    return this.#channel.arrivingBytes === undefined;
+  }
+
+  /** The silence that large frames can explain. */
+  get #allowedMs(): number {
+    if (this.serves === null) return this.#uploads || this.#blind ? CLIENT_SILENCE_MS_MAX : 0;
+    return Math.max(this.#uploads ? NOTICES_MS : 0, this.#announcedBytes / BYTES_PER_MS_MIN);
+  }
+
+  #ping(): void {
+    this.#unpingedMs = 0;
+    if (this.#pings.length < PINGS_MAX) this.#pings.push(this.#sentBytes);
+    this.#channel.send(encodeFetchLinks(this.#blind ? BLIND_PING : PING));
+  }
+
+  #beginTest(sinceMs: number): void {
+    this.stop();
+    // A refusal is an answer, too: a replica that is only busy does not refuse.
+    const answer = (): void => {
+      test.answered = true;
+    };
+    const test = { channel: this.#dial({ onFrame: answer, onClosed: answer }), sinceMs, answered: false };
+    this.#test = test;
+  }
+}

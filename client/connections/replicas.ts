@@ -1,0 +1,365 @@
+/**
+ * Keeps all connections of one session, and chooses the replica that sends the full result. The connected replicas take turns. A replica
+ * that recently failed to send a full result is skipped (docs/protocol.md section 3).
+ */
+
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { CLIENT_LOOK_MS } from "../../protocol/base/limits.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { CollectedReply, Links, Reply } from "../../protocol/gateway/client-frames.ts";
+import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { afterAwake } from "../base/blocked.ts";
+import type { Clock, Scheduled, Transport } from "../base/ports.ts";
+import { QuorumNews } from "../base/quorum-news.ts";
+import { NOBODY } from "../requests/call.ts";
+import type { Reach } from "../requests/failures.ts";
+import type { Votes } from "../requests/quorum.ts";
+import { clockCorrectionMs } from "./cluster-time.ts";
+import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN } from "./connection.ts";
+import type { Credentials } from "./credentials.ts";
+import type { LinksVerdict } from "./view-follower.ts";
+
+const SUSPECT_MS = 10_000;
+/** A dead connection is noticed within four looks (heartbeat.ts). The rest is for connecting again. */
+const LOOKS_TO_REPLACE = 6;
+
+/** The state of one replica, as `Kv.replicas()` returns it. */
+export interface ReplicaState {
+  readonly replica: ReplicaId;
+  /** `host:port` of the replica's gateway for clients. */
+  readonly address: string;
+  /** True if the client can send requests on this connection. */
+  readonly connected: boolean;
+  /** True if the connection is encrypted. Replicas of release 0.1.0 cannot encrypt. */
+  readonly encrypted: boolean;
+  /** How often the replica broke the protocol towards this client. */
+  readonly faults: number;
+  /** Why the replica is not connected, or null. */
+  readonly fault: ConnectionFault | null;
+}
+
+export interface ReplicasEvents {
+  onReady(position: number): void;
+  onReply(position: number, reply: Reply): void;
+  onCollected(position: number, reply: CollectedReply): void;
+  onLeaderTold(): void;
+  onLinks(links: Links): LinksVerdict;
+  /** Called when the client cannot use a replica for a while. */
+  onFault(position: number): void;
+}
+
+export class Replicas {
+  readonly news = new QuorumNews();
+  readonly #clock: Clock;
+  readonly #transport: Transport;
+  readonly #crypto: Crypto;
+  readonly #events: ConnectionEvents;
+  readonly #waiters = new Set<() => void>();
+  readonly #reachedAt: (member: Member) => Member;
+  #view: View;
+  #connections: readonly Connection[] = [];
+  /**
+   * Connections that are being closed, because their replicas are not members any more. Each promise resolves when the channel is closed.
+   */
+  readonly #leaving = new Set<Promise<void>>();
+  #suspectUntil: number[] = [];
+  #next = 0;
+  #session = 0;
+  #lookMs = CLIENT_LOOK_MS;
+  #nextLook: Scheduled | null = null;
+  #closed: Promise<unknown> | null = null;
+
+  constructor(options: {
+    view: View;
+    credentials: Credentials;
+    transport: Transport;
+    clock: Clock;
+    /**
+     * Returns the member with the address to connect to, which may differ from the address in the view. By default the address in the view
+     * is used.
+     */
+    reachedAt?(member: Member): Member;
+    crypto: Crypto;
+    events: ReplicasEvents;
+  }) {
+    const { events, view, clock } = options;
+    this.#crypto = options.crypto;
+    this.#reachedAt = (member) => options.reachedAt?.(member) ?? member;
+    this.#clock = clock;
+    this.#transport = options.transport;
+    this.#events = {
+      ...events,
+      onReady: (at) => {
+        this.#changed();
+        events.onReady(at);
+      },
+      onFault: (at) => {
+        this.#changed();
+        this.#askForAddresses();
+        events.onFault(at);
+      },
+    };
+    this.#view = view;
+    this.#place(options.credentials);
+  }
+
+  /** The newest view of the cluster that this client knows. */
+  get view(): View {
+    return this.#view;
+  }
+
+  /** The connections, by the members' positions in the view. */
+  get connections(): readonly Connection[] {
+    return this.#connections;
+  }
+
+  /** Opens every connection for this session. Connections that are open already are closed and opened again. */
+  open(session: number): void {
+    this.#session = session;
+    for (const connection of this.#connections) connection.open(session);
+    if (this.#nextLook === null) this.#lookLater();
+  }
+
+  /** From now on, a dead connection is replaced well within this time. */
+  noticeWithin(ms: number): void {
+    const lookMs = Math.floor(ms / LOOKS_TO_REPLACE);
+    if (lookMs >= this.#lookMs || this.#closed) return;
+    this.#lookMs = lookMs;
+    this.#lookLater();
+  }
+
+  #lookLater(): void {
+    const stepMs = this.#lookMs;
+    this.#nextLook?.cancel();
+    this.#nextLook = this.#clock.after(stepMs, () => {
+      this.#lookLater();
+      for (const connection of this.#connections) connection.look(stepMs);
+      const serving = this.#connections.filter(({ serves }) => serves).length;
+      this.news.look(stepMs, serving >= this.#view.quorum ? null : this.#whyNoQuorum);
+    });
+  }
+
+  get #whyNoQuorum(): string {
+    const { have, need } = this.reach;
+    if (have < need) return this.#unavailable("QUORUM_UNAVAILABLE", need).message;
+    const ids = this.#connections.filter(({ answers, serves }) => answers && !serves).map(({ member }) => member.id);
+    return `too few replicas can serve: replica ${ids.join(", ")} cannot reach a quorum or must catch up; see kv status`;
+  }
+
+  /**
+   * Call this when the client uses another view. Connections to unchanged members stay open, and the client connects to new members. A
+   * connection is closed if its member was removed, or if the member's keys or address changed.
+   */
+  adopt(view: View, credentials: Credentials): void {
+    const before = new Set(this.#connections);
+    this.#view = view;
+    this.#place(credentials);
+    const now = new Set(this.#connections);
+    for (const connection of before) {
+      if (now.has(connection)) continue;
+      const gone: Promise<void> = connection.close().then(() => void this.#leaving.delete(gone));
+      this.#leaving.add(gone);
+    }
+    for (const connection of now) if (!before.has(connection)) connection.open(this.#session);
+    this.#changed();
+  }
+
+  /** Makes sure that there is one connection for each member of the view. */
+  #place(credentials: Credentials): void {
+    const { id: view, cluster, members, n } = this.#view;
+    const known = this.#connections;
+    this.#connections = members.map((member, position) => {
+      const place = { position, view, credentials };
+      const kept = known.find((connection) => sameMember(connection.member, member));
+      kept?.move(place);
+      const shared = {
+        transport: this.#transport,
+        clock: this.#clock,
+        crypto: this.#crypto,
+        events: this.#events,
+        reachedAt: this.#reachedAt,
+      };
+      return kept ?? new Connection({ ...shared, place, member, cluster });
+    });
+    this.#suspectUntil = members.map(() => 0);
+    this.#next = Math.floor(this.#clock.random() * n);
+  }
+
+  get readyCount(): number {
+    let count = 0;
+    for (const connection of this.connections) if (connection.ready) count++;
+    return count;
+  }
+
+  /** @see clockCorrectionMs */
+  get clockCorrectionMs(): number {
+    const told = this.#connections.map(({ clusterTimeMs }) => clusterTimeMs).filter((time) => time !== null);
+    return clockCorrectionMs(this.#clock, this.#view, told);
+  }
+
+  get reach(): Reach {
+    const missing = this.connections
+      .filter((connection) => !connection.answers)
+      .map(
+        ({ member: { id }, dialled: { host, clientPort }, fault }) =>
+          `replica ${id} (${hostPort(host, clientPort)}) ${fault?.message ?? "is connecting"}`,
+      );
+    if (this.connections.some(refuses)) missing.push("ask an administrator for rights: kv client grant");
+    return {
+      have: this.connections.filter(({ answers }) => answers).length,
+      need: this.#view.quorum,
+      missing: missing.length > 0 ? ` — ${missing.join("; ")}` : "",
+    };
+  }
+
+  get states(): ReplicaState[] {
+    return this.connections.map(({ member, dialled: { host, clientPort }, answers, encrypted, faults, fault }) => ({
+      replica: member.id,
+      address: hostPort(host, clientPort),
+      connected: answers,
+      encrypted,
+      faults,
+      fault,
+    }));
+  }
+
+  /** Chooses the replica that sends the next large result in full, and returns its position. It is none of `spared`. */
+  nextReplier(spared = NOBODY): number {
+    const n = this.connections.length;
+    const now = this.#clock.monotonicMs();
+    let fallback = this.#next;
+    for (let step = 0; step < n; step++) {
+      const position = (this.#next + step) % n;
+      if (!this.connections[position]?.ready || spared.includes(position)) continue;
+      if ((this.#suspectUntil[position] as number) > now) {
+        fallback = position;
+        continue;
+      }
+      this.#next = (position + 1) % n;
+      return position;
+    }
+    this.#next = (fallback + 1) % n;
+    return fallback;
+  }
+
+  /** Returns how many connected replicas have no reply in `votes` yet. */
+  unanswered(votes: Votes): number {
+    let count = 0;
+    for (let at = 0; at < this.#connections.length; at++) if (this.#connections[at]?.ready && !votes.has(at)) count++;
+    return count;
+  }
+
+  /**
+   * Call this when a replica did not send the full result that the client asked it for. For `SUSPECT_MS`, the client asks other replicas
+   * for full results.
+   */
+  suspect(position: number): void {
+    this.#suspectUntil[position] = this.#clock.monotonicMs() + SUSPECT_MS;
+  }
+
+  /**
+   * True if a quorum is connected. Without a quorum, the client sends no new requests except local reads. So if a caller issues a write in
+   * this state and the write times out, the client certainly has not sent it.
+   */
+  get quorumReady(): boolean {
+    return this.readyCount >= this.#view.quorum;
+  }
+
+  /**
+   * Resolves when enough replicas have accepted the connection of this client (WELCOME). `need` says how many replicas are enough. By
+   * default a quorum of the current view is enough.
+   * @throws QuorateError QUORUM_UNAVAILABLE after `timeoutMs`; CLUSTER_MISMATCH or REFUSED as soon as it is clear that too few replicas
+   *   will accept this client; ABORTED, CLOSED
+   */
+  whenQuorumReady(options: { timeoutMs: number; signal?: AbortSignal | undefined; need?: number }): Promise<void> {
+    const { timeoutMs, signal } = options;
+    const need = (): number => options.need ?? this.#view.quorum;
+    return new Promise((resolve, reject) => {
+      const end = (error?: QuorateError) => {
+        timer.cancel();
+        signal?.removeEventListener("abort", onAbort);
+        this.#waiters.delete(check);
+        if (error) reject(error);
+        else resolve();
+      };
+      const onAbort = () => end(new QuorateError("ABORTED", "aborted by the caller's signal", {}, signal?.reason));
+      const check = () => {
+        if (this.#closed) end(new QuorateError("CLOSED", "the connection was closed"));
+        else if (this.readyCount >= need()) end();
+        else {
+          const code = this.#hopeless(need());
+          if (code) end(this.#unavailable(code, need()));
+        }
+      };
+      const timer = afterAwake(this.#clock, timeoutMs, () => end(this.#unavailable("QUORUM_UNAVAILABLE", need())));
+      this.#waiters.add(check);
+      signal?.addEventListener("abort", onAbort, { once: true });
+      if (signal?.aborted) onAbort();
+      else check();
+    });
+  }
+
+  /** Closes all connections. Resolves when all channels are closed. */
+  close(): Promise<unknown> {
+    this.#closed ??= Promise.all([...this.#connections.map((connection) => connection.close()), ...this.#leaving]);
+    this.#nextLook?.cancel();
+    this.#changed();
+    return this.#closed;
+  }
+
+  /** If no quorum is connected, asks every connected replica for the addresses of the other members. */
+  #askForAddresses(): void {
+    if (!this.quorumReady) for (const connection of this.#connections) connection.askForAddresses();
+  }
+
+  #changed(): void {
+    for (const check of [...this.#waiters]) check();
+  }
+
+  /** Returns an error code if `need` replicas can never be connected, however long the client waits. Otherwise returns null. */
+  #hopeless(need: number): ErrorCode | null {
+    const definite = this.connections.flatMap(({ fault }) => (fault?.definite ? [fault] : []));
+    if (this.#view.n - definite.length >= need) return null;
+    return definite.some(({ code }) => code === "CLUSTER_MISMATCH") ? "CLUSTER_MISMATCH" : "REFUSED";
+  }
+
+  /** Returns an error if so many replicas refuse this identity, or belong to another cluster, that `need` can never be connected. */
+  refusal(need: number = this.#view.quorum): QuorateError | null {
+    const left = this.connections.filter((connection) => !refuses(connection)).length;
+    return left < need ? this.#unavailable("REFUSED", need) : this.#replaced(need);
+  }
+
+  /**
+   * Returns the error that ends everything that waits. This needs more than `refusal`: a correct replica that is late may refuse a client
+   * that has rights by now, and must not end a watch together with one liar.
+   */
+  get ending(): QuorateError | null {
+    const { quorum } = this.#view;
+    return this.connections.filter(refuses).length >= quorum ? this.refusal() : this.#replaced(quorum);
+  }
+
+  #replaced(need: number): QuorateError | null {
+    if (this.connections.filter(({ fault }) => fault !== FOREIGN).length >= need) return null;
+    const message =
+      "another cluster answers at the replicas' addresses, perhaps one restored from a snapshot; connect again with its cluster.json";
+    return new QuorateError("CLUSTER_MISMATCH", message, { have: this.readyCount, need });
+  }
+
+  #unavailable(code: ErrorCode, need: number): QuorateError {
+    const { have, missing } = this.reach;
+    return new QuorateError(code, `${have} of the ${need} replicas needed are connected${missing}`, { have, need });
+  }
+}
+
+/** Returns true if the replica refuses this identity as a client. */
+function refuses({ fault }: Connection): boolean {
+  return fault?.definite === true && fault.code === "REFUSED";
+}
+
+/** Returns true if both members are the same replica with the same keys and the same address. */
+function sameMember(a: Member, b: Member): boolean {
+  const same = a.id === b.id && a.host === b.host && a.clientPort === b.clientPort;
+  return same && sameBytes(a.signKey, b.signKey) && sameBytes(a.boxKey, b.boxKey);
+}

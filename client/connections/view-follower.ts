@@ -1,0 +1,147 @@
+/**
+ * Follows the views of the cluster (docs/protocol.md section 7). Invariants:
+ * 1. The client adopts a view only if a view link proves this view. The number of a view without a view link is only a hint, even if many
+ *    replicas name this number.
+ * 2. The client never returns to an older view.
+ * 3. If a replica sends view links without a valid proof, the client closes the connection to it. The client stops verifying such an answer
+ *    at the first wrong signature.
+ * 4. A list of addresses changes only the addresses at which members are reached. An older list never replaces a newer one.
+ */
+
+import { isRejection } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Links } from "../../protocol/gateway/client-frames.ts";
+import {
+  ADDRESSES_ASKED,
+  decodeAddressFile,
+  encodeAddressFile,
+  type KnownAddresses,
+  replaces,
+  takenList,
+} from "../../protocol/membership/address-list.ts";
+import { decodeChain, encodeChain, followed, ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+
+/**
+ * Stores the chain of views that a client has verified. With this store, the client finds the cluster even if members have changed since
+ * its cluster file was written. The bytes are verified when they are read, and altered bytes are ignored.
+ */
+export interface ViewStore {
+  /** Returns the bytes of the last `save`, or null if there are none. */
+  load(): Uint8Array | null | Promise<Uint8Array | null>;
+  /** Saves the views. An error is ignored, because the client can fetch lost views again. */
+  save(bytes: Uint8Array): void | Promise<void>;
+  /**
+   * Returns the bytes of the last `saveAddresses`, or null if there are none. Without `loadAddresses` and `saveAddresses`, a client gets
+   * the newest list of addresses only from replicas.
+   */
+  loadAddresses?(): Uint8Array | null | Promise<Uint8Array | null>;
+  /** Saves the newest list of addresses. An error is ignored, as for `save`. */
+  saveAddresses?(bytes: Uint8Array): void | Promise<void>;
+}
+
+/**
+ * What a replica's answer changed. `advanced`: the client has adopted a newer view. `nothing`: the answer contains nothing new, or came too
+ * late. `invalid`: the replica lied.
+ */
+export type LinksVerdict = "advanced" | "nothing" | "invalid";
+
+/**
+ * Returns the views and the list of addresses from the store. If the store has nothing for this cluster, returns only the first view and no
+ * list.
+ */
+export async function storedViews(crypto: Crypto, genesis: View, store: ViewStore | null): Promise<KnownAddresses> {
+  const start: KnownAddresses = { chain: ViewChain.of(genesis), list: null };
+  const bytes = await loaded(() => store?.load());
+  const chain = bytes === null ? start.chain : decodeChain(crypto, genesis, bytes);
+  const known = isRejection(chain) ? start : { chain, list: null };
+  const file = await loaded(() => store?.loadAddresses?.());
+  const addresses = file === null ? start : decodeAddressFile(crypto, genesis, file);
+  if (isRejection(addresses)) return known;
+  const further = addresses.chain.newest.id > known.chain.newest.id ? addresses : known;
+  return { chain: further.chain, list: addresses.list };
+}
+
+async function loaded(load: () => ReturnType<ViewStore["load"]> | undefined): Promise<Uint8Array | null> {
+  try {
+    return (await load()) ?? null;
+  } catch {
+    return null;
+  }
+}
+
+export class ViewFollower {
+  readonly #crypto: Crypto;
+  readonly #store: ViewStore | null;
+  readonly #onAdopted: (view: View) => void;
+  #chain: ViewChain;
+  #list: KnownAddresses["list"];
+  #saved: Promise<void> = Promise.resolve();
+
+  constructor(options: {
+    crypto: Crypto;
+    chain: ViewChain;
+    list?: KnownAddresses["list"];
+    store: ViewStore | null;
+    onAdopted: (view: View) => void;
+  }) {
+    this.#crypto = options.crypto;
+    this.#chain = options.chain;
+    this.#list = options.list ?? null;
+    this.#store = options.store;
+    this.#onAdopted = options.onAdopted;
+  }
+
+  /** All views up to the newest known one, and their proofs. */
+  get chain(): ViewChain {
+    return this.#chain;
+  }
+
+  get view(): View {
+    return this.#chain.newest;
+  }
+
+  /** The known views, and the newest addresses of the members that this client knows. */
+  get known(): KnownAddresses {
+    return { chain: this.#chain, list: this.#list };
+  }
+
+  /** Resolves when the adopted views and addresses are saved, or when saving has failed. */
+  get saved(): Promise<void> {
+    return this.#saved;
+  }
+
+  take({ fromView, links }: Links): LinksVerdict {
+    if (fromView === ADDRESSES_ASKED) return this.#takeList(links);
+    if (fromView !== this.view.id || links.length === 0) return "nothing";
+    const chain = followed(this.#crypto, this.#chain, links);
+    if (isRejection(chain)) return "invalid";
+    this.#chain = chain;
+    this.#save();
+    this.#onAdopted(chain.newest);
+    return "advanced";
+  }
+
+  /**
+   * Handles a list of addresses from a replica. An old list, or one that this client cannot verify yet, does not mean that the replica
+   * lies.
+   */
+  #takeList([bytes]: readonly Uint8Array[]): LinksVerdict {
+    const list = bytes === undefined ? this.#list : takenList(this.#crypto, this.known, bytes);
+    if (list === null || !replaces(list, this.#list)) return "nothing";
+    this.#list = list;
+    const file = encodeAddressFile(this.#chain, list);
+    this.#keep((store) => store.saveAddresses?.(file));
+    return "advanced";
+  }
+
+  #save(): void {
+    const bytes = encodeChain(this.#chain);
+    this.#keep((store) => store.save(bytes));
+  }
+
+  #keep(save: (store: ViewStore) => void | Promise<void>): void {
+    const store = this.#store;
+    if (store !== null) this.#saved = this.#saved.then(() => save(store)).catch(() => undefined);
+  }
+}

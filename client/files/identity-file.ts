@@ -1,0 +1,52 @@
+/**
+ * Reads the public cluster file and the client's key file. Other users must not be able to read the key file (files/key-file-access.ts).
+ * This module needs Node, so no module for browsers imports it.
+ */
+import { readFile } from "node:fs/promises";
+import { refuseReadable } from "../../files/key-file-access.ts";
+import { systemCause } from "../../files/system-cause.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { clusterFileFrom } from "../../protocol/config/file-text.ts";
+import { keysFrom } from "../../protocol/config/node-keys.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+
+/** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
+export async function readClusterFile(path: string): Promise<ClusterFile> {
+  let bytes: Uint8Array;
+  try {
+    bytes = await readFile(path);
+  } catch (cause) {
+    const missing = (cause as NodeJS.ErrnoException).code === "ENOENT";
+    const message = missing
+      ? `there is no cluster file ${path}; create a cluster with: kv init, or name its cluster.json`
+      : `cannot read the cluster file ${path} ${systemCause(cause)}`;
+    throw new QuorateError(missing ? "CONFIG_MISSING" : "CONFIG_INVALID", message, { path }, cause);
+  }
+  return clusterFileFrom(bytes, path);
+}
+
+/**
+ * Reads the keys of a client or an administrator.
+ * @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS (others may read it), KEY_FILE_INVALID
+ */
+export async function readIdentityFile(path: string): Promise<Identity> {
+  let bytes: Uint8Array;
+  try {
+    refuseReadable(path);
+    bytes = await readFile(path);
+  } catch (cause) {
+    if (cause instanceof QuorateError) throw cause;
+    const { code } = cause as NodeJS.ErrnoException;
+    const message =
+      code === "ENOENT"
+        ? `the key file ${path} does not exist; kv init and kv client-key write key files`
+        : `cannot read the key file ${path} ${systemCause(cause)}`;
+    throw new QuorateError("KEY_FILE_UNREADABLE", message, { path }, cause);
+  }
+  const { role, identity } = keysFrom(bytes, path);
+  if (role === "replica") {
+    throw new QuorateError("KEY_FILE_INVALID", `${path} holds a replica's keys; use client.key`, { path });
+  }
+  return identity;
+}

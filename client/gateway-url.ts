@@ -1,7 +1,0 @@
-/** Returns the URL of a replica's gateway, for the transports of Node and of browsers. */
-import { hostPort } from "../protocol/host-name.ts";
-import type { Member } from "../protocol/view.ts";
-
-export function gatewayUrl({ host, clientPort }: Member, scheme: "ws" | "wss" = "ws"): string {
-  return `${scheme}://${hostPort(host, clientPort)}/`;
-}

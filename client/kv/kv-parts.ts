@@ -1,0 +1,31 @@
+/** What the methods of `Kv` work with. */
+import type { Codec } from "../base/codecs.ts";
+import type { Consistency } from "../base/kv-types.ts";
+import { Commands, type CommandsOptions } from "../commands/commands.ts";
+import { Scope } from "../commands/scope.ts";
+import { Leases } from "../leases/leases.ts";
+import type { ServiceProxy } from "../session/service-proxy.ts";
+
+/** The parts of a `Kv`. All `Kv` objects of one connection share them, except `scope`. */
+export interface KvParts<T> {
+  readonly commands: Commands;
+  readonly leases: Leases;
+  readonly scope: Scope<T>;
+}
+
+/** How a `Kv` reads, unless a call says otherwise. */
+export interface KvDefaults {
+  /** True if all reads are ordered requests, like writes. */
+  readonly orderedReads: boolean;
+  /** See the option `consistency` of `connect`. */
+  readonly consistency: Consistency;
+}
+
+export function partsOf<T>(
+  service: ServiceProxy,
+  codec: Codec<T>,
+  options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
+): KvParts<T> {
+  const commands = new Commands(service, options);
+  return { commands, leases: new Leases(commands, options.random), scope: new Scope(codec) };
+}

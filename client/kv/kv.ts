@@ -1,0 +1,594 @@
+/**
+ * `Kv`: the key-value store for callers (docs/protocol.md sections 3 and 8). Reads and writes are linearizable: a quorum of replicas gives
+ * each answer, unless a read asks for `consistency: "local"`. For a missing key, a read returns `null`. Every failure is a `QuorateError`
+ * with a code.
+ */
+
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
+import { conditionOf, numberOf, readRevisionOf } from "../base/arguments.ts";
+import { cancellable } from "../base/cancelling.ts";
+import { systemClock } from "../base/clock.ts";
+import type { Codec } from "../base/codecs.ts";
+import type { RequestId } from "../base/errors.ts";
+import type {
+  CallOptions,
+  CasOptions,
+  Deleted,
+  DeleteOptions,
+  Entry,
+  Key,
+  KeyEntry,
+  Outcome,
+  Page,
+  PageOptions,
+  PastOptions,
+  PutOptions,
+  ReadOptions,
+  ScanOptions,
+  Swap,
+  WriteOptions,
+  Written,
+} from "../base/kv-types.ts";
+import { deletedOf, swapOf, writtenOf } from "../base/results.ts";
+import type {
+  CountOptions,
+  DeletedRange,
+  HistoryOptions,
+  HistoryState,
+  LeaseId,
+  LeaseState,
+  RevokeOptions,
+} from "../base/store-types.ts";
+import {
+  entryAtOf,
+  getAtCommand,
+  getMany,
+  historyStateOf,
+  levelOf,
+  oldestOf,
+  versionsOf,
+} from "../commands/history.ts";
+import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
+import { foundOf } from "../commands/scope.ts";
+import { watch } from "../commands/watch.ts";
+import type { Change, Deletion, KeyPut, Put, WatchOptions } from "../commands/watch-types.ts";
+import type { ReplicaState } from "../connections/replicas.ts";
+import type { Lease } from "../leases/leases.ts";
+import { Leadership, Lock, type LockOptions, leaderOf, tryLock, waitFor } from "../locking/lock.ts";
+import { locksOf } from "../locking/locks.ts";
+import type { ServiceProxy } from "../session/service-proxy.ts";
+import { checkCall } from "./kv-options.ts";
+import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
+import { Txn } from "./transaction.ts";
+import { type Updated, update } from "./update.ts";
+
+const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new Uint8Array(lengthBytes));
+
+/**
+ * A connection to a cluster, with a codec for its values. Calls may run concurrently. Calls that are issued in one turn of the event loop
+ * are sent in one request, and they may be executed in any order.
+ *
+ * @example
+ * ```ts
+ * const kv = await connect({ cluster: ".kv/cluster.json" });
+ * const { revision } = await kv.put("greeting", "hello");
+ * await kv.put("greeting", "hello again", { ifRevision: revision });
+ * const entry = await kv.get("greeting"); // { key: "greeting", value: "hello again", version: 2n, ... } or null
+ * for await (const { key, value } of kv.range({ prefix: "greet" })) console.log(key, value);
+ * await kv.close();
+ * ```
+ */
+export class Kv<T> implements AsyncDisposable {
+  /** The same connection as a `ServiceProxy` object, which can send any bytes as a command. Every method of `Kv` uses it. */
+  readonly service: ServiceProxy;
+  readonly #parts: KvParts<T>;
+
+  /** Makes a `Kv` on a connection that `connectService` has opened. Most programs use `connect()`. */
+  constructor(service: ServiceProxy, codec: Codec<T>, defaults: KvDefaults);
+  /** @internal */
+  constructor(parts: KvParts<T>);
+  constructor(...given: [KvParts<T>] | [ServiceProxy, Codec<T>, KvDefaults]) {
+    const parts =
+      given.length === 1 ? given[0] : partsOf(given[0], given[1], { ...given[2], clock: systemClock(), random });
+    this.service = parts.commands.service;
+    this.#parts = parts;
+  }
+
+  /** Returns the same connection with another codec: `kv.withCodec(json<User>())`. If you close one of the two objects, both are closed. */
+  withCodec<U>(codec: Codec<U>): Kv<U> {
+    return new Kv({ ...this.#parts, scope: this.#parts.scope.withCodec(codec) });
+  }
+
+  /**
+   * Returns the same connection for the keys below a prefix. Every method then takes and returns keys without the prefix. The names of
+   * locks and elections also get the prefix. The ids of leases get no prefix.
+   * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT
+   * @example
+   * ```ts
+   * const users = kv.namespace("users/");
+   * await users.put("ada", "admin"); // writes users/ada
+   * ```
+   */
+  namespace(prefix: Key): Kv<T> {
+    return new Kv({ ...this.#parts, scope: this.#parts.scope.namespace(prefix) });
+  }
+
+  /** This client's id: 64 hexadecimal digits. */
+  get clientId(): string {
+    return this.service.clientId;
+  }
+
+  /**
+   * The newest view of the cluster that this client knows: the members, and how many of them form a quorum. When administrators change the
+   * view, the client verifies the proof of the change and then uses the new view.
+   */
+  get view(): View {
+    return this.service.view;
+  }
+
+  /** The replicas of the cluster, with their connection states. */
+  replicas(): ReplicaState[] {
+    return this.service.replicas();
+  }
+
+  /**
+   * Writes a value.
+   * @throws ConflictError CONFLICT when the condition `ifRevision` or `ifAbsent` is false. Then nothing is written.
+   * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the write was sent and its result is not known:
+   *   see `outcome()`.
+   * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, VALUE_TOO_LARGE, INVALID_ARGUMENT, DEADLINE, REFUSED (`detail.reason`: STORAGE_FULL and
+   *   others), TIMEOUT, QUORUM_UNAVAILABLE (the write was not sent); with a lease also LEASE_NOT_FOUND and LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * const { revision } = await kv.put("color", "red", { ifAbsent: true });
+   * ```
+   */
+  put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
+    checkCall("put", options);
+    const { commands, scope } = this.#parts;
+    return commands.write(options, () => scope.put(key, value, options), writtenOf);
+  }
+
+  /**
+   * Reads a key from the newest state, or from the state at `revision`. Returns null if the key is absent.
+   * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, DECODE_FAILED (the value does not fit the codec), TIMEOUT, QUORUM_UNAVAILABLE, ABORTED,
+   *   CLOSED; with `revision` also COMPACTED, FUTURE_REVISION and LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * const entry = await kv.get("color");
+   * console.log(entry?.value, entry?.modRevision);
+   * const before = entry && (await kv.get("color", { revision: entry.modRevision - 1n }));
+   * ```
+   */
+  async get(key: Key, options: PastOptions = {}): Promise<Entry<T> | null> {
+    checkCall("get", options);
+    const { commands, scope } = this.#parts;
+    if (options.revision !== undefined) {
+      const revision = readRevisionOf(options.revision);
+      const { entry } = await commands.read(options, () => getAtCommand(scope, key, revision), entryAtOf);
+      return entry && scope.entry(entry);
+    }
+    return commands.read(
+      options,
+      () => ({ type: "get", key: scope.key(key) }) as const,
+      (result, command) => foundOf(scope, key, command.key, result),
+    );
+  }
+
+  /**
+   * Reads several keys, all at one revision. Returns an entry or null for each key, in the order of the keys.
+   * @throws QuorateError: the errors of `get` with `revision`
+   * @example
+   * ```ts
+   * const [color, size] = await kv.getMany(["color", "size"]);
+   * ```
+   */
+  async getMany<const K extends readonly Key[]>(
+    keys: K,
+    options: PastOptions = {},
+  ): Promise<{ -readonly [I in keyof K]: Entry<T> | null }> {
+    checkCall("getMany", options);
+    const { commands, scope } = this.#parts;
+    return (await getMany(commands, scope, keys, options)) as { -readonly [I in keyof K]: Entry<T> | null };
+  }
+
+  /**
+   * Deletes a key. `deleted` is false when the key was absent.
+   * @throws ConflictError CONFLICT when the condition `ifRevision` is false. Other errors are those of `put`.
+   * @example
+   * ```ts
+   * const { deleted } = await kv.delete("color");
+   * ```
+   */
+  delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
+    checkCall("delete", options);
+    const { commands, scope } = this.#parts;
+    const command = () => ({ type: "delete", key: scope.key(key), ifRevision: conditionOf(options) }) as const;
+    return commands.write(options, command, deletedOf);
+  }
+
+  /**
+   * Deletes all keys with a prefix; an empty prefix stands for all keys. Up to 32,768 keys are deleted at one revision (below level 4:
+   * 10,000). If there are more keys, they are deleted in several steps, and other clients can see the states in between.
+   * @throws the errors of `put`, except CONFLICT. After an error some of the keys may be deleted, and it is safe to call this method again.
+   * @example
+   * ```ts
+   * const { deleted } = await kv.deletePrefix("sessions/");
+   * ```
+   */
+  deletePrefix(prefix: Key, options: WriteOptions = {}): Promise<DeletedRange> {
+    checkCall("deletePrefix", options);
+    return deletePrefix(this.#parts.commands, this.#parts.scope, prefix, options);
+  }
+
+  /**
+   * Compare-and-swap: writes the value only if the key's modRevision is `expect`. If the key has another modRevision, the method returns
+   * `swapped: false` and does not reject. If the key belongs to a lease, this write takes the key out of the lease.
+   * @throws the errors of `put`, except CONFLICT.
+   * @example
+   * ```ts
+   * const { swapped, revision } = await kv.cas("counter", { expect: "absent", value: "1" });
+   * ```
+   */
+  cas(key: Key, options: CasOptions<T>): Promise<Swap> {
+    checkCall("cas", options);
+    const { expect, value } = options;
+    const { commands, scope } = this.#parts;
+    return commands.write(
+      options,
+      () => ({
+        type: "cas",
+        key: scope.key(key),
+        expect: numberOf(expect === "absent" ? 0n : expect),
+        value: scope.value(value),
+      }),
+      swapOf,
+    );
+  }
+
+  /**
+   * Reads the value, passes it to `change`, and writes the value that `change` returns. If the key is absent, `change` gets null. If
+   * another client wrote the key in the meantime, the update starts again after a pause, so `change` may be called several times. An error
+   * that `change` throws ends the update, and nothing is written. The update repeats until it succeeds, unless `timeoutMs` is given. If the
+   * key belongs to a lease, this write takes the key out of the lease.
+   * @throws the errors of `get` and `cas`. After an `UnknownOutcomeError` the change may have been written.
+   * @example
+   * ```ts
+   * const { value } = await kv.update("counter", (text) => String(Number(text ?? 0) + 1));
+   * ```
+   */
+  update(key: Key, change: (value: T | null) => T | Promise<T>, options: CallOptions = {}): Promise<Updated<T>> {
+    checkCall("update", options);
+    return update(this, key, change, options);
+  }
+
+  /**
+   * Reads one page of a range from the newest state, or from the state at `revision`. The page is atomic: all its entries belong to one
+   * store revision. A page can be empty although more pages follow. The last page is the page whose `continuation` is null.
+   * @throws QuorateError INVALID_ARGUMENT, DECODE_FAILED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED; with `revision` also COMPACTED,
+   *   FUTURE_REVISION and LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * const first = await kv.page({ prefix: "u/", limit: 100 });
+   * const second = first.continuation && (await kv.page({ prefix: "u/", limit: 100, continuation: first.continuation }));
+   * ```
+   */
+  page(options: PageOptions & { keysOnly: true }): Promise<Page<KeyEntry>>;
+  page(options?: PageOptions & { keysOnly?: false | undefined }): Promise<Page<Entry<T>>>;
+  page(options?: PageOptions): Promise<Page<KeyEntry | Entry<T>>>;
+  page(options: PageOptions = {}): Promise<Page<KeyEntry | Entry<T>>> {
+    checkCall("page", options);
+    return readPage(this.#parts.commands, this.#parts.scope, options);
+  }
+
+  /**
+   * Reads the entries of a range in key order, page by page. All entries belong to one revision: `revision` if it is given, otherwise the
+   * revision of the first page. If the cluster's level is below 2, only each single page is atomic, and the iteration may or may not return
+   * writes that happen while it runs.
+   * @throws the errors of `page`, during the iteration.
+   * @example
+   * ```ts
+   * for await (const { key, value } of kv.range({ prefix: "u/", limit: 1_000 })) console.log(key, value);
+   * ```
+   */
+  range(options: ScanOptions & { keysOnly: true }): AsyncGenerator<KeyEntry, void, undefined>;
+  range(options?: ScanOptions & { keysOnly?: false | undefined }): AsyncGenerator<Entry<T>, void, undefined>;
+  range(options?: ScanOptions): AsyncGenerator<KeyEntry | Entry<T>, void, undefined>;
+  range(options: ScanOptions = {}): AsyncGenerator<KeyEntry | Entry<T>, void, undefined> {
+    checkCall("range", options);
+    const { commands, scope } = this.#parts;
+    return cancellable(options.signal, (signal) => readRange(commands, scope, { ...options, signal }));
+  }
+
+  /**
+   * Counts the keys of a range, all at one revision.
+   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * const users = await kv.count({ prefix: "u/" });
+   * ```
+   */
+  count(options: CountOptions = {}): Promise<number> {
+    checkCall("count", options);
+    return countKeys(this.#parts.commands, this.#parts.scope, options);
+  }
+
+  /**
+   * Reads all versions of a key that the store still keeps, the newest first. A deletion is a version, too.
+   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `get`, during the iteration
+   * @example
+   * ```ts
+   * for await (const version of kv.history("color", { limit: 10 })) {
+   *   console.log(version.revision, version.type === "put" ? version.value : "deleted");
+   * }
+   * ```
+   */
+  history(key: Key, options: HistoryOptions & { keysOnly: true }): AsyncGenerator<KeyPut | Deletion, void, undefined>;
+  history(
+    key: Key,
+    options?: HistoryOptions & { keysOnly?: false | undefined },
+  ): AsyncGenerator<Put<T> | Deletion, void, undefined>;
+  history(key: Key, options?: HistoryOptions): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined>;
+  history(key: Key, options: HistoryOptions = {}): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined> {
+    checkCall("history", options);
+    const { commands, scope } = this.#parts;
+    return cancellable(options.signal, (signal) => versionsOf(commands, scope, key, { ...options, signal }));
+  }
+
+  /**
+   * Begins a transaction: `if` adds conditions, `do` and `else` add operations, and `commit` executes the transaction. The cluster makes
+   * all changes of the transaction at one revision, or none of them. `compare` creates conditions, and `op` creates operations.
+   * @example
+   * ```ts
+   * const { succeeded } = await kv
+   *   .txn()
+   *   .if(compare("from").value("=", "10"), compare("to").missing())
+   *   .do(op.delete("from"), op.put("to", "10"))
+   *   .commit();
+   * ```
+   */
+  txn(): Txn<T> {
+    return new Txn(this.#parts, { conditions: [], success: [], failure: [] });
+  }
+
+  /**
+   * Creates a lease. The SDK renews the lease until you release it, or until the lease is lost. When the lease ends, the cluster deletes
+   * the keys that were put with `{ lease }`. If this process ends without a release, the lease ends `seconds` later. A lying leader can end
+   * a lease 10 seconds too early. If the lease has less than 16 seconds, this can happen before the SDK renews it.
+   * @throws QuorateError INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT. After an `UnknownOutcomeError` the
+   *   lease may exist; it then ends by itself.
+   * @example
+   * ```ts
+   * await using lease = await kv.lease(60);
+   * await kv.put("workers/7", "ready", { lease });
+   * ```
+   */
+  lease(seconds: number, options: WriteOptions = {}): Promise<Lease> {
+    checkCall("lease", options);
+    return this.#parts.leases.grant(seconds, options);
+  }
+
+  /**
+   * Lists the leases of all clients. Only clients with all rights may do this.
+   * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`, during the iteration
+   * @example
+   * ```ts
+   * for await (const { id, leftMs } of kv.leases()) console.log(id, leftMs);
+   * ```
+   */
+  leases(options: ReadOptions = {}): AsyncGenerator<LeaseState, void, undefined> {
+    checkCall("leases", options);
+    return cancellable(options.signal, (signal) => this.#parts.leases.list({ ...options, signal }));
+  }
+
+  /**
+   * Renews a lease once, so that its full duration begins again. This also works for a lease that another process created. The SDK itself
+   * renews the leases that `lease()` returned, so they do not need this call. Returns the duration of the lease in seconds.
+   * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`
+   * @example
+   * ```ts
+   * const seconds = await kv.renewLease("00000000075bcd15");
+   * ```
+   */
+  renewLease(lease: LeaseId | Lease, options: CallOptions = {}): Promise<number> {
+    checkCall("renewLease", options);
+    return this.#parts.leases.renew(lease, options);
+  }
+
+  /**
+   * Ends a lease and deletes its keys. This also works for a lease that another process created.
+   * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
+   * @example
+   * ```ts
+   * const { deleted } = await kv.revokeLease("00000000075bcd15");
+   * ```
+   */
+  revokeLease(lease: LeaseId | Lease, options: RevokeOptions = {}): Promise<DeletedRange> {
+    checkCall("revokeLease", options);
+    return this.#parts.leases.revoke(lease, options);
+  }
+
+  /**
+   * Waits until this client has the lock. Clients get the lock in the order in which they asked for it. Each client that has the lock or
+   * waits for the lock has a key below `name/`, so do not delete keys there. To take the lock away from a client, revoke its lease.
+   * The call also waits through an outage, and tells `onQuorum`. With the option `lease` it waits only as long as that lease is not lost.
+   * @throws QuorateError ABORTED, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH,
+   *   KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * await using lock = await kv.lock("reports", { signal: AbortSignal.timeout(5_000) });
+   * await kv.txn().if(lock.held).do(op.put("last-report", "42")).commit();
+   * ```
+   */
+  async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
+    checkCall("lock", options);
+    return new Lock(...(await waitFor(this.#parts, name, options)));
+  }
+
+  /**
+   * Takes the lock if no other client has it or waits for it. Otherwise returns null.
+   * @throws the errors of `lock` and `put`
+   * @example
+   * ```ts
+   * await using lock = await kv.tryLock("reports");
+   * if (!lock) console.log("somebody else makes the reports");
+   * ```
+   */
+  async tryLock(name: Key, options: LockOptions = {}): Promise<Lock | null> {
+    checkCall("tryLock", options);
+    return tryLock(this.#parts, name, options);
+  }
+
+  /**
+   * Takes part in an election among clients, and waits until this client is elected. The clients are elected in the order in which they
+   * called `elect`. Other clients can read `value` to find out which client is the leader; see `leader`.
+   * @throws the errors of `lock`
+   * @example
+   * ```ts
+   * const leadership = await kv.elect("scheduler", "node-1");
+   * leadership.signal.addEventListener("abort", () => console.log("stop leading"));
+   * await leadership.resign();
+   * ```
+   */
+  async elect(name: Key, value: T, options: LockOptions = {}): Promise<Leadership> {
+    checkCall("elect", options);
+    return new Leadership(...(await waitFor(this.#parts, name, { ...options, value: this.#parts.scope.value(value) })));
+  }
+
+  /**
+   * Returns the entry of the leader of an election, or null if there is none. The `createRevision` of this entry is the leader's fencing
+   * number (see `Lock.fencingNumber`).
+   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * const leader = await kv.leader("scheduler");
+   * console.log(leader?.value);
+   * ```
+   */
+  async leader(name: Key, options: ReadOptions = {}): Promise<Entry<T> | null> {
+    checkCall("leader", options);
+    return leaderOf(this.#parts, name, options);
+  }
+
+  /**
+   * Deletes the history before `revision`. The store waits until the changes are 30 seconds old, so that running watches and reads can
+   * continue. Only clients with all rights may do this.
+   * @returns the oldest revision that can still be read after that. It is higher than `revision` if more history was already deleted.
+   * @throws QuorateError NOT_PERMITTED, FUTURE_REVISION, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
+   * @example
+   * ```ts
+   * const { revision } = await kv.historyState();
+   * await kv.compact(revision);
+   * ```
+   */
+  compact(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
+    checkCall("compact", options);
+    return this.#parts.commands.write(options, () => ({ type: "compact", revision: numberOf(revision) }), oldestOf);
+  }
+
+  /**
+   * Raises the revision of the store to at least `revision`, and deletes the history before it at once. A watch that continues from an
+   * earlier revision, for example one of the system that this cluster replaces, then ends with COMPACTED. It needs all rights and level 6.
+   * @returns the oldest revision that can be read
+   * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
+   * @example
+   * ```ts
+   * await kv.raiseRevision(1_000_000n);
+   * ```
+   */
+  raiseRevision(revision: bigint, options: WriteOptions = {}): Promise<bigint> {
+    checkCall("raiseRevision", options);
+    return this.#parts.commands.write(
+      options,
+      () => ({ type: "raiseRevision", revision: numberOf(revision) }),
+      oldestOf,
+    );
+  }
+
+  /**
+   * Returns which revisions can be read, and how much history the store keeps.
+   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * const { oldest, revision } = await kv.historyState();
+   * ```
+   */
+  historyState(options: ReadOptions = {}): Promise<HistoryState> {
+    checkCall("historyState", options);
+    return this.#parts.commands.read(options, () => ({ type: "history" }) as const, historyStateOf);
+  }
+
+  /**
+   * Returns every change of a key, a prefix or a range exactly once, in the order of the revisions. A quorum proves each change, and a read
+   * that begins after you receive a change sees that change. The watch continues by itself after a lost connection, a change of the leader
+   * or a change of the members. It ends when your loop ends. `signal`, `return()`, `throw()` and `await using` also end it while it waits.
+   * Without a quorum it waits, and tells `onQuorum`. A slow loop needs little memory, because the client asks for the next changes when the
+   * loop needs them. This works as long as the cluster keeps these changes in its history. The cluster must be at level 2.
+   * @throws QuorateError during the iteration: COMPACTED (the cluster does not keep the next changes any more), NOT_PERMITTED, REFUSED,
+   *   CLUSTER_MISMATCH (the cluster was replaced), LEVEL_TOO_LOW, BUSY (1,024 watches on one connection), ABORTED, CLOSED, and at the
+   *   beginning the errors of `page`
+   * @example
+   * ```ts
+   * const { entries, revision } = await kv.page({ prefix: "u/" });
+   * const users = new Map(entries.map(({ key, value }) => [key, value]));
+   * for await (const change of kv.watch({ prefix: "u/", fromRevision: revision + 1n })) {
+   *   if (change.type === "put") users.set(change.key, change.value);
+   *   else users.delete(change.key);
+   * }
+   * ```
+   */
+  watch<const O extends WatchOptions = Record<never, never>>(
+    options?: O,
+  ): AsyncGenerator<Change<T, O>, void, undefined> {
+    checkCall("watch", options ?? {});
+    const { commands, scope } = this.#parts;
+    return cancellable(options?.signal, (signal) => watch(commands, scope, { ...(options as O), signal }));
+  }
+
+  /**
+   * Finds out whether the cluster executed a write whose outcome is unknown. If the cluster has not executed the write yet, this method
+   * cancels the write permanently. After every answer except "unknown", you know whether the write was executed, and the cluster will not
+   * execute it later.
+   * @throws QuorateError TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: ask again
+   * @example
+   * ```ts
+   * try {
+   *   await kv.put("color", "blue", { timeoutMs: 200 });
+   * } catch (error) {
+   *   if (!(error instanceof UnknownOutcomeError)) throw error;
+   *   const outcome = await kv.outcome(error.requestId);
+   *   if (outcome.type === "cancelled") await kv.put("color", "blue");
+   * }
+   * ```
+   */
+  async outcome(requestId: RequestId, options: CallOptions = {}): Promise<Outcome> {
+    const outcome = await this.service.outcome(requestId, options);
+    if (outcome.type !== "replied") return outcome;
+    const result = decoded(() => decodeStoreResult(outcome.bytes));
+    return { ...outcome, result: isRejection(result) ? null : result };
+  }
+
+  /**
+   * Returns the cluster's level. The level determines the rules by which the replicas execute commands (docs/operations.md, "Upgrading").
+   * In a cluster that release 0.1.0 created, the level is 0 until the first `kv view upgrade`. A call that needs a higher level rejects
+   * with LEVEL_TOO_LOW.
+   * @throws the errors of `page`
+   */
+  level(options: ReadOptions = {}): Promise<number> {
+    return levelOf(this.#parts.commands, options);
+  }
+
+  /** Rejects all pending calls with CLOSED and closes every connection. Await your calls first. `await using` calls this, too. */
+  async close(): Promise<void> {
+    const leaving = locksOf(this.#parts).close();
+    this.#parts.leases.close();
+    if (leaving) await leaving;
+    await this.service.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

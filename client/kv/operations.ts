@@ -1,0 +1,97 @@
+/** Creates the conditions and operations of transactions (txn-types.ts). Their arguments are checked when the transaction is sent. */
+import type { Bounds, Key } from "../base/kv-types.ts";
+import type { LeaseId } from "../base/store-types.ts";
+import type {
+  Condition,
+  CountOperation,
+  DeleteOperation,
+  DeleteRangeOperation,
+  GetOperation,
+  PageOperation,
+  PageOperationOptions,
+  PutOperation,
+  Relation,
+} from "../commands/txn-types.ts";
+import type { Lease } from "../leases/leases.ts";
+
+/** The object that `compare` returns. Each method creates a condition on the key or range. */
+export interface Comparable {
+  /** Compares the value. For an absent key this condition is always false. */
+  value<T>(relation: Relation, value: T): Condition<T>;
+  /** Compares the store revision at which the key was created. */
+  createRevision(relation: Relation, revision: bigint): Condition<never>;
+  /** Compares the store revision of the key's last write. */
+  modRevision(relation: Relation, revision: bigint): Condition<never>;
+  /** Compares how often the key was written since it was created. */
+  version(relation: Relation, version: bigint): Condition<never>;
+  /** Compares the lease of the key. Null stands for no lease. */
+  lease(relation: "=" | "!=", lease: Lease | LeaseId | null): Condition<never>;
+  /** This condition is true if the key exists, or if the range has a key. */
+  exists(): Condition<never>;
+  /** This condition is true if the key is absent, or if the range is empty. */
+  missing(): Condition<never>;
+}
+
+/**
+ * Begins a condition of a transaction, on a key or on all keys of a range.
+ * @example
+ * ```ts
+ * const isFree = compare("seat/12").missing();
+ * const nothingNewer = compare({ prefix: "orders/" }).modRevision("<", 1_000n);
+ * const isRed = compare("color").value("=", "red");
+ * ```
+ */
+export function compare(of: Key | Bounds): Comparable {
+  const number =
+    (target: "createRevision" | "modRevision" | "version") =>
+    (relation: Relation, operand: bigint): Condition<never> => ({ of, target, relation, operand });
+  return {
+    value: (relation, operand) => ({ of, target: "value", relation, operand }),
+    createRevision: number("createRevision"),
+    modRevision: number("modRevision"),
+    version: number("version"),
+    lease: (relation, lease) => ({
+      of,
+      target: "lease",
+      relation,
+      operand: lease === null || typeof lease === "string" ? lease : lease.id,
+    }),
+    exists: () => number("createRevision")(">", 0n),
+    missing: () => number("createRevision")("=", 0n),
+  };
+}
+
+/** The functions that create the operations of a transaction. To create a nested transaction, use `kv.txn()` instead. */
+export interface Operations {
+  /** Writes a key. Without `lease`, the key is detached from the lease that it had. The result is `Written`. */
+  put<T>(key: Key, value: T, options?: { readonly lease?: Lease | LeaseId | undefined }): PutOperation<T>;
+  /**
+   * Reads a key. The read sees the changes of earlier operations of the transaction. With `revision`, it reads the state at that revision
+   * instead. The result is an `Entry`, or null.
+   */
+  get(key: Key, options?: { readonly revision?: bigint | undefined }): GetOperation;
+  /** Deletes a key. The result is `Deleted`. */
+  delete(key: Key): DeleteOperation;
+  /** Reads one page of a range. The result is a `Page`. */
+  page<const O extends PageOperationOptions>(options: O): PageOperation & O;
+  /** Counts the keys of a range. The result is `Counted`. */
+  count(options: Bounds & { readonly revision?: bigint | undefined }): CountOperation;
+  /** Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`. */
+  deleteRange(bounds: Bounds): DeleteRangeOperation;
+}
+
+/**
+ * Creates the operations of transactions; see `Kv.txn`.
+ * @example
+ * ```ts
+ * const { results } = await kv.txn().do(op.put("a", "1"), op.get("b"), op.delete("c")).commit();
+ * ```
+ */
+export const op: Operations = {
+  put: (key, value, { lease } = {}) => ({ type: "put", key, value, lease }),
+  get: (key, { revision } = {}) => ({ type: "get", key, revision }),
+  delete: (key) => ({ type: "delete", key }),
+  page: (options) => ({ ...options, type: "page" }),
+  count: (options) => ({ ...options, type: "count" }),
+  deleteRange: (bounds) => ({ ...bounds, type: "deleteRange" }),
+};

@@ -1,0 +1,269 @@
+/**
+ * `Txn`: builds a transaction, sends it as one command, and reads the result of each operation. Replicas execute it as a whole or not at
+ * all (docs/store.md, "Transactions").
+ */
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
+import {
+  type Comparison,
+  decodeStoreResult,
+  encodeStoreCommand,
+  RELATIONS,
+  type StoreCommand,
+  type StoreCommandOf,
+  type StoreResult,
+  TARGETS,
+} from "../../protocol/store/store-commands.ts";
+import { keyOf, leaseIdOf, numberOf, readRevisionOf } from "../base/arguments.ts";
+import type { WriteOptions } from "../base/kv-types.ts";
+import { deletedOf, refusal, unexpected, writtenOf } from "../base/results.ts";
+import type { Commands } from "../commands/commands.ts";
+import { entryAtOf, getAtCommand } from "../commands/history.ts";
+import {
+  countCommand,
+  countedOf,
+  deletedRangeOf,
+  deleteRangeCommand,
+  pageCommand,
+  pageOf,
+} from "../commands/ranges.ts";
+import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
+import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn-types.ts";
+import { checkCall } from "./kv-options.ts";
+
+/**
+ * A transaction. It has conditions, operations to execute if all conditions are true, and operations to execute otherwise. Each method
+ * returns a new object and does not change this one. You can also pass a transaction to `do` and `else`, as an operation.
+ */
+export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly Operation<T>[] = []> {
+  readonly type = "txn";
+  readonly conditions: readonly Condition<T>[];
+  readonly success: S;
+  readonly failure: F;
+  readonly #commands: Commands;
+  readonly #scope: Scope<T>;
+
+  /** @internal Use `kv.txn()`. */
+  constructor(
+    parts: { readonly commands: Commands; readonly scope: Scope<T> },
+    txn: { readonly conditions: readonly Condition<T>[]; readonly success: S; readonly failure: F },
+  ) {
+    this.#commands = parts.commands;
+    this.#scope = parts.scope;
+    this.conditions = txn.conditions;
+    this.success = txn.success;
+    this.failure = txn.failure;
+  }
+
+  /**
+   * Adds conditions. All of them must be true. They are checked against the state before the transaction. The conditions of a nested
+   * transaction are checked against the state before the whole transaction.
+   * @example
+   * ```ts
+   * const txn = kv.txn().if(compare("seat/12").missing());
+   * ```
+   */
+  if(...conditions: readonly Condition<T>[]): Txn<T, S, F> {
+    return this.#with({ ...this.#content, conditions: [...this.conditions, ...conditions] });
+  }
+
+  /**
+   * Adds operations that are executed if all conditions are true. They are executed in order, and a read sees the changes of the operations
+   * before it.
+   * @example
+   * ```ts
+   * const txn = kv.txn().do(op.put("seat/12", "Ada"), op.get("price"));
+   * ```
+   */
+  do<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, [...S, ...O], F> {
+    return this.#with({ ...this.#content, success: [...this.success, ...operations] });
+  }
+
+  /**
+   * Adds operations that are executed if a condition is false.
+   * @example
+   * ```ts
+   * const txn = kv.txn().if(compare("seat/12").missing()).else(op.get("seat/12"));
+   * ```
+   */
+  else<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, S, [...F, ...O]> {
+    return this.#with({ ...this.#content, failure: [...this.failure, ...operations] });
+  }
+
+  /**
+   * Executes the transaction. All its changes get one revision, or nothing is changed. `succeeded` says whether the conditions were true,
+   * and `results` has the result of each executed operation. The answer is always linearizable. If a transaction has no operation that
+   * writes, the client sends it like a read.
+   * @throws UnknownOutcomeError: the errors of `Kv.put`. The `result` that `Kv.outcome` returns is then the result of the whole
+   *   transaction.
+   * @throws QuorateError DUPLICATE_KEY, TXN_TOO_LARGE, COMPACTED, LEASE_NOT_FOUND, LEVEL_TOO_LOW, and the errors of `Kv.put`, except
+   *   CONFLICT
+   * @example
+   * ```ts
+   * const txn = kv.txn().if(compare("seat/12").missing()).do(op.put("seat/12", "Ada")).else(op.get("seat/12"));
+   * const { succeeded, results } = await txn.commit();
+   * if (!succeeded) console.log("taken by", results[0]?.value);
+   * ```
+   */
+  commit(options: WriteOptions = {}): Promise<TxnResult<T, S, F>> {
+    checkCall("commit", options);
+    const scope = this.#scope;
+    const command = (): StoreCommand => {
+      requireSize(this);
+      return txnCommand(scope, this);
+    };
+    const decode = (result: StoreResult) => resultOf(scope, this, result) as TxnResult<T, S, F>;
+    if (changes(this)) return this.#commands.write(options, command, decode);
+    return this.#commands.read({ ...options, consistency: "linearizable" }, command, decode);
+  }
+
+  get #content() {
+    const { conditions, success, failure } = this;
+    return { conditions, success, failure };
+  }
+
+  #with<S2 extends readonly Operation<T>[], F2 extends readonly Operation<T>[]>(content: {
+    readonly conditions: readonly Condition<T>[];
+    readonly success: S2;
+    readonly failure: F2;
+  }): Txn<T, S2, F2> {
+    return new Txn({ commands: this.#commands, scope: this.#scope }, content);
+  }
+}
+
+/** Returns true if a transaction has an operation that writes. If there is none, the client sends the transaction as a read. */
+function changes<T>({ success, failure }: NestedTxn<T>): boolean {
+  return [...success, ...failure].some((operation) => {
+    if (operation.type === "txn") return changes(operation);
+    return operation.type === "put" || operation.type === "delete" || operation.type === "deleteRange";
+  });
+}
+
+/**
+ * Checks the size of a transaction, because replicas do not accept a transaction above the limits as a command.
+ * @throws QuorateError TXN_TOO_LARGE
+ */
+function requireSize<T>(txn: NestedTxn<T>): void {
+  const { parts, depth, longest } = sizeOf(txn);
+  if (parts <= TXN_PARTS_MAX && longest <= TXN_LIST_MAX && depth <= TXN_DEPTH_MAX) return;
+  const has = `${parts} conditions and operations, up to ${longest} in one list, ${depth} levels deep`;
+  const message = `the transaction has ${has}; at most ${TXN_PARTS_MAX}, ${TXN_LIST_MAX} and ${TXN_DEPTH_MAX} are possible`;
+  throw new QuorateError("TXN_TOO_LARGE", message, { outcome: "not-sent" });
+}
+
+function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: number; depth: number; longest: number } {
+  let parts = conditions.length + success.length + failure.length;
+  let below = 0;
+  let longest = Math.max(conditions.length, success.length, failure.length);
+  for (const operation of [...success, ...failure]) {
+    if (operation.type !== "txn") continue;
+    const inner = sizeOf(operation);
+    parts += inner.parts;
+    below = Math.max(below, inner.depth);
+    longest = Math.max(longest, inner.longest);
+  }
+  return { parts, depth: below + 1, longest };
+}
+
+function txnCommand<T>(scope: Scope<T>, { conditions, success, failure }: NestedTxn<T>): StoreCommandOf<"txn"> {
+  const encoded = (operation: Operation<T>) => encodeStoreCommand(commandOf(scope, operation));
+  return {
+    type: "txn",
+    conditions: conditions.map((condition) => comparisonOf(scope, condition)),
+    success: success.map(encoded),
+    failure: failure.map(encoded),
+  };
+}
+
+function commandOf<T>(scope: Scope<T>, operation: Operation<T>): StoreCommand {
+  switch (operation.type) {
+    case "put":
+      return scope.put(operation.key, operation.value, { lease: operation.lease });
+    case "get": {
+      const { key, revision } = operation;
+      if (revision !== undefined) return getAtCommand(scope, key, readRevisionOf(revision));
+      return { type: "get", key: scope.key(key) };
+    }
+    case "delete":
+      return { type: "delete", key: scope.key(operation.key), ifRevision: null };
+    case "page":
+      return pageCommand(scope, operation);
+    case "count":
+      return countCommand(scope, operation);
+    case "deleteRange":
+      return deleteRangeCommand(scope, operation);
+    case "txn":
+      return txnCommand(scope, operation);
+    default:
+      return assertNever(operation);
+  }
+}
+
+function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Comparison {
+  const target = TARGETS.indexOf(condition.target);
+  const relation = RELATIONS.indexOf(condition.relation);
+  if (target < 0 || relation < 0) {
+    throw new QuorateError("INVALID_ARGUMENT", 'this is no condition; compare() makes conditions, such as "=" and "<"');
+  }
+  const compared = { ...rangeOf(scope, condition), target, relation, number: 0, bytes: EMPTY };
+  switch (condition.target) {
+    case "value":
+      return { ...compared, bytes: scope.value(condition.operand) };
+    case "lease":
+      return { ...compared, bytes: condition.operand === null ? EMPTY : leaseIdOf(condition.operand) };
+    default:
+      return { ...compared, number: numberOf(condition.operand) };
+  }
+}
+
+/** Returns the range of keys that a condition checks. For a single key, the range ends before the next possible key. */
+function rangeOf<T>(scope: Scope<T>, { of, whole }: Condition<T>): WireRange {
+  if (typeof of !== "string" && !(of instanceof Uint8Array)) return scope.range(of);
+  const from = whole ? keyOf(of) : scope.key(of);
+  return { from, to: new Uint8Array([...from, 0]) };
+}
+
+/** Converts the replicas' result of the transaction `txn` to the result for the caller. */
+function resultOf<T>(scope: Scope<T>, txn: NestedTxn<T>, result: StoreResult): unknown {
+  if (result.type !== "txn") throw refusal(result);
+  const { succeeded, revision } = result;
+  const operations = succeeded ? txn.success : txn.failure;
+  if (result.results.length !== operations.length) throw unexpected("another number of results than operations");
+  const results = operations.map((operation, index) => {
+    const read = decoded(() => decodeStoreResult(result.results[index] as Uint8Array));
+    if (isRejection(read)) throw unexpected(`an unreadable result in a transaction (${read.code})`);
+    return operationResult(scope, operation, read);
+  });
+  return { succeeded, revision: BigInt(revision), results };
+}
+
+function operationResult<T>(scope: Scope<T>, operation: Operation<T>, result: StoreResult): unknown {
+  switch (operation.type) {
+    case "put":
+      return writtenOf(result);
+    case "get": {
+      if (operation.revision !== undefined) {
+        const { entry } = entryAtOf(result);
+        return entry && scope.entry(entry);
+      }
+      return foundOf(scope, operation.key, scope.key(operation.key), result);
+    }
+    case "delete":
+      return deletedOf(result);
+    case "page":
+      return pageOf(scope, operation, result);
+    case "count": {
+      const { count, next } = countedOf(result);
+      return { count, more: next !== null };
+    }
+    case "deleteRange": {
+      const { deleted, revision } = deletedRangeOf(result);
+      return { deleted, revision: BigInt(revision) };
+    }
+    case "txn":
+      return resultOf(scope, operation, result);
+    default:
+      return assertNever(operation);
+  }
+}

@@ -1,0 +1,44 @@
+/** `Kv.update`: reads, changes and writes a value. It starts again when another client wrote the key in the meantime. */
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { systemClock } from "../base/clock.ts";
+import type { CallOptions, Key } from "../base/kv-types.ts";
+import { pause } from "../base/pause.ts";
+import type { Kv } from "./kv.ts";
+
+/** The result of `update`. */
+export interface Updated<T> {
+  /** The value that was written. */
+  readonly value: T;
+  /** The revision at which the store wrote the value. It is also the key's new modRevision. */
+  readonly revision: bigint;
+}
+
+/** The pause doubles with each failed attempt, up to this many times the duration of an attempt. */
+const PAUSE_TRIES_MAX = 64;
+
+export async function update<T>(
+  kv: Kv<T>,
+  key: Key,
+  change: (value: T | null) => T | Promise<T>,
+  { timeoutMs = Number.POSITIVE_INFINITY, signal }: CallOptions,
+): Promise<Updated<T>> {
+  const clock = systemClock();
+  const endsAt = clock.monotonicMs() + timeoutMs;
+  for (let lost = 0; ; lost++) {
+    const begunAt = clock.monotonicMs();
+    if (lost > 0 && begunAt >= endsAt) {
+      const message = `others wrote the key at each of ${lost} tries within ${timeoutMs} ms; nothing was written`;
+      throw new QuorateError("TIMEOUT", message, { outcome: "not-executed" });
+    }
+    const call =
+      timeoutMs === Number.POSITIVE_INFINITY ? { signal } : { signal, timeoutMs: Math.max(0, endsAt - begunAt) };
+    const entry = await kv.get(key, call);
+    const value = await change(entry === null ? null : entry.value);
+    const { swapped, revision } = await kv.cas(key, { ...call, expect: entry?.modRevision ?? "absent", value });
+    if (swapped) return { value, revision };
+    // Wait for a random time, so that clients that failed at the same time do not all try again at the same time.
+    const tryMs = clock.monotonicMs() - begunAt;
+    const pauseMs = clock.random() * tryMs * Math.min(PAUSE_TRIES_MAX, 2 ** (lost + 1));
+    await pause(clock, Math.min(pauseMs, endsAt - clock.monotonicMs()), signal);
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * Asks for leases whose ids the program does not choose (docs/store.md, "Ids of leases"). Below level 6, replicas count their ids from 1, so
+ * others can guess them, and a restored cluster gives them out again. So the client gives such a lease back, and chooses random ids itself.
+ */
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { isCounted, randomReservedId } from "../../protocol/store/lease-ids.ts";
+import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import { refusal } from "../base/results.ts";
+
+type Write = (command: StoreCommandOf<"grantLease" | "revokeLease">) => Promise<StoreResult>;
+
+export class LeaseGranting {
+  readonly #random: (lengthBytes: number) => Uint8Array;
+  #choosesIds = false;
+
+  constructor(random: (lengthBytes: number) => Uint8Array) {
+    this.#random = random;
+  }
+
+  /** True if the cluster was below level 6 at the last grant. There, another client can take the id of a lease that has ended. */
+  get choosesIds(): boolean {
+    return this.#choosesIds;
+  }
+
+  /** @throws QuorateError */
+  async grant(seconds: number, write: Write): Promise<StoreResultOf<"leaseGranted">> {
+    if (this.#choosesIds) {
+      const granted = await this.#choose(seconds, write);
+      if (granted) return granted;
+    }
+    const granted = grantedOf(await write({ type: "grantLease", id: null, seconds }));
+    if (!isCounted(latin1(granted.id))) return granted;
+    this.#choosesIds = true;
+    await write({ type: "revokeLease", id: granted.id });
+    return this.grant(seconds, write);
+  }
+
+  /** Returns null if the cluster has reached level 6, where clients cannot choose reserved ids. */
+  async #choose(seconds: number, write: Write): Promise<StoreResultOf<"leaseGranted"> | null> {
+    const result = await write({ type: "grantLease", id: bytesOf(randomReservedId(this.#random(8))), seconds });
+    if (result.type !== "refused" || result.code !== "LEASE_EXISTS") return grantedOf(result);
+    this.#choosesIds = false;
+    return null;
+  }
+}
+
+function grantedOf(result: StoreResult): StoreResultOf<"leaseGranted"> {
+  if (result.type !== "leaseGranted") throw refusal(result);
+  return result;
+}

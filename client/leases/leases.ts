@@ -1,0 +1,197 @@
+/** Grants, renews, revokes and lists leases (docs/store.md, "Leases"). */
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
+import { leaseIdOf } from "../base/arguments.ts";
+import type { CallOptions, ReadOptions, WriteOptions } from "../base/kv-types.ts";
+import { refusal } from "../base/results.ts";
+import type { DeletedRange, LeaseId, LeaseState, RevokeOptions } from "../base/store-types.ts";
+import type { Commands } from "../commands/commands.ts";
+import { LeaseGranting } from "./lease-granting.ts";
+import { type KeptLease, keptOf, LeaseGroup, renewalMsMaxOf, safeMsOf } from "./lease-group.ts";
+
+/**
+ * A lease. The `Kv` object that created the lease renews it until `release` is called. Keys that are put with this lease exist only as long
+ * as the lease.
+ * @example
+ * ```ts
+ * await using lease = await kv.lease(60);
+ * await kv.put("workers/7", "ready", { lease });
+ * lease.signal.addEventListener("abort", () => console.log("the key may be gone"));
+ * ```
+ */
+export class Lease implements AsyncDisposable {
+  readonly id: LeaseId;
+  /** The duration of the lease in seconds. It begins again with each renewal. */
+  readonly seconds: number;
+  /**
+   * This signal aborts when the lease is over or may be over, because no renewal succeeded in time. Its `reason` is a `QuorateError`. A
+   * suspended program learns this only after it continues, so protect writes with a condition: see `Lock.held`.
+   */
+  readonly signal: AbortSignal;
+  readonly #kept: KeptLease;
+  readonly #release: () => Promise<void>;
+
+  /** @internal Use `kv.lease()`. */
+  constructor(kept: KeptLease, release: () => Promise<void>) {
+    const { id, seconds, over } = kept;
+    this.#kept = kept;
+    this.id = id;
+    this.seconds = seconds;
+    this.signal = over.signal;
+    this.#release = release;
+  }
+
+  /** @internal @see KeptLease.safeUntil */
+  get safeUntil(): number {
+    return this.#kept.safeUntil;
+  }
+
+  /**
+   * Ends the lease, which deletes its keys. If this fails, the lease ends by itself, because the client stops renewing it.
+   * @throws the errors of `Kv.put`
+   * @example
+   * ```ts
+   * await lease.release();
+   * ```
+   */
+  release(): Promise<void> {
+    return this.#release();
+  }
+
+  /** Like `release`, but never rejects. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#release().catch(() => undefined);
+  }
+}
+
+/** Sends the commands for leases, and renews the leases that it granted. */
+export class Leases {
+  readonly #commands: Commands;
+  readonly #granting: LeaseGranting;
+  readonly #groups: LeaseGroup[] = [];
+  #closed = false;
+
+  constructor(commands: Commands, random: (lengthBytes: number) => Uint8Array) {
+    this.#commands = commands;
+    this.#granting = new LeaseGranting(random);
+  }
+
+  async grant(seconds: number, options: WriteOptions): Promise<Lease> {
+    const sentAt = this.#commands.clock.monotonicMs();
+    let { timeoutMs } = options;
+    const endsAt = timeoutMs === undefined ? undefined : sentAt + timeoutMs;
+    const granted = await this.#granting.grant(secondsOf(seconds), async (command) => {
+      const result = await this.#commands.write(
+        { ...options, timeoutMs },
+        () => command,
+        (answer) => answer,
+      );
+      if (endsAt !== undefined) timeoutMs = Math.max(1, endsAt - this.#commands.clock.monotonicMs());
+      return result;
+    });
+    return this.#keep(hex(granted.id), granted.seconds, sentAt);
+  }
+
+  /** Renews a lease from now on. Its time has begun after `sentAt`. */
+  #keep(id: LeaseId, seconds: number, sentAt: number): Lease {
+    const safeUntil = sentAt + safeMsOf(seconds);
+    const kept = { id, seconds, safeUntil, exposed: this.#granting.choosesIds, over: new AbortController() };
+    this.#groupWithRoom().add(kept, sentAt);
+    if (this.#closed) this.close();
+    const lease: Lease = new Lease(kept, () => this.release(lease, {}));
+    return lease;
+  }
+
+  /** Waits for the cluster, and takes up a lease that was given up for lack of renewals. Returns null if it has ended. */
+  async resume(lease: Lease, signal: AbortSignal): Promise<Lease | null> {
+    const { clock } = this.#commands;
+    for (;;) {
+      const sentAt = clock.monotonicMs();
+      const command = () => ({ type: "keepLeases" as const, ids: [leaseIdOf(lease)] });
+      const [seconds] = await this.#commands.repeat({ signal, timeoutMs: Number.POSITIVE_INFINITY }, command, keptOf);
+      if (!seconds) return null;
+      // A renewal that has waited long proves too little.
+      if (clock.monotonicMs() < sentAt + safeMsOf(seconds) / 2) return this.#keep(lease.id, seconds, sentAt);
+    }
+  }
+
+  /** Stops renewing a lease, and aborts its signal with this reason. */
+  abandon({ id }: Lease, reason: QuorateError): void {
+    for (const group of this.#groups) group.end(id, reason);
+  }
+
+  /** Renews any lease of this client once. Returns its duration in seconds. @throws QuorateError LEASE_NOT_FOUND */
+  async renew(lease: LeaseId | Lease, options: CallOptions): Promise<number> {
+    const command = () => ({ type: "keepLeases" as const, ids: [leaseIdOf(lease)] });
+    const [seconds] = await this.#commands.repeat(options, command, keptOf);
+    if (seconds) {
+      this.#commands.service.noticeWithin(renewalMsMaxOf(seconds));
+      return seconds;
+    }
+    const id = typeof lease === "string" ? lease : lease.id;
+    throw new QuorateError("LEASE_NOT_FOUND", `there is no lease ${id}; if there was one, it is over`);
+  }
+
+  revoke(lease: LeaseId | Lease, { owner, ...options }: RevokeOptions): Promise<DeletedRange> {
+    const command = () =>
+      owner === undefined
+        ? ({ type: "revokeLease", id: leaseIdOf(lease) } as const)
+        : ({ type: "revokeLeaseOf", id: leaseIdOf(lease), owner: ownerOf(owner) } as const);
+    return this.#commands.write(options, command, (result) => {
+      if (result.type !== "leaseRevoked") throw refusal(result);
+      return { deleted: result.deleted, revision: BigInt(result.revision) };
+    });
+  }
+
+  async *list(options: ReadOptions): AsyncGenerator<LeaseState, void, undefined> {
+    let after: Uint8Array | null = null;
+    for (;;) {
+      const command = () => ({ type: "leases", after }) as const;
+      const page = await this.#commands.read(options, command, (result) => {
+        if (result.type !== "leases") throw refusal(result);
+        return result;
+      });
+      for (const { id, owner, ...times } of page.leases) yield { id: hex(id), owner: hex(owner), ...times };
+      const last = page.leases.at(-1);
+      if (!page.more || last === undefined) return;
+      after = last.id;
+    }
+  }
+
+  /** Gives up all leases, because the `Kv` object is closed. */
+  close(): void {
+    this.#closed = true;
+    for (const group of this.#groups) group.close();
+  }
+
+  #groupWithRoom(): LeaseGroup {
+    const found = this.#groups.find(({ isFull }) => !isFull);
+    if (found) return found;
+    const group = new LeaseGroup(this.#commands, this.#groups.length);
+    this.#groups.push(group);
+    return group;
+  }
+
+  async release(lease: Lease, options: CallOptions): Promise<void> {
+    this.abandon(lease, new QuorateError("LEASE_NOT_FOUND", "the lease was released"));
+    try {
+      await this.revoke(lease.id, options);
+    } catch (error) {
+      if (!(error instanceof QuorateError && error.code === "LEASE_NOT_FOUND")) throw error;
+    }
+  }
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+function ownerOf(owner: string): Uint8Array {
+  if (typeof owner === "string" && /^[0-9a-f]{64}$/i.test(owner)) return fromHex(owner.toLowerCase());
+  throw new QuorateError("INVALID_ARGUMENT", "the owner of a lease is the id of a client, with 64 hexadecimal digits");
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+function secondsOf(seconds: number): number {
+  if (Number.isSafeInteger(seconds) && seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
+  const message = `a lease has a whole number of seconds from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX}, not ${seconds}`;
+  throw new QuorateError("INVALID_ARGUMENT", message);
+}

@@ -1,0 +1,164 @@
+/**
+ * Locks and elections (docs/store.md, "Clients"). Each client that wants the lock puts its own key below `name/`, with a lease. The keys
+ * form a queue in the order of their createRevisions. The client with the first key has the lock. Every other client waits until the key
+ * before its own is deleted. The createRevision is also the fencing number, because it is higher than the createRevision of every earlier
+ * holder.
+ *
+ * The safety of a lock does not depend on time. A client that was suspended may believe that it still has the lock. So every write that
+ * needs the lock must check the fencing number: `held` is the condition for this.
+ */
+import { concat, EMPTY } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
+import type { Entry, Key, ReadOptions } from "../base/kv-types.ts";
+import type { QuorumListener } from "../base/quorum-news.ts";
+import { entryAtOf, getAtCommand } from "../commands/history.ts";
+import type { Scope } from "../commands/scope.ts";
+import type { Condition } from "../commands/txn-types.ts";
+import type { KvParts } from "../kv/kv-parts.ts";
+import type { Lease } from "../leases/leases.ts";
+import { locksOf } from "./locks.ts";
+import { readQueue, WHOLE } from "./queue.ts";
+
+/** Options of `Kv.lock`, `Kv.tryLock` and `Kv.elect`. */
+export interface LockOptions {
+  /** Stops waiting for the lock, for example `AbortSignal.timeout(5_000)`. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * The lease of the lock. When it ends, this client loses the lock. By default the lock gets its own lease of 30 seconds, which the SDK
+   * releases together with the lock.
+   */
+  readonly lease?: Lease | undefined;
+  /** Learns that the quorum is lost while the call waits, and that it is back. If this function throws, the call rejects with the error. */
+  readonly onQuorum?: QuorumListener | undefined;
+}
+
+/** A client's place in the queue of the clients that want the same lock. */
+export interface Place {
+  /** The complete key of this place in the store, with the prefix of a namespace. */
+  readonly key: Uint8Array;
+  readonly lease: Lease;
+  /** True if the lease was created for this place and is used for nothing else. */
+  readonly ownLease: boolean;
+}
+
+/** @internal */
+export type Holding = ConstructorParameters<typeof Lock>;
+
+/**
+ * A lock that this client holds.
+ * @example
+ * ```ts
+ * await using lock = await kv.lock("reports");
+ * const { succeeded } = await kv.txn().if(lock.held).do(op.put("last-report", "42")).commit();
+ * if (!succeeded) console.log("somebody else has the lock by now");
+ * ```
+ */
+export class Lock implements AsyncDisposable {
+  /**
+   * Each new holder of the lock gets a higher number. Systems outside of the store should refuse a number below the highest one that they
+   * have seen.
+   */
+  readonly fencingNumber: bigint;
+  /** This condition is true as long as this client has the lock. Use it in every transaction that needs the lock. */
+  readonly held: Condition<never>;
+  /**
+   * Aborts within a second when the lock is taken away. Without a quorum it aborts before the lease can end; see `Lease.signal`. It also
+   * aborts if this client loses its rights or the cluster is replaced. Its `reason` is a `QuorateError` that says which it was.
+   */
+  readonly signal: AbortSignal;
+  readonly #lease: Lease;
+  readonly #release: () => Promise<void>;
+
+  /** @internal Use `kv.lock()`. */
+  constructor(
+    { key, lease }: Place,
+    fencingNumber: bigint,
+    release: () => Promise<void>,
+    signal: AbortSignal = lease.signal,
+  ) {
+    this.fencingNumber = fencingNumber;
+    this.held = { of: key, whole: true, target: "createRevision", relation: "=", operand: fencingNumber };
+    this.signal = signal;
+    this.#lease = lease;
+    this.#release = release;
+  }
+
+  /** @internal @see Lease.safeUntil */
+  get safeUntil(): number {
+    return this.#lease.safeUntil;
+  }
+
+  /**
+   * Gives the lock to the next client that waits for it.
+   * @throws the errors of `Kv.delete`. Then the SDK continues to try, until the lock is free or its lease ends.
+   * @example
+   * ```ts
+   * await lock.release();
+   * ```
+   */
+  release(): Promise<void> {
+    return this.#release();
+  }
+
+  /** Like `release`, but never rejects. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#release().catch(() => undefined);
+  }
+}
+
+/** An election that this client has won. It is a lock, and other clients can read its value to find out who the leader is. */
+export class Leadership extends Lock {
+  /**
+   * Gives up the leadership. The next candidate becomes leader.
+   * @throws the errors of `Lock.release`
+   * @example
+   * ```ts
+   * await leadership.resign();
+   * ```
+   */
+  resign(): Promise<void> {
+    return this.release();
+  }
+}
+
+const SLASH = 0x2f;
+const prefixOf = (scope: Scope<unknown>, name: Key): Uint8Array => concat([scope.key(name), Uint8Array.of(SLASH)]);
+
+/** Waits until this client has the lock or the leadership. */
+export async function waitFor(
+  parts: KvParts<unknown>,
+  name: Key,
+  options: LockOptions & { readonly value?: Uint8Array },
+): Promise<Holding> {
+  const holding = await locksOf(parts).take({
+    value: EMPTY,
+    ...options,
+    prefix: prefixOf(parts.scope, name),
+    waits: true,
+  });
+  assert(holding, "who waits gets the lock");
+  return holding;
+}
+
+export async function tryLock(parts: KvParts<unknown>, name: Key, options: LockOptions): Promise<Lock | null> {
+  const holding = await locksOf(parts).take({
+    ...options,
+    value: EMPTY,
+    prefix: prefixOf(parts.scope, name),
+    waits: false,
+  });
+  return holding && new Lock(...holding);
+}
+
+/** Returns the entry of the client that is the leader of this election, or null if there is none. */
+export async function leaderOf<T>(
+  { commands, scope }: KvParts<T>,
+  name: Key,
+  options: ReadOptions,
+): Promise<Entry<T> | null> {
+  const [first] = await readQueue(commands, prefixOf(scope, name), options);
+  if (first === undefined) return null;
+  const get = () => getAtCommand(WHOLE, first.key, first.revision);
+  const { entry } = await commands.read(options, get, entryAtOf);
+  return entry && scope.entry(entry);
+}

@@ -1,0 +1,51 @@
+/** Waits until a key is deleted: a waiter for the key before its own, and the holder of a lock for its own key. Any number may wait. */
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
+import { bytes } from "../base/codecs.ts";
+import { pause } from "../base/pause.ts";
+import type { Commands } from "../commands/commands.ts";
+import { entryAtOf, getAtCommand } from "../commands/history.ts";
+import { Scope } from "../commands/scope.ts";
+import { watch } from "../commands/watch.ts";
+import type { ServiceProxy } from "../session/service-proxy.ts";
+
+/** This scope adds no prefix to keys. It is for complete keys in the store. */
+const WHOLE = new Scope(bytes);
+/** So many waits of a connection use a watch. The others read their keys regularly, all at the same time and so in few requests. */
+const WATCHES_MAX = WATCH_RANGES_MAX / 4;
+const READ_MS = 700;
+
+const watchesOf = new WeakMap<ServiceProxy, number>();
+
+/**
+ * `key` is the complete key in the store, and exists at the revision `existedAt`.
+ * @throws QuorateError ABORTED when the signal aborts, CLOSED, NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH
+ */
+export async function waitUntilDeleted(
+  commands: Commands,
+  key: Uint8Array,
+  existedAt: bigint,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock, service } = commands;
+  const count = (more: number) => watchesOf.set(service, (watchesOf.get(service) ?? 0) + more);
+  const call = { signal, timeoutMs: Number.POSITIVE_INFINITY, consistency: "linearizable", ordered: false } as const;
+  for (let seenAt = existedAt; ; ) {
+    if ((watchesOf.get(service) ?? 0) < WATCHES_MAX) {
+      count(1);
+      try {
+        const options = { key, fromRevision: seenAt + 1n, puts: false, keysOnly: true, signal } as const;
+        for await (const _ of watch(commands, WHOLE, options)) return;
+      } catch (error) {
+        // The history is gone, or there is no room for the watch.
+        if (!(error instanceof QuorateError && ["COMPACTED", "BUSY", "REFUSED"].includes(error.code))) throw error;
+      } finally {
+        count(-1);
+      }
+    }
+    await pause(clock, READ_MS - (clock.monotonicMs() % READ_MS), signal);
+    const { entry, revision } = await commands.read(call, () => getAtCommand(WHOLE, key, 0), entryAtOf);
+    if (entry === null || entry.createRevision > existedAt) return;
+    seenAt = BigInt(revision);
+  }
+}

@@ -1,0 +1,271 @@
+/**
+ * Handles the replicas' replies to a session's requests (docs/protocol.md section 3). This module verifies each reply before the reply
+ * counts as a vote. `verdict.ts` decides from the votes what happens to the request. This module then answers the callers or causes the
+ * client to send the request again.
+ */
+
+import { assertNever, decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { type CollectedReply, REPLY_STATUSES, type Reply } from "../../protocol/gateway/client-frames.ts";
+import { isExpiryReport } from "../../protocol/gateway/expiry-report.ts";
+import { decodeResults, type Resolution } from "../../protocol/store/commands.ts";
+import { type Call, type InFlight, isUnordered } from "./call.ts";
+import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";
+import { RepeatedResult } from "./repeated-result.ts";
+import { heardIn } from "./replica-reply.ts";
+import type { Requests, RequestsOptions } from "./requests.ts";
+import { allowanceMs } from "./retry-policy.ts";
+import { type EndStatus, judgeLocal, judgeOrdered, judgeUnordered, type Verdict } from "./verdict.ts";
+
+export interface RepliesOptions extends RequestsOptions {
+  readonly crypto: Crypto;
+  readonly requests: Requests;
+}
+
+export class Replies {
+  readonly #options: RepliesOptions;
+  readonly #requests: Requests;
+  readonly #results: RepeatedResult;
+
+  constructor(options: RepliesOptions) {
+    this.#options = options;
+    this.#requests = options.requests;
+    this.#results = new RepeatedResult(options.crypto);
+  }
+
+  /**
+   * Handles a reply. If the request is already finished, this method ignores the reply, which saves the work of checking the MAC. Otherwise
+   * it verifies the reply before the reply counts as a vote.
+   */
+  receive(position: number, reply: Reply): void {
+    const { view, connections } = this.#options.replicas;
+    const connection = connections[position];
+    if (connection === undefined) return;
+    if (isExpiryReport(reply)) {
+      const ours = reply.session === this.#options.opening.number && reply.view === view.id;
+      if (ours && connection.vouchesFor(reply)) this.#requests.unexecuted.reported(reply.replica, reply.position);
+      return;
+    }
+    const entry = this.#requests.answeredBy(reply);
+    if (entry === undefined || !connection.vouchesFor(reply)) return;
+    if (reply.status === "SESSION_EXPIRED") this.#requests.unexecuted.giveUp(reply.replica);
+    if (reply.view > view.id) connection.onNamedView(reply.view);
+    if (reply.view !== view.id) return;
+    this.#tellObservers(entry, reply);
+    if (entry.askedAlone === position && reply.position === 0) {
+      this.#refusedAlone(entry);
+      return;
+    }
+    entry.votes.add(position, reply);
+    const verdict = this.#judge(entry, reply);
+    if (verdict.type === "result") this.#answer(entry, verdict.result);
+    else if (verdict.type !== "wait") {
+      this.#actOn(entry, verdict);
+      this.#requests.arm(this.#options.clock.monotonicMs());
+    } else if (entry.spared.length > 0 && entry.votes.count("OK", reply.resultDigest) < entry.votes.voters) {
+      this.#options.sender.askSpared(entry, this.#options.clock.monotonicMs());
+    }
+  }
+
+  /**
+   * Handles the replies of several members that the leader has collected. Each reply with a correct MAC counts as the reply of its member.
+   */
+  receiveCollected(position: number, { own, others }: CollectedReply): void {
+    const { replicas, sender, collector, clock } = this.#options;
+    const { view, connections } = replicas;
+    const entry = this.#requests.answeredBy(own);
+    if (entry === undefined || own.view !== view.id || !connections[position]?.vouchesFor(own)) return;
+    entry.votes.add(position, own);
+    for (const reply of others) {
+      if (entry.votes.count(own.status, own.resultDigest) >= view.quorum) break;
+      const at = view.members.findIndex(({ id }) => id === reply.replica);
+      if (at !== position && connections[at]?.hasMade(reply)) entry.votes.add(at, reply);
+    }
+    const verdict = this.#judge(entry, own);
+    if (verdict.type === "result") this.#answer(entry, verdict.result);
+    else if (entry.askedAlone === position) {
+      const now = clock.monotonicMs();
+      collector.failed(position, now - entry.sentAt);
+      sender.resend(entry, now);
+    }
+  }
+
+  /**
+   * Handles a refusal by the leader if the client sent the request only to the leader. The client then sends the request to all replicas,
+   * because the others may accept it. If the whole cluster is busy, W replicas will say so.
+   */
+  #refusedAlone(entry: InFlight): void {
+    const { clock, collector, sender } = this.#options;
+    const now = clock.monotonicMs();
+    collector.failed(entry.askedAlone, now - entry.sentAt);
+    sender.resend(entry, now);
+  }
+
+  #judge(entry: InFlight, reply: Reply): Verdict {
+    const { replicas } = this.#options;
+    const { votes, lane } = entry;
+    const judge = { crypto: this.#results, view: replicas.view, votes };
+    if (lane === "local") return judgeLocal(judge, reply);
+    return lane === "query" ? judgeUnordered(judge, reply, replicas.unanswered(votes)) : judgeOrdered(judge, reply);
+  }
+
+  /** Call this when a quorum agrees on the result of the request. Resolves each caller's promise with the result of its command. */
+  #answer(entry: InFlight, result: Uint8Array): void {
+    const { clock, calls: promises, sender } = this.#options;
+    const now = clock.monotonicMs();
+    this.#requests.patience.served(entry, now);
+    const { calls, lane } = entry;
+    if (lane === "resolve" || lane === "administer") {
+      this.#requests.conclude(entry, { type: "unknown" });
+      for (const call of calls) promises.settle(call, result);
+      return;
+    }
+    if (!isUnordered(lane)) sender.keysKnown = true;
+    this.#measure(entry, now);
+    if (!isUnordered(lane)) this.#requests.measured(entry, now - entry.sentAt);
+    const results = decoded(() => decodeResults(result));
+    if (isRejection(results) || results.length !== calls.length) {
+      const what = isRejection(results) ? results.code : "RESULT_COUNT";
+      this.#fail(entry, (call) => undecodable(call, what), { type: "executed" });
+      return;
+    }
+    this.#requests.conclude(entry, { type: "replied", status: REPLY_STATUSES.indexOf("OK"), results: result });
+    this.#requests.queues[lane].observe(result.length / calls.length);
+    for (let index = 0; index < calls.length; index++) {
+      const call = calls[index] as Call;
+      const answer = results[index] as Uint8Array;
+      const again = lane !== "write" && calls.length > 1 && !call.done && call.crowdedOut?.(answer);
+      if (again) this.#requests.queueAgain(call);
+      else promises.settle(call, answer);
+    }
+  }
+
+  /**
+   * Records how long the answer took. `retry` uses the latency to decide how long the client waits before it sends a request again. Only a
+   * request that all replicas had from the beginning can make this wait longer, because only then can they see whether the leader is the
+   * reason.
+   */
+  #measure(entry: InFlight, now: number): void {
+    const { collector, readQuorum, retry } = this.#options;
+    const latencyMs = now - entry.sentAt;
+    if (entry.lane === "query") readQuorum.answered(entry, now);
+    if (entry.askedAlone >= 0) {
+      collector.answered(latencyMs);
+      retry.answeredAlone(latencyMs);
+    } else if (entry.toAllAtFirst && !isUnordered(entry.lane)) {
+      collector.sampled(latencyMs, entry.bytes.length + entry.otherBytes, now);
+      retry.answered(latencyMs, entry.attempts > 1);
+    } else retry.answered(null);
+  }
+
+  /** Passes the reply to the callers that gave an `onReply` function. If that function throws, the call ends as if it had been aborted. */
+  #tellObservers({ calls }: InFlight, reply: Reply): void {
+    if (!calls.some(isObserved)) return;
+    const said = heardIn(this.#options.crypto, reply);
+    for (const call of calls.filter(isObserved)) {
+      try {
+        call.onReply?.(said(call.index));
+      } catch (error) {
+        this.#requests.giveUp(call, interrupted(call, "ABORTED", error));
+      }
+    }
+  }
+
+  /** Does what a verdict requires, for every verdict except "wait" and "result". */
+  #actOn(entry: InFlight, verdict: Exclude<Verdict, { type: "wait" | "result" }>): void {
+    const { clock, opening, retry, sender } = this.#options;
+    const requests = this.#requests;
+    const now = clock.monotonicMs();
+    switch (verdict.type) {
+      case "bytesMissing":
+        this.#hurry(entry, now);
+        return;
+      case "reorder":
+        requests.issueAgain(entry);
+        return;
+      case "elsewhere":
+        // The local read is sent again at the next tick. Without that pause, the client would ask the replicas in an endless loop if none
+        // of them can answer.
+        entry.resendAt = now;
+        return;
+      case "gone":
+        if (entry.lane === "write") this.#fail(entry, resultGone, { type: "executed" });
+        else requests.issueAgain(entry);
+        return;
+      case "ended":
+        this.#end(entry, verdict.status);
+        return;
+      case "expired":
+        requests.expired(verdict.watermark);
+        return;
+      case "refused": {
+        const errorOf = (call: Call) => refusedBy(call, verdict.reason);
+        if (verdict.reason === "SESSION_AHEAD") opening.refusedAsAhead();
+        requests.queues[entry.lane].refused();
+        // A replica that did not refuse the write may have executed it. So the client remembers the write, and the caller can still ask for
+        // its outcome.
+        if (entry.lane === "write") this.#giveUpAll(entry, errorOf);
+        else this.#fail(entry, errorOf, { type: "unknown" });
+        return;
+      }
+      case "busy":
+        entry.resendAt = retry.busy(now);
+        entry.heldSince = Number.POSITIVE_INFINITY;
+        if (entry.calls.every(({ asked }) => asked === "query")) requests.postpone(entry);
+        return;
+      case "mustSign":
+        sender.signed = true;
+        if (isUnordered(entry.lane)) requests.issueAgain(entry);
+        else if (entry.proof.signature === null) sender.resend(entry, now);
+        return;
+      default:
+        assertNever(verdict);
+    }
+  }
+
+  #end(entry: InFlight, status: EndStatus): void {
+    const { clock, opening } = this.#options;
+    if (status === "WINDOW_FULL" || status === "SEQUENCE_CONFLICT") opening.mustEnd = true;
+    // The cluster says that the deadline has passed, but it has not passed on the client's clock. So the client has computed a wrong
+    // difference between the two clocks. Begin a new session: when its connections open, the replicas report their time again.
+    if (status === "DEADLINE" && (entry.calls[0]?.deadlineMs ?? 0) > clock.wallMs()) opening.mustEnd = true;
+    const again = entry.lane !== "write" && status !== "DEADLINE" && status !== "CANCELLED";
+    if (again) this.#requests.issueAgain(entry);
+    else if (status === "ACKED") this.#fail(entry, (call) => lostSession(call, status), { type: "unknown" });
+    else if (status === "WINDOW_FULL") this.#giveUpAll(entry, (call) => lostSession(call, status));
+    else this.#fail(entry, () => endedWith(status), { type: "cancelled" });
+  }
+
+  #fail(entry: InFlight, errorOf: (call: Call) => QuorateError, resolution: Resolution): void {
+    this.#requests.conclude(entry, resolution);
+    for (const call of entry.calls) if (!call.done) this.#options.calls.reject(call, errorOf(call));
+  }
+
+  /** Rejects the callers, but keeps the request, so that its outcome can still be found out. */
+  #giveUpAll(entry: InFlight, errorOf: (call: Call) => QuorateError): void {
+    for (const call of entry.calls) if (!call.done) this.#requests.giveUp(call, errorOf(call));
+  }
+
+  /**
+   * Call this when a quorum agrees on a result but the client does not have the result's bytes. The replica that must send the full result
+   * gets a little more time. After that, the client asks all replicas for the full result.
+   */
+  #hurry(entry: InFlight, now: number): void {
+    const { replicas, retry, sender } = this.#options;
+    if (entry.attempts > 1 || entry.everybody) return;
+    const { replier, votes } = entry;
+    const hopeless = votes.has(replier) || !replicas.connections[replier]?.ready;
+    if (hopeless) {
+      replicas.suspect(replier);
+      if (isUnordered(entry.lane)) this.#requests.issueAgain(entry);
+      else sender.resend(entry, now);
+      return;
+    }
+    const largeMs = allowanceMs(this.#requests.queues[entry.lane].largeResultBytes(entry.calls.length));
+    entry.resendAt = Math.min(entry.resendAt, now + retry.bytesMissingDelayMs + largeMs);
+  }
+}
+
+function isObserved(call: Call): boolean {
+  return call.onReply !== null && !call.done;
+}

@@ -1,0 +1,553 @@
+/**
+ * Manages the requests of one client session, from a caller's command to the end of the request (docs/protocol.md section 3). The commands
+ * that callers issue in one turn of the event loop are sent in one request. Each request is sent to the leader alone or to every replica
+ * (collector.ts). `replies.ts` receives the answers and decides how a request ends. A request that gets no answer is sent again
+ * (retry-policy.ts).
+ *
+ * Invariants:
+ * 1. A sequence is never used for two requests.
+ * 2. A write is sent under a second sequence only if replicas have reported that the first one is never executed (unexecuted.ts).
+ * 3. `ackedBelow` (request-table.ts) never exceeds the lowest unfinished sequence. A request whose outcome is unknown counts as unfinished.
+ * 4. The sequence of every write and ordered read is inside the session's window. If the window is full, further commands wait.
+ * 5. All votes on a request come from members of one view, and the request was authenticated for these members. If the view changes, the
+ *    client counts the votes from zero again, for the same bytes and the same sequence.
+ */
+
+import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
+import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
+import type { Reply } from "../../protocol/gateway/client-frames.ts";
+import { encodeResolve, type ResolveTarget, SESSION_END } from "../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
+import type { Clock, Scheduled } from "../base/ports.ts";
+import type { Replicas } from "../connections/replicas.ts";
+import { ByteWindow, IN_FLIGHT_BYTES_MAX } from "./byte-window.ts";
+import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
+import { asExecuted, cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
+import { LaneQueue } from "./lane-queue.ts";
+import type { Collector } from "./leader-route.ts";
+import { Outcomes } from "./outcomes.ts";
+import type { ReadQuorum } from "./read-route.ts";
+import { RequestTable } from "./request-table.ts";
+import { ALLOWED_BYTES_MAX, allowanceMs, type RetryPolicy } from "./retry-policy.ts";
+import type { Sender } from "./sender.ts";
+import type { SessionOpening } from "./session-opening.ts";
+import { Patience } from "./timeouts.ts";
+import { Unexecuted } from "./unexecuted.ts";
+
+const TICK_MS = 50;
+/** How long the client waits for further reports about an expired session before it calls the outcome of its writes unknown. */
+const REPORTS_MS_MAX = 1_000;
+/**
+ * The greatest number of local reads in flight. Each local read has its own request, so a read with a large result cannot delay other
+ * reads.
+ */
+const LOCAL_IN_FLIGHT_MAX = 256;
+
+export interface RequestsOptions {
+  readonly clock: Clock;
+  readonly calls: Calls;
+  readonly replicas: Replicas;
+  readonly sender: Sender;
+  readonly retry: RetryPolicy;
+  readonly opening: SessionOpening;
+  readonly collector: Collector;
+  readonly readQuorum: ReadQuorum;
+}
+
+export class Requests {
+  /** The commands that wait to be sent. */
+  readonly queues: Readonly<Record<Lane, LaneQueue>> = {
+    write: new LaneQueue("write"),
+    read: new LaneQueue("read"),
+    query: new LaneQueue("query"),
+    local: new LaneQueue("local"),
+    resolve: new LaneQueue("resolve"),
+    administer: new LaneQueue("administer"),
+  };
+  readonly #allQueues = Object.values(this.queues);
+  readonly patience = new Patience();
+  readonly unexecuted = new Unexecuted();
+  readonly #clock: Clock;
+  readonly #calls: Calls;
+  readonly #replicas: Replicas;
+  readonly #sender: Sender;
+  readonly #retry: RetryPolicy;
+  readonly #opening: SessionOpening;
+  readonly #collector: Collector;
+  readonly #readQuorum: ReadQuorum;
+  readonly #table = new RequestTable();
+  readonly #window = new ByteWindow();
+  readonly #outcomes = new Outcomes();
+  /** When a quorum first said that this session has expired. */
+  #expiredAt: number | null = null;
+  /** When the next flush was asked for. */
+  #flushAskedAt: number | null = null;
+  #armedAt = 0;
+  #timer: Scheduled | null = null;
+  /** The time at which `#timer` ends, or Infinity if there is no timer. */
+  #tickAt = Number.POSITIVE_INFINITY;
+  #closed = false;
+
+  constructor(options: RequestsOptions) {
+    this.#clock = options.clock;
+    this.#calls = options.calls;
+    this.#replicas = options.replicas;
+    this.#sender = options.sender;
+    this.#retry = options.retry;
+    this.#opening = options.opening;
+    this.#collector = options.collector;
+    this.#readQuorum = options.readQuorum;
+  }
+
+  /** Queues a call. The client sends all queued calls in one request at the end of this turn of the event loop. */
+  enqueue(call: Call): void {
+    this.queues[call.lane].push(call);
+    this.#scheduleFlush();
+  }
+
+  #scheduleFlush(): void {
+    if (this.#flushAskedAt !== null) return;
+    this.#flushAskedAt = this.#clock.monotonicMs();
+    this.#clock.turnEnd(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    const askedAt = this.#flushAskedAt as number;
+    this.#flushAskedAt = null;
+    if (this.#closed) return;
+    const now = this.#clock.monotonicMs();
+    this.patience.late(askedAt, now, now - askedAt);
+    if (!this.#retry.paused(now)) this.#sendWaiting(now);
+    this.arm(now);
+  };
+
+  /**
+   * Sends waiting commands until the maximum number of requests is in flight. Without a connected quorum, sends only local reads. The kinds
+   * of commands (`Lane`) take turns: each kind sends one request at a time.
+   */
+  #sendWaiting(now: number): void {
+    this.#keepWindowOpen();
+    const { write, read, query, local, resolve, administer } = this.queues;
+    const { requestBytes } = this.#window;
+    // One connected replica is enough for local reads.
+    while (!local.empty && this.#table.unordered.size < LOCAL_IN_FLIGHT_MAX && this.#replicas.readyCount > 0) {
+      this.#dispatch("local", local.take(requestBytes), now);
+    }
+    if (!this.#replicas.quorumReady) {
+      this.#turnedAway();
+      return;
+    }
+    if (this.#opening.isMisplaced(this.#replicas)) {
+      this.#newSession(0);
+      return;
+    }
+    if (!resolve.empty) for (const call of resolve.drain()) this.#dispatch("resolve", [call], now);
+    if (!administer.empty) for (const call of administer.drain()) this.#dispatch("administer", [call], now);
+    let sent = true;
+    while (sent) {
+      sent = false;
+      if (!write.empty && this.#writeRoom) sent = this.#dispatch("write", write.take(requestBytes), now);
+      if (!read.empty && this.#orderedRoom) sent = this.#dispatch("read", read.take(requestBytes), now) || sent;
+      if (!query.empty && this.#table.unordered.size < this.#retry.window) {
+        sent = this.#dispatch("query", query.take(requestBytes), now) || sent;
+      }
+    }
+  }
+
+  /** Only writes wait for the byte window. So a client can still read while many of its large writes wait. */
+  get #writeRoom(): boolean {
+    return this.#orderedRoom && this.#table.liveBytes < this.#window.bytes;
+  }
+
+  get #orderedRoom(): boolean {
+    const { live, liveBytes, windowUsed } = this.#table;
+    return (
+      !this.#opening.mustEnd &&
+      windowUsed < SESSION_WINDOW &&
+      live < this.#retry.window &&
+      liveBytes < IN_FLIGHT_BYTES_MAX
+    );
+  }
+
+  /** Sends the calls as one request to every replica, or to the leader alone (collector.ts). A local read goes to one replica. */
+  #dispatch(lane: Lane, calls: Call[], now: number): boolean {
+    if (calls.length === 0) return false;
+    const { sequence, ackedBelow } = isUnordered(lane)
+      ? this.#table.nextUnordered(lane === "local")
+      : this.#table.nextOrdered();
+    const entry = this.#sender.build({ lane, calls, session: this.#opening.number, sequence, ackedBelow, now });
+    entry.otherBytes = Math.min(this.#otherBytes(lane), ALLOWED_BYTES_MAX);
+    entry.resendAt += allowanceMs(entry.otherBytes);
+    if ((lane === "write" || lane === "read") && this.#table.live === 0) this.patience.begin(now);
+    this.#table.add(entry);
+    this.#sender.transmit(entry, lane === "local" ? entry.replier : undefined);
+    return true;
+  }
+
+  /** Estimates the bytes that the replicas must handle for this session before a new request has its answer: requests and large results. */
+  #otherBytes(lane: Lane): number {
+    if (lane === "local") return 0;
+    return (isUnordered(lane) ? 0 : this.#table.liveBytes) + this.queues[lane].largeResultBytes(this.#calls.pending);
+  }
+
+  /** Call this when a write or an ordered read got its answer, before `conclude`. */
+  measured(entry: InFlight, latencyMs: number): void {
+    this.#window.answered(latencyMs, entry.bytes.length, this.#table.liveBytes);
+  }
+
+  /**
+   * If so many replicas refuse this client that the others are no quorum, rejects the waiting commands immediately. The client has sent
+   * none of these commands. A call without a time-out, such as one of a lock, ends only like a watch. If no answer can ever come, also rejects those that were sent.
+   */
+  #turnedAway(): void {
+    const { ending } = this.#replicas;
+    for (const { calls, waiters } of ending ? [...this.#table.all()] : []) {
+      for (const call of [...calls, ...waiters])
+        if (!call.done) this.giveUp(call, cutOff(call, ending as QuorateError));
+    }
+    for (const [lane, queue] of Object.entries(this.queues)) {
+      const error = queue.empty ? null : this.#replicas.refusal(lane === "local" ? 1 : undefined);
+      for (const call of error ? queue.drain() : []) {
+        if (ending || call.timeoutAt < Number.POSITIVE_INFINITY) this.#calls.reject(call, error);
+        else queue.push(call);
+      }
+    }
+  }
+
+  /** Returns the session and a new sequence for an unordered request that is not kept in the request table. */
+  nextAlone(): { session: number; sequence: number } {
+    return { session: this.#opening.number, sequence: this.#table.nextUnordered().sequence };
+  }
+
+  /** Returns the unfinished request of this session to which the reply belongs, if there is one. The reply is not verified yet. */
+  answeredBy(reply: Reply): InFlight | undefined {
+    if (reply.session !== this.#opening.number) return undefined;
+    const entry = this.#table.find(reply);
+    return entry?.digest === reply.requestDigest ? entry : undefined;
+  }
+
+  /** Removes a request whose outcome is final, so that `ackedBelow` can rise. This method does not answer the callers. */
+  conclude(entry: InFlight, resolution: Resolution): void {
+    if (!this.#table.remove(entry)) return;
+    this.#scheduleFlush();
+    if (entry.lane !== "write") return;
+    if (entry.open < entry.calls.length) this.#outcomes.set(entry, resolution);
+    this.#tellWaiters(entry, resolution);
+  }
+
+  /**
+   * Sends the commands of a request again, in a new request. An unordered read becomes an ordered read, except a local read. If the read
+   * was already ordered, the client first pauses.
+   */
+  issueAgain(entry: InFlight): void {
+    this.#table.remove(entry);
+    if (entry.lane === "read") this.#retry.pause(this.#clock.monotonicMs());
+    for (const call of entry.calls) this.queueAgain(call);
+    this.#scheduleFlush();
+  }
+
+  queueAgain(call: Call): void {
+    if (call.done) return;
+    call.entry = null;
+    if (call.lane === "query") call.lane = "read";
+    this.queues[call.lane].push(call);
+  }
+
+  /**
+   * Call this when the replicas are too busy to answer a read. After a pause, the client sends the read again as an unordered request. An
+   * ordered one would cost the busy replicas more. Also, the cluster cannot order anything while too many disks are full.
+   */
+  postpone(entry: InFlight): void {
+    this.#table.remove(entry);
+    for (const call of entry.calls) {
+      if (call.done) continue;
+      call.entry = null;
+      call.lane = call.asked;
+      this.queues.query.push(call);
+    }
+  }
+
+  /** Rejects a call because its caller does not wait any more. If other callers wait for the same request, the request continues. */
+  giveUp(call: Call, error: unknown): void {
+    const { entry } = call;
+    // One of W replicas is correct.
+    const executed = entry?.lane === "write" && entry.votes.countStatus("OK") >= this.#replicas.view.weakQuorum;
+    this.#calls.reject(call, executed ? asExecuted(error) : error);
+    if (!entry || entry.open > 0 || entry.abandoned) return;
+    if (entry.askedAlone >= 0) this.#collector.failed(entry.askedAlone, this.#clock.monotonicMs() - entry.sentAt);
+    if (entry.spared.length > 0) this.#readQuorum.failed(entry, this.#clock.monotonicMs());
+    if (entry.lane === "write") {
+      this.#table.abandon(entry);
+      if (entry.waiters.length > 0) this.#resolve(entry);
+    } else {
+      this.#table.remove(entry);
+    }
+    this.#scheduleFlush();
+  }
+
+  /** Returns the outcome of a request, if this process knows it. */
+  knownOutcome(target: ResolveTarget): Resolution | undefined {
+    return this.#outcomes.get(target);
+  }
+
+  /**
+   * Answers `call` with the outcome of `target`. If this session still waits for the result of `target`, that result is the answer.
+   * Otherwise the client sends a RESOLVE.
+   */
+  enqueueResolve(target: ResolveTarget, call: Call): void {
+    const entry = target.session === this.#opening.number ? this.#table.ordered.get(target.sequence) : undefined;
+    if (entry?.lane !== "write") {
+      this.enqueue(call);
+      return;
+    }
+    entry.waiters.push(call);
+    if (entry.abandoned) this.#resolve(entry);
+    this.arm(this.#clock.monotonicMs());
+  }
+
+  /** Sends a RESOLVE for a write for which no caller waits any more (`abandoned`), unless an earlier RESOLVE for it has no answer yet. */
+  #resolve(entry: InFlight): void {
+    if (entry.resolver) return;
+    const { session, sequence } = entry;
+    const asked = { lane: "resolve", timeoutMs: Number.POSITIVE_INFINITY, target: entry } as const;
+    entry.resolver = this.#calls.create(encodeResolve({ session, sequence }), asked, {
+      settle: (result) => {
+        const resolution = decoded(() => decodeResolution(result));
+        this.conclude(entry, isRejection(resolution) ? { type: "unknown" } : resolution);
+      },
+      reject: (error) => this.#unresolved(entry, error),
+    });
+    this.enqueue(entry.resolver);
+  }
+
+  /**
+   * Handles a RESOLVE that got no answer. Normally the client keeps the write `entry`, so that callers can ask for its outcome again. But
+   * if the session must end, or if half of its window is used, the client gives the write up. The outcome of the write then stays unknown.
+   */
+  #unresolved(entry: InFlight, error: unknown): void {
+    if (this.#windowNarrows) {
+      this.conclude(entry, { type: "unknown" });
+      return;
+    }
+    entry.resolver = null;
+    for (const waiter of entry.waiters.splice(0)) this.#calls.reject(waiter, error);
+  }
+
+  /** Answers the callers that asked for this request's outcome. A RESOLVE that was sent for it is not needed any more. */
+  #tellWaiters(entry: InFlight, resolution: Resolution): void {
+    const { resolver, waiters } = entry;
+    if (waiters.length > 0) {
+      const bytes = encodeResolution(resolution);
+      for (const waiter of waiters) this.#calls.settle(waiter, bytes);
+    }
+    if (resolver && this.#calls.detach(resolver) && resolver.entry) this.#table.remove(resolver.entry);
+  }
+
+  /**
+   * Returns true if the session must end, or if half of its window is used. Then the client does not wait any longer for requests with an
+   * unknown outcome: it asks for the outcome with a RESOLVE, or gives the request up.
+   */
+  get #windowNarrows(): boolean {
+    return this.#opening.mustEnd || this.#table.windowUsed >= SESSION_WINDOW / 2;
+  }
+
+  /**
+   * Finds out the outcome of requests before the window is full, even if no caller asks for it. The window cannot move on while the outcome
+   * of its first request is unknown.
+   */
+  #keepWindowOpen(): void {
+    if (!this.#windowNarrows) return;
+    for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.#resolve(entry);
+    if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.#newSession(0);
+  }
+
+  /** A quorum says that the session has expired. A liar among them may leave a write open that the remaining members will clear. */
+  expired(watermark: number): void {
+    const now = this.#clock.monotonicMs();
+    this.#expiredAt ??= now;
+    const open = ({ lane, sequence }: InFlight): boolean =>
+      lane === "write" && this.unexecuted.verdict(sequence, this.#replicas.view) === "open";
+    const waits = now - this.#expiredAt < REPORTS_MS_MAX && [...this.#table.ordered.values()].some(open);
+    if (!waits) this.#newSession(watermark);
+  }
+
+  /** Opens a new session. The outcome of writes that may have been executed becomes unknown. All other commands are sent again. */
+  #newSession(watermark: number): void {
+    const entries = this.#table.reset();
+    this.#opening.begin(watermark, this.#replicas.clockCorrectionMs);
+    this.#retry.pause(this.#clock.monotonicMs());
+    this.#sender.keysKnown = false;
+    for (const entry of entries) {
+      if (entry.lane !== "write") continue;
+      const cleared = this.unexecuted.verdict(entry.sequence, this.#replicas.view) === "cleared";
+      const resolution: Resolution = { type: cleared ? "cancelled" : "unknown" };
+      if (cleared) this.#outcomes.set(entry, resolution);
+      else for (const call of entry.calls) this.#calls.reject(call, lostSession(call, "SESSION_EXPIRED"));
+      this.#tellWaiters(entry, resolution);
+    }
+    this.unexecuted.reset();
+    this.#expiredAt = null;
+    for (const { calls } of entries) for (const call of calls) this.queueAgain(call);
+    this.#replicas.open(this.#opening.number);
+    this.#scheduleFlush();
+  }
+
+  /**
+   * Call this when a replica has reported who the leader is. If the client sent a request only to another leader, it sends this request to
+   * all replicas, because the other leader perhaps does not order it any more.
+   */
+  leaderTold(): void {
+    if (!this.#collector.refresh()) return;
+    const now = this.#clock.monotonicMs();
+    const { position } = this.#collector;
+    for (const entry of [...this.#table.ordered.values()]) {
+      const left = entry.askedAlone >= 0 && entry.askedAlone !== position && !entry.abandoned && entry.open > 0;
+      if (left) this.#sender.resend(entry, now);
+    }
+  }
+
+  /** Called when a replica is connected. Sends it the unfinished requests, and sends commands that waited for a quorum. */
+  connected(position: number): void {
+    this.unexecuted.connected(this.#memberAt(position), this.#table.nextSequence);
+    for (const entry of this.#table.all()) {
+      if (!entry.abandoned && entry.lane !== "local") this.#sender.transmit(entry, position);
+    }
+    this.#scheduleFlush();
+  }
+
+  #memberAt(position: number): ReplicaId {
+    return this.#replicas.view.members[position]?.id ?? -1;
+  }
+
+  /** Called when a replica cannot be used for a while. Rejects the waiting commands if too many replicas refuse this client. */
+  disconnected(position: number): void {
+    this.unexecuted.giveUp(this.#memberAt(position));
+    this.leaderTold();
+    this.#scheduleFlush();
+  }
+
+  /**
+   * Call this when the cluster has a new view. Sends unfinished ordered requests again with the same sequences. Unordered reads become
+   * ordered reads, except local reads.
+   */
+  viewChanged(): void {
+    const now = this.#clock.monotonicMs();
+    this.#collector.refresh();
+    // The reports of former members prove nothing.
+    this.unexecuted.reset();
+    for (const { ready, member } of this.#replicas.connections) {
+      if (ready) this.unexecuted.connected(member.id, this.#table.nextSequence);
+    }
+    for (const entry of [...this.#table.all()]) {
+      this.#sender.renew(entry);
+      if (isUnordered(entry.lane)) this.issueAgain(entry);
+      else if (!entry.abandoned) this.#sender.resend(entry, now);
+    }
+    this.#scheduleFlush();
+  }
+
+  /**
+   * Tells the replicas that the session is over, so that it takes no place from a living one. Nobody waits for the answer. If a caller
+   * may not know the outcome of a write, the session stays, because another program may ask for it.
+   */
+  endSession(): void {
+    const isSettled = this.#table.ordered.size === 0 && this.#outcomes.empty;
+    if (this.#table.nextSequence === 1 || !isSettled || !this.#replicas.quorumReady) return;
+    const command = encodeResolve({ session: this.#opening.number, sequence: SESSION_END });
+    const ignore = (): void => undefined;
+    const call = this.#calls.create(command, { lane: "resolve", timeoutMs: 0 }, { settle: ignore, reject: ignore });
+    this.#dispatch("resolve", [call], this.#clock.monotonicMs());
+  }
+
+  /** Rejects all pending calls with CLOSED. Nothing is sent any more. */
+  close(): void {
+    this.#closed = true;
+    this.#disarm();
+    const fail = (call: Call) => this.#calls.reject(call, interrupted(call, "CLOSED", undefined));
+    for (const { calls, waiters } of this.#table.reset()) for (const call of [...calls, ...waiters]) fail(call);
+    for (const queue of this.#allQueues) for (const call of queue.drain()) fail(call);
+  }
+
+  /**
+   * Makes sure that the next tick comes in time. Call this when a request must be sent again earlier than planned. Ticks come every
+   * `TICK_MS`. But if all callers wait for one request, the ticks before its resend or its time-out are left out. So a process with many
+   * sessions does not spend its time on timers.
+   */
+  arm(now: number): void {
+    const { pending } = this.#calls;
+    if (pending === 0 || this.#closed) {
+      this.#disarm();
+      return;
+    }
+    const { only } = this.#table;
+    const dueAt = only?.open === pending && !this.#windowNarrows ? Math.min(only.resendAt, only.timeoutAt) : now;
+    const delayMs = TICK_MS * Math.max(1, Math.ceil((dueAt - now) / TICK_MS));
+    if (this.#tickAt <= now + delayMs) return;
+    this.#timer?.cancel();
+    this.#armedAt = now;
+    this.#tickAt = now + delayMs;
+    this.#timer = this.#clock.after(delayMs, this.#tick);
+  }
+
+  #disarm(): void {
+    this.#timer?.cancel();
+    this.#timer = null;
+    this.#tickAt = Number.POSITIVE_INFINITY;
+  }
+
+  /** Handles time-outs and resends. It runs only while a caller waits. */
+  readonly #tick = (): void => {
+    const now = this.#clock.monotonicMs();
+    this.patience.late(this.#armedAt, now, now - this.#tickAt);
+    this.#timer = null;
+    this.#tickAt = Number.POSITIVE_INFINITY;
+    let repeats = Math.ceil(this.#retry.window);
+    this.patience.look(this.#table.ordered.values(), now);
+    for (const entry of this.#table.ordered.values()) {
+      this.#expire(entry, now);
+      if (entry.abandoned || entry.open === 0 || now < entry.resendAt) continue;
+      if (repeats-- > 0) this.#repeat(entry, now);
+      else entry.resendAt = now + this.#retry.resendDelayMs(1, entry.bytes.length);
+    }
+    for (const entry of this.#table.unordered.values()) {
+      this.#expire(entry, now);
+      if (entry.open === 0 || now < entry.resendAt) continue;
+      if (entry.lane === "local") this.#sender.elsewhere(entry, now);
+      else if (entry.spared.length > 0) this.#sender.askSpared(entry, now);
+      else {
+        this.#readQuorum.timedOut(entry, now);
+        this.issueAgain(entry);
+      }
+    }
+    let waiting = false;
+    for (const queue of this.#allQueues) {
+      if (queue.empty) continue;
+      for (const call of queue.expired(now, this.patience)) {
+        this.#calls.reject(call, this.#timedOut(call, now));
+      }
+      waiting ||= !queue.empty;
+    }
+    if (waiting || this.#windowNarrows) this.#scheduleFlush();
+    this.arm(now);
+  };
+
+  #timedOut(call: Call, now: number): QuorateError {
+    return timedOut(call, this.#replicas.reach, this.patience.blockedMs(now));
+  }
+
+  #repeat(entry: InFlight, now: number): void {
+    if (entry.askedAlone >= 0) this.#collector.late(entry.askedAlone, now - entry.sentAt);
+    if (entry.attempts === 1 && !entry.everybody && entry.votes.voters >= this.#replicas.view.quorum) {
+      if (entry.votes.at(entry.replier)?.body !== "full") this.#replicas.suspect(entry.replier);
+    }
+    this.#sender.resend(entry, now);
+  }
+
+  #expire(entry: InFlight, now: number): void {
+    for (const waiter of entry.waiters) {
+      if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, this.#timedOut(waiter, now));
+    }
+    for (const call of this.patience.overdue(entry, now)) this.giveUp(call, this.#timedOut(call, now));
+  }
+}

@@ -1,0 +1,271 @@
+/**
+ * Encodes, authenticates and sends requests (docs/protocol.md sections 2 and 3). A request is encoded and authenticated once. A resend
+ * contains the same bytes and also the client's public keys, and it asks every replica for the full result. A request without a signature
+ * contains the MACs for all replicas, so all of them get the same frame. A signed request contains a MAC for its receiver before the
+ * signature, so each replica gets a different frame.
+ */
+
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import {
+  type Authenticator,
+  COLLECTOR,
+  EVERYBODY,
+  encodeEnvelope,
+  encodeRequest,
+  macAt,
+} from "../../protocol/ordering/request.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { Credentials } from "../connections/credentials.ts";
+import type { Replicas } from "../connections/replicas.ts";
+import { type Call, type InFlight, LANE_KINDS, type Lane, NOBODY } from "./call.ts";
+import type { Collector } from "./leader-route.ts";
+import { Votes } from "./quorum.ts";
+import type { ReadQuorum } from "./read-route.ts";
+import type { RetryPolicy } from "./retry-policy.ts";
+import { ADVICE } from "./verdict.ts";
+
+/** If a replica does not answer a local read within this many milliseconds, the client asks another replica. */
+const LOCAL_MS_MAX = 250;
+
+/**
+ * A request that the client sends to single replicas, for a watch. Each replica may answer it many times. Such a request is not in the
+ * request table.
+ */
+export type LoneRequest = Pick<InFlight, "sequence" | "bytes" | "digest" | "proof">;
+
+export class Sender {
+  /** True if requests must be signed, because the cluster, the caller or a weak quorum of replicas demands it. */
+  signed: boolean;
+  /** True if the replicas know this client's public keys, because a quorum has executed an ordered request of this session. */
+  keysKnown = false;
+  #cluster: Cluster;
+  readonly #crypto: Crypto;
+  #credentials: Credentials;
+  readonly #replicas: Replicas;
+  readonly #retry: RetryPolicy;
+  readonly #collector: Collector;
+  readonly #readQuorum: ReadQuorum;
+
+  constructor(options: {
+    cluster: Cluster;
+    crypto: Crypto;
+    credentials: Credentials;
+    replicas: Replicas;
+    retry: RetryPolicy;
+    collector: Collector;
+    readQuorum: ReadQuorum;
+    signed: boolean;
+  }) {
+    this.#collector = options.collector;
+    this.#readQuorum = options.readQuorum;
+    this.#cluster = options.cluster;
+    this.#crypto = options.crypto;
+    this.#credentials = options.credentials;
+    this.#replicas = options.replicas;
+    this.#retry = options.retry;
+    this.signed = options.signed;
+  }
+
+  /** From now on, sends requests to the members of the view in `cluster`, with proofs for these members. */
+  adopt(cluster: Cluster, credentials: Credentials): void {
+    this.#cluster = cluster;
+    this.#credentials = credentials;
+  }
+
+  /**
+   * Prepares a request for a new view. The request's bytes stay the same. The request gets a new proof, and the votes of the old view's
+   * members are removed.
+   */
+  renew(entry: InFlight): void {
+    entry.votes = new Votes(this.#cluster.view.n);
+    entry.proof = this.#credentials.prove(entry.digest, this.signed);
+    entry.replier = this.#replicas.nextReplier();
+  }
+
+  build(options: {
+    lane: Lane;
+    calls: readonly Call[];
+    session: number;
+    sequence: number;
+    ackedBelow: number;
+    now: number;
+  }): InFlight {
+    const { lane, calls, session, sequence, ackedBelow, now } = options;
+    const commands: Uint8Array[] = [];
+    for (const call of calls) commands.push(call.command);
+    const { id: cluster, view } = this.#cluster;
+    const { client } = this.#credentials;
+    const givenMs = calls[0]?.deadlineMs ?? 0;
+    // Convert the deadline to the cluster's time, because replicas compare the deadline with that time. The result is at least 1, because 0
+    // means no deadline.
+    const deadlineMs = givenMs === 0 ? 0 : Math.max(1, givenMs + this.#replicas.clockCorrectionMs);
+    const fields = { cluster, client, session, sequence, ackedBelow, kind: LANE_KINDS[lane], deadlineMs, commands };
+    const bytes = encodeRequest(fields);
+    const digest = this.#crypto.sha256(bytes);
+    const askedAlone = this.#collectorFor(lane, calls, now, bytes.length);
+    const spared = lane === "query" && !calls.some(wantsAll) ? this.#readQuorum.choose(calls, now) : NOBODY;
+    const entry: InFlight = {
+      lane,
+      session,
+      sequence,
+      ackedBelow,
+      bytes,
+      digest,
+      calls,
+      waiters: [],
+      votes: new Votes(view.n),
+      sentAt: now,
+      proof: this.#credentials.prove(digest, this.signed),
+      replier: this.#replicas.nextReplier(spared),
+      everybody: calls[0]?.everybody ?? false,
+      askedAlone,
+      spared,
+      toAllAtFirst: askedAlone < 0 && spared.length === 0,
+      attempts: 1,
+      otherBytes: 0,
+      resendAt: now + this.#patienceMs(lane, bytes.length, spared),
+      heldSince: now,
+      timeoutAt: Number.POSITIVE_INFINITY,
+      open: calls.length,
+      abandoned: false,
+      resolver: null,
+    };
+    for (let index = 0; index < calls.length; index++) {
+      const call = calls[index] as Call;
+      call.entry = entry;
+      call.index = index;
+      if (call.timeoutAt < entry.timeoutAt) entry.timeoutAt = call.timeoutAt;
+    }
+    return entry;
+  }
+
+  /** Creates an unordered request with one command, for `transmitAlone`. */
+  buildAlone(
+    command: Uint8Array,
+    { session, sequence, signed }: { session: number; sequence: number; signed: boolean },
+  ): LoneRequest {
+    const { id: cluster } = this.#cluster;
+    const { client } = this.#credentials;
+    const numbers = { session, sequence, ackedBelow: 0, deadlineMs: 0 };
+    const bytes = encodeRequest({ cluster, client, ...numbers, kind: "unordered", commands: [command] });
+    const digest = this.#crypto.sha256(bytes);
+    return { sequence, bytes, digest, proof: this.#credentials.prove(digest, signed || this.signed) };
+  }
+
+  /** Sends the request to the replica at `position`. The replica at position `replier` sends results in full. */
+  transmitAlone(request: LoneRequest, position: number, replier: number): void {
+    const { view } = this.#cluster;
+    const keys = this.#credentials.publicKeys;
+    const options = { view, keys, replier: view.members[replier]?.id ?? EVERYBODY };
+    const frame = sharedFrame(request, options) ?? signedFrame(request, options, position);
+    this.#replicas.connections[position]?.send(frame);
+  }
+
+  /**
+   * Returns the position of the leader if the client should send the request only to the leader. Otherwise returns -1. If a call wants the
+   * reply of each replica, all replicas get the request.
+   */
+  #collectorFor(lane: Lane, calls: readonly Call[], now: number, bytes: number): number {
+    const alone = (lane === "write" || lane === "read") && this.keysKnown && !this.signed;
+    if (!alone || calls.some(wantsAll)) return -1;
+    return this.#collector.choose(now, bytes);
+  }
+
+  #patienceMs(lane: Lane, bytes: number, spared: readonly number[]): number {
+    if (lane === "local") return LOCAL_MS_MAX;
+    return lane === "query" ? this.#readQuorum.patienceMs(spared) : this.#retry.resendDelayMs(1, bytes);
+  }
+
+  /** Sends an unordered read to the members that have not got it yet. */
+  askSpared(entry: InFlight, now: number): void {
+    const { spared } = entry;
+    this.#readQuorum.failed(entry, now);
+    entry.spared = NOBODY;
+    entry.resendAt = now + this.#readQuorum.patienceMs(NOBODY);
+    for (const position of spared) this.transmit(entry, position);
+  }
+
+  /** Sends a local read to another replica. */
+  elsewhere(entry: InFlight, now: number): void {
+    entry.attempts++;
+    entry.resendAt = now + LOCAL_MS_MAX;
+    entry.votes.forget(ADVICE);
+    entry.replier = this.#replicas.nextReplier();
+    this.transmit(entry, entry.replier);
+  }
+
+  /**
+   * Sends the request to every connected replica that is not `spared`, or only to the leader if `askedAlone` is the leader's position. If `only` is given, sends
+   * the request only to the replica at the position `only`.
+   */
+  transmit(entry: InFlight, only?: number): void {
+    if (entry.askedAlone >= 0 && only === undefined) {
+      const options = { view: this.#cluster.view, keys: null, replier: COLLECTOR };
+      const frame = frameWith(entry, options, { type: "vector", macs: entry.proof.macs });
+      if (this.#replicas.connections[entry.askedAlone]?.send(frame)) return;
+      entry.askedAlone = -1;
+    }
+    const retry = entry.attempts > 1 || only !== undefined;
+    const keys = retry || !this.keysKnown ? this.#credentials.publicKeys : null;
+    const { view } = this.#cluster;
+    const everybody = retry || entry.everybody;
+    const replier = everybody ? EVERYBODY : (view.members[entry.replier]?.id ?? EVERYBODY);
+    const options = { view, keys, replier };
+    const shared = sharedFrame(entry, options);
+    const { connections } = this.#replicas;
+    for (let position = 0; position < connections.length; position++) {
+      const connection = connections[position];
+      if (!connection?.ready || (only === undefined ? entry.spared.includes(position) : only !== position)) continue;
+      connection.send(shared ?? signedFrame(entry, options, position));
+    }
+  }
+
+  resend(entry: InFlight, now: number): void {
+    entry.attempts++;
+    entry.askedAlone = -1;
+    entry.resendAt = now + this.#retry.resendDelayMs(entry.attempts, entry.bytes.length);
+    if (entry.heldSince === Number.POSITIVE_INFINITY) entry.heldSince = now;
+    entry.votes.forget(ADVICE);
+    if (this.signed && entry.proof.signature === null) entry.proof = this.#credentials.prove(entry.digest, true);
+    this.transmit(entry);
+  }
+}
+
+/** Returns true if the caller wants the reply of each replica. */
+function wantsAll(call: Call): boolean {
+  return call.everybody || call.onReply !== null;
+}
+
+interface FrameOptions {
+  readonly view: View;
+  /**
+   * The client's public keys, or null if the replicas know these keys. When the client sends a request again, the request always contains
+   * the keys.
+   */
+  readonly keys: Uint8Array | null;
+  /** The replica that must send the full result. */
+  readonly replier: number;
+}
+
+/** Returns the frame that is sent to every replica, or null if the request is signed. */
+function sharedFrame(entry: LoneRequest, options: FrameOptions): Uint8Array | null {
+  const { macs, signature } = entry.proof;
+  return signature ? null : frameWith(entry, options, { type: "vector", macs });
+}
+
+/** Returns the frame of a signed request for one member. */
+function signedFrame(entry: LoneRequest, options: FrameOptions, position: number): Uint8Array {
+  const { macs, signature } = entry.proof;
+  return frameWith(entry, options, {
+    type: "signature",
+    signature: signature as Uint8Array,
+    mac: macAt(macs, position),
+  });
+}
+
+function frameWith(entry: Pick<InFlight, "bytes">, options: FrameOptions, authenticator: Authenticator): Uint8Array {
+  const { view, keys, replier } = options;
+  return encodeRequestFrame(encodeEnvelope({ view: view.id, replier, keys, authenticator }), entry.bytes);
+}

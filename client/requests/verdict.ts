@@ -1,0 +1,156 @@
+/**
+ * Decides from the verified votes when and how a request ends (docs/protocol.md section 3). This module uses neither time nor network. A
+ * request ends only if `view.quorum` votes are equal. There is one exception: a local read ends with the answer of one replica. Advice
+ * (BUSY, MUST_SIGN) counts if at least `view.weakQuorum` replicas give it, because then one of them is correct.
+ */
+import { textOf } from "../../protocol/base/bytes.ts";
+import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
+import { Reader } from "../../protocol/base/layout.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { credibleMaximum, type Votes } from "./quorum.ts";
+
+/** Statuses that end a request without a result. */
+export type EndStatus = "SEQUENCE_CONFLICT" | "DEADLINE" | "CANCELLED" | "WINDOW_FULL" | "ACKED";
+
+export type Verdict =
+  | { readonly type: "wait" }
+  /** A quorum agrees on a result, but no replica has sent its correct bytes yet. */
+  | { readonly type: "bytesMissing" }
+  | { readonly type: "result"; readonly result: Uint8Array }
+  /** The request was executed, and at least one correct replica does not have the result any more. */
+  | { readonly type: "gone" }
+  | { readonly type: "ended"; readonly status: EndStatus }
+  | { readonly type: "expired"; readonly watermark: number }
+  | { readonly type: "refused"; readonly reason: string }
+  | { readonly type: "busy" }
+  | { readonly type: "mustSign" }
+  /** For unordered requests only: a quorum of equal votes is not possible any more, so the client must send an ordered request. */
+  | { readonly type: "reorder" }
+  /** For local reads only: the replica that was asked cannot answer now, so the client must ask another replica. */
+  | { readonly type: "elsewhere" };
+
+const WAIT: Verdict = { type: "wait" };
+const BYTES_MISSING: Verdict = { type: "bytesMissing" };
+const GONE: Verdict = { type: "gone" };
+const BUSY: Verdict = { type: "busy" };
+const MUST_SIGN: Verdict = { type: "mustSign" };
+const REORDER: Verdict = { type: "reorder" };
+const ELSEWHERE: Verdict = { type: "elsewhere" };
+
+/**
+ * Statuses with which a replica gives advice instead of a result. When the client sends the request again, it removes this advice from the
+ * votes, because the replicas give their advice again.
+ */
+export const ADVICE: ReadonlySet<ReplyStatus> = new Set([
+  "BUSY",
+  "MUST_SIGN",
+  "NEWER_VIEW",
+  "REFUSED",
+  "NOT_READY",
+] as const);
+
+export interface Judge {
+  readonly crypto: Pick<Crypto, "sha256">;
+  readonly view: View;
+  readonly votes: Votes;
+}
+
+/** Returns the verdict on an ordered request or a RESOLVE. Call it after `reply` was added to the votes. */
+export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
+  const { view, votes } = judge;
+  const { status } = reply;
+  switch (status) {
+    case "OK":
+      return votes.count(status, reply.resultDigest) >= view.quorum ? resultOf(judge, reply) : WAIT;
+    case "SEQUENCE_CONFLICT":
+    case "DEADLINE":
+    case "CANCELLED":
+    case "WINDOW_FULL":
+    case "ACKED":
+      return votes.count(status, reply.resultDigest) >= view.quorum ? { type: "ended", status } : WAIT;
+    case "SESSION_EXPIRED":
+      return votes.countStatus(status) >= view.quorum ? { type: "expired", watermark: watermarkOf(judge) } : WAIT;
+    case "REFUSED":
+      return votes.count(status, reply.resultDigest) >= view.quorum
+        ? { type: "refused", reason: reasonOf(judge, reply) }
+        : WAIT;
+    case "BUSY":
+      return votes.countStatus(status) >= view.weakQuorum ? BUSY : WAIT;
+    case "MUST_SIGN":
+      return votes.countStatus(status) >= view.weakQuorum ? MUST_SIGN : WAIT;
+    case "NEWER_VIEW":
+    case "NOT_READY":
+      return WAIT;
+    default:
+      return assertNever(status);
+  }
+}
+
+/**
+ * Returns the verdict on an unordered request. Call it after `reply` was added to the votes. `pending` is the number of members that may
+ * still answer.
+ */
+export function judgeUnordered(judge: Judge, reply: Reply, pending: number): Verdict {
+  const { view, votes } = judge;
+  if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= view.quorum) {
+    const verdict = resultOf(judge, reply);
+    return verdict.type === "result" || pending > 0 ? verdict : REORDER;
+  }
+  if (reply.status === "MUST_SIGN" && votes.countStatus("MUST_SIGN") >= view.weakQuorum) return MUST_SIGN;
+  if (reply.status === "BUSY" && votes.countStatus("BUSY") >= view.weakQuorum) return BUSY;
+  return votes.okPossible(view.quorum, pending) ? WAIT : REORDER;
+}
+
+/** Returns the verdict on a local read. One replica gives the answer, and no other replica confirms it. */
+export function judgeLocal({ crypto }: Pick<Judge, "crypto">, reply: Reply): Verdict {
+  switch (reply.status) {
+    case "OK":
+      if (reply.body !== "full" || crypto.sha256(reply.result) !== reply.resultDigest) return ELSEWHERE;
+      return { type: "result", result: reply.result };
+    case "REFUSED":
+      return { type: "refused", reason: textOf(reply.result.subarray(0, 256)) ?? "unknown" };
+    default:
+      return ELSEWHERE;
+  }
+}
+
+/**
+ * Returns the verdict with the bytes that match the quorum's digest. If the bytes in a reply do not match the digest in the reply's header,
+ * the client ignores the bytes but keeps the member's vote.
+ */
+function resultOf({ crypto, view, votes }: Judge, reply: Reply): Verdict {
+  const { status, resultDigest } = reply;
+  for (;;) {
+    const at = votes.fullAt(status, resultDigest);
+    if (at < 0) break;
+    const result = votes.at(at)?.result;
+    if (result !== undefined && crypto.sha256(result) === resultDigest) return { type: "result", result };
+    votes.dropBody(at);
+  }
+  return votes.countGone(status, resultDigest) >= view.weakQuorum ? GONE : BYTES_MISSING;
+}
+
+function watermarkOf({ crypto, view, votes }: Judge): number {
+  const claims: number[] = [];
+  for (const reply of votes.full("SESSION_EXPIRED")) {
+    if (crypto.sha256(reply.result) !== reply.resultDigest) continue;
+    const claim = decoded(() => {
+      const reader = new Reader(reply.result);
+      const watermark = reader.u53();
+      reader.end();
+      return watermark;
+    });
+    if (!isRejection(claim)) claims.push(claim);
+  }
+  return credibleMaximum(view, claims);
+}
+
+function reasonOf({ crypto, votes }: Judge, { resultDigest }: Reply): string {
+  for (const reply of votes.full("REFUSED")) {
+    if (reply.resultDigest !== resultDigest || crypto.sha256(reply.result) !== resultDigest) continue;
+    return textOf(reply.result.subarray(0, 256)) ?? "unknown";
+  }
+  return "unknown";
+}

@@ -1,0 +1,20 @@
+/** Follows the chain of views up to the current view (docs/protocol.md section 7). */
+import { bytesOf } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { encodeCommand } from "../../protocol/store/commands.ts";
+import type { Session } from "./session.ts";
+
+/**
+ * Makes the session follow the chain of views to the current view. For this, the function sends an ordered read. Only a quorum of the
+ * current view can answer this read, so the session must know the current view before it gets the answer. If a quorum refuses the read,
+ * this function also ends without an error.
+ * @throws QuorateError: the errors of `Session.submit`
+ */
+export async function followToNewest(session: Session, timeoutMs: number): Promise<void> {
+  const command = encodeCommand({ type: "get", key: bytesOf("\0") });
+  try {
+    await session.submit(command, { lane: "read", timeoutMs });
+  } catch (error) {
+    if (!(error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED"))) throw error;
+  }
+}

@@ -1,0 +1,291 @@
+/**
+ * `ServiceProxy` sends commands to a replicated service. It does not interpret the commands (docs/library.md). A quorum of replicas gives
+ * every answer, unless a call asks for `consistency: "local"`. An ordered command is executed exactly once or not at all (docs/protocol.md
+ * section 3). `Kv` is built on this class.
+ */
+import { hex } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { decodeResults } from "../../protocol/store/commands.ts";
+import { deadlineOf, timeoutOf } from "../base/arguments.ts";
+import type { RequestId } from "../base/errors.ts";
+import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts";
+import type { QuorumListener } from "../base/quorum-news.ts";
+import { unexpected } from "../base/results.ts";
+import type { ReplicaState } from "../connections/replicas.ts";
+import type { ReplicaReply } from "../requests/replica-reply.ts";
+import type { Wanted } from "../watch/stream.ts";
+import type { Subscription } from "../watch/watches.ts";
+import type { Session, SubmitOptions } from "./session.ts";
+
+/** Options of every command. */
+export interface InvokeOptions extends CallOptions {
+  /** Receives each replica's reply as it arrives, before a quorum has answered. If the function throws, the call is aborted. */
+  readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
+}
+
+/** Options of an ordered command. */
+export interface OrderedOptions extends InvokeOptions, Pick<WriteOptions, "deadlineMs"> {}
+
+/** Options of a command that changes nothing. */
+export interface UnorderedOptions extends InvokeOptions {
+  /** The consistency of the answer. By default the `consistency` option of the connection. */
+  readonly consistency?: Consistency | undefined;
+  /** Order the command instead of asking a quorum directly. False by default. Not possible with the consistency "local". */
+  readonly ordered?: boolean | undefined;
+  /**
+   * Returns true if the service gave no real result, because earlier results of the same request filled the reply
+   * (`ExecutionContext.replyFull`). The client then sends the command again.
+   */
+  readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
+}
+
+/** The outcome of an ordered command. */
+export type ServiceOutcome =
+  /** The cluster executed the command, and the replicas still have its result. */
+  | { readonly type: "replied"; readonly status: ReplyStatus; readonly bytes: Uint8Array }
+  /** The command was executed, but no replica has its result any more. */
+  | { readonly type: "executed" }
+  /** The cluster did not execute the command, and it will never execute it. */
+  | { readonly type: "cancelled" }
+  /** The replicas have forgotten the session of the command, so its outcome cannot be found out any more. */
+  | { readonly type: "unknown" };
+
+/** A command that was submitted and may have no result yet. */
+export interface Invocation {
+  /** Resolves with the result of the command. Callers may ignore this promise, even if it rejects. */
+  readonly result: Promise<Uint8Array>;
+  /**
+   * Stops waiting for the result. The promise `result` then rejects with ABORTED, unless it is already settled. The cluster may still
+   * execute a command that was already sent.
+   */
+  cancel(reason?: unknown): void;
+}
+
+/** An ordered command that was submitted and may have no result yet. */
+export interface OrderedInvocation extends Invocation {
+  /**
+   * Waits until `result` is settled, and returns the outcome of the command. If the caller stopped waiting and the cluster has not executed
+   * the command yet, this method cancels the command permanently.
+   * @throws QuorateError: the errors of `ServiceProxy.outcome`
+   */
+  outcome(options?: CallOptions): Promise<ServiceOutcome>;
+}
+
+/**
+ * A connection to a replicated service. Calls may run concurrently. Commands that are issued in one turn of the event loop are sent in one
+ * request, and they may be executed in any order.
+ *
+ * @example
+ * ```ts
+ * const counter = await connectService({ cluster: ".kv/cluster.json" });
+ * const total = await counter.invokeOrdered(new TextEncoder().encode("+1"));
+ * await counter.close();
+ * ```
+ */
+export class ServiceProxy implements AsyncDisposable {
+  readonly #session: Session;
+  readonly #timeoutMs: number;
+  readonly #consistency: Consistency;
+
+  /** @internal Use `connectService()`. */
+  constructor(session: Session, defaults: { readonly timeoutMs: number; readonly consistency: Consistency }) {
+    this.#session = session;
+    this.#timeoutMs = defaults.timeoutMs;
+    this.#consistency = defaults.consistency;
+  }
+
+  /** This client's id: 64 hexadecimal digits. */
+  get clientId(): string {
+    return hex(this.#session.client);
+  }
+
+  /** The newest view of the cluster that this client knows; see `Kv.view`. */
+  get view(): View {
+    return this.#session.chain.newest;
+  }
+
+  /** The replicas of the cluster, with their connection states. */
+  replicas(): ReplicaState[] {
+    return this.#session.replicas;
+  }
+
+  /**
+   * Tells `listener` when the quorum is lost and when it is back. If it is lost already, the listener is called at once. The listener must
+   * not throw. Returns the function that removes it.
+   */
+  onQuorum(listener: QuorumListener): () => void {
+    return this.#session.onQuorum(listener);
+  }
+
+  /**
+   * Orders a command, which is then executed exactly once. Every replica sends the whole result.
+   * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the command was sent and its result is not known:
+   *   see `outcome()`.
+   * @throws QuorateError REQUEST_TOO_LARGE, BUSY, DEADLINE, STORAGE_FULL, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE (the command was not sent)
+   */
+  async invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    return await this.#session.submit(command, this.#ordered(options, { everybody: true }));
+  }
+
+  /**
+   * Like `invokeOrdered`, but only one replica sends a result above 1 KiB in full; the others send its digest. This saves traffic. If that
+   * replica withholds the bytes, the client sends the request again.
+   * @throws the errors of `invokeOrdered`
+   */
+  async invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    return await this.#session.submit(command, this.#ordered(options, { everybody: false }));
+  }
+
+  /**
+   * Sends a command that changes nothing, without ordering it. Every replica sends the whole result. If no quorum gives the same answer
+   * within 100 ms, or if the service says that the command is not a query, the client sends it again as an ordered command. So the command
+   * may be executed more than once. With `consistency: "local"` the client asks only one replica, believes its answer, and orders nothing.
+   * @throws QuorateError INVALID_ARGUMENT, REQUEST_TOO_LARGE, BUSY, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED
+   */
+  invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+    return this.#ask(command, options, { everybody: true });
+  }
+
+  /**
+   * Like `invokeUnordered`, but only one replica sends a result above 1 KiB in full; the others send its digest.
+   * @throws the errors of `invokeUnordered`
+   */
+  invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+    return this.#ask(command, options, { everybody: false });
+  }
+
+  /**
+   * Like `invokeOrdered` or `invokeOrderedHashed`, but returns immediately, with an object to wait for the result or to cancel the command.
+   */
+  invokeOrderedAsync(command: Uint8Array, options: OrderedOptions & { hashed?: boolean } = {}): OrderedInvocation {
+    const everybody = options.hashed !== true;
+    const invocation = this.#invocation(options, async (signal) =>
+      this.#session.submit(command, this.#ordered({ ...options, signal }, { everybody })),
+    );
+    return { ...invocation, outcome: (asking) => this.#outcomeOf(invocation.result, asking) };
+  }
+
+  /**
+   * Like `invokeUnordered` or `invokeUnorderedHashed`, but returns immediately, with an object to wait for the result or to cancel the
+   * command.
+   */
+  invokeUnorderedAsync(command: Uint8Array, options: UnorderedOptions & { hashed?: boolean } = {}): Invocation {
+    const everybody = options.hashed !== true;
+    return this.#invocation(options, (signal) => this.#ask(command, { ...options, signal }, { everybody }));
+  }
+
+  /**
+   * Finds out whether the cluster executed an ordered command whose outcome is unknown. If the cluster has not executed the command yet,
+   * this method cancels the command permanently. After every answer except "unknown", you know whether the command was executed, and the
+   * cluster will not execute it later.
+   * @throws QuorateError INVALID_ARGUMENT; TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: ask again
+   */
+  async outcome(requestId: RequestId, options: CallOptions = {}): Promise<ServiceOutcome> {
+    const { session, sequence, index = 0 } = requestId;
+    if (!Number.isSafeInteger(session) || session < 1 || !Number.isSafeInteger(sequence) || sequence < 1) {
+      throw new QuorateError("INVALID_ARGUMENT", "a request id has a session and a sequence, both integers from 1");
+    }
+    const { timeoutMs = this.#timeoutMs, signal } = options;
+    const asked = { timeoutMs: timeoutOf(timeoutMs), signal };
+    const resolution = await this.#session.resolve({ session, sequence }, asked);
+    if (resolution.type !== "replied") return resolution;
+    const status = REPLY_STATUSES[resolution.status];
+    const results = decoded(() => decodeResults(resolution.results));
+    const bytes = isRejection(results) ? undefined : results[index];
+    if (status === undefined || bytes === undefined) throw unexpected("an unreadable resolution");
+    return { type: "replied", status, bytes };
+  }
+
+  /** @internal A lease is lost if its renewal takes longer than `ms`. */
+  noticeWithin(ms: number): void {
+    this.#session.noticeWithin(ms);
+  }
+
+  /** @internal Use `Kv.watch()`. */
+  watch(wanted: Wanted, after: number): Subscription {
+    return this.#session.watch(wanted, after);
+  }
+
+  /** Rejects all pending calls with CLOSED and closes every connection. Await your calls first. */
+  async close(): Promise<void> {
+    await this.#session.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #ordered(options: OrderedOptions, { everybody }: { everybody: boolean }): SubmitOptions {
+    const { timeoutMs = this.#timeoutMs, deadlineMs, signal, onReply } = options;
+    return {
+      lane: "write",
+      timeoutMs: timeoutOf(timeoutMs),
+      deadlineMs: deadlineOf(deadlineMs),
+      patient: options.timeoutMs === undefined,
+      signal,
+      onReply,
+      everybody,
+    };
+  }
+
+  /** The function is async, so that invalid options reject the promise like every other error. */
+  async #ask(
+    command: Uint8Array,
+    options: UnorderedOptions,
+    { everybody }: { everybody: boolean },
+  ): Promise<Uint8Array> {
+    const { timeoutMs = this.#timeoutMs, signal, crowdedOut, onReply } = options;
+    const lane = this.#laneOf(options);
+    return await this.#session.submit(command, {
+      lane,
+      timeoutMs: timeoutOf(timeoutMs),
+      patient: options.timeoutMs === undefined && lane !== "local",
+      signal,
+      crowdedOut,
+      onReply,
+      everybody,
+    });
+  }
+
+  /**
+   * Returns how a command with the requested consistency is sent (`Lane`). If a linearizable read fails, the client never replaces it with
+   * a local read.
+   */
+  #laneOf({ consistency = this.#consistency, ordered = false }: UnorderedOptions): SubmitOptions["lane"] {
+    switch (consistency) {
+      case "local":
+        if (ordered) throw new QuorateError("INVALID_ARGUMENT", "a read is either local or ordered, not both");
+        return "local";
+      case "linearizable":
+        return ordered ? "read" : "query";
+      default:
+        throw new QuorateError("INVALID_ARGUMENT", `consistency is "linearizable" or "local", not "${consistency}"`);
+    }
+  }
+
+  #invocation({ signal }: InvokeOptions, submit: (signal: AbortSignal) => Promise<Uint8Array>): Invocation {
+    const cancelled = new AbortController();
+    const either = signal ? AbortSignal.any([signal, cancelled.signal]) : cancelled.signal;
+    const result = submit(either);
+    // The caller may use `outcome()` and ignore `result`. So a rejection of `result` must not count as unhandled.
+    result.catch(() => undefined);
+    return { result, cancel: (reason) => cancelled.abort(reason) };
+  }
+
+  async #outcomeOf(result: Promise<Uint8Array>, options: CallOptions | undefined): Promise<ServiceOutcome> {
+    try {
+      return { type: "replied", status: "OK", bytes: await result };
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      const { outcome, requestId } = error.detail as { outcome?: string; requestId?: RequestId };
+      // The result of a call that ended early may still come.
+      if (outcome === "executed" && error.code === "UNKNOWN_OUTCOME" && error.detail.have === undefined)
+        return { type: "executed" };
+      if (requestId) return this.outcome(requestId, options);
+      if (outcome === "not-sent" || outcome === "not-executed") return { type: "cancelled" };
+      throw error;
+    }
+  }
+}

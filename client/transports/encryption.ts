@@ -1,0 +1,105 @@
+/**
+ * The client's end of the encryption of a connection (docs/protocol.md section 2, "Encryption"). It is a layer between a `Connection` and a
+ * WebSocket: if the gateway can encrypt, the client's AUTH begins a handshake, and everything after it is encrypted. Guarantee: from then
+ * on only the gateway can read what the client sends, and the client gets only what the gateway sent, in order.
+ */
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { FrameLock } from "../../protocol/crypto/frame-lock.ts";
+import { NOISE_NK, NoiseHandshake } from "../../protocol/crypto/noise.ts";
+import { decodeGatewayFrame, encodeFetchLinks, frameTypeOf, type Hello } from "../../protocol/gateway/client-frames.ts";
+import {
+  CLIENT_HANDSHAKE,
+  GATEWAY_HANDSHAKE,
+  handshakeFrame,
+  handshakePrologue,
+} from "../../protocol/gateway/client-handshake.ts";
+import { GCM_OFFERED } from "../../protocol/gateway/gcm-offer.ts";
+import { encryptsIn } from "../../protocol/gateway/hello-time.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
+
+/** Stands for a frame that was changed on the way. It is malformed, so the connection counts a fault and closes the channel. */
+const BROKEN = EMPTY;
+
+/** Returns a transport that encrypts its channels if the gateways can. */
+export function encrypting(transport: Transport, crypto: Crypto): Transport {
+  return { open: (member, events) => new EncryptedChannel({ transport, crypto, member, events }) };
+}
+
+class EncryptedChannel implements Channel {
+  readonly #crypto: Crypto;
+  readonly #member: Member;
+  readonly #channel: Channel;
+  /** The bytes that both ends must have seen for the handshake to succeed (its *prologue*). Null if the gateway cannot encrypt. */
+  #prologue: Uint8Array | null = null;
+  #handshake: NoiseHandshake | null = null;
+  #lock: FrameLock | null = null;
+  /** Frames that wait for the end of the handshake. */
+  readonly #waiting: Uint8Array[] = [];
+
+  constructor(options: { transport: Transport; crypto: Crypto; member: Member; events: ChannelEvents }) {
+    const { transport, crypto, member, events } = options;
+    this.#crypto = crypto;
+    this.#member = member;
+    this.#channel = transport.open(member, {
+      onFrame: (bytes) => events.onFrame(this.#received(bytes)),
+      onClosed: (closed) => events.onClosed(closed),
+    });
+  }
+
+  get queuedBytes(): number {
+    return this.#channel.queuedBytes;
+  }
+
+  get arrivingBytes(): number | undefined {
+    return this.#channel.arrivingBytes;
+  }
+
+  get encrypted(): boolean {
+    return this.#lock !== null;
+  }
+
+  get encrypts(): boolean {
+    return this.#prologue !== null;
+  }
+
+  send(frame: Uint8Array): void {
+    if (this.#lock) this.#channel.send(this.#lock.seal(frame));
+    else if (this.#handshake) this.#waiting.push(frame);
+    else if (this.#prologue && frameTypeOf(frame) === "AUTH") {
+      const options = { pattern: NOISE_NK, initiator: true, prologue: this.#prologue, theirs: this.#member.boxKey };
+      this.#handshake = new NoiseHandshake(this.#crypto, options);
+      this.#channel.send(handshakeFrame(CLIENT_HANDSHAKE, this.#handshake.write(frame)));
+    } else this.#channel.send(frame);
+  }
+
+  close(): void {
+    this.#channel.close();
+  }
+
+  /** Returns the frame that the gateway sent, without its encryption. Returns `BROKEN` if somebody changed the frame on the way. */
+  #received(bytes: Uint8Array): Uint8Array {
+    if (this.#lock) return this.#lock.open(bytes) ?? BROKEN;
+    if (this.#handshake) {
+      if (bytes[0] === GATEWAY_HANDSHAKE) return this.#complete(this.#handshake, bytes);
+      return frameTypeOf(bytes) === "LINKS" ? bytes : BROKEN;
+    }
+    const hello = frameTypeOf(bytes) === "HELLO" ? decodeGatewayFrame(bytes) : null;
+    if (hello && !isRejection(hello)) {
+      const { cluster, nonce } = hello as Hello;
+      if (encryptsIn(this.#crypto, cluster, nonce)) this.#prologue = handshakePrologue(cluster, bytes);
+    }
+    return bytes;
+  }
+
+  #complete(handshake: NoiseHandshake, bytes: Uint8Array): Uint8Array {
+    const welcome = handshake.read(bytes.subarray(1));
+    if (welcome === null) return BROKEN;
+    this.#lock = new FrameLock(this.#crypto, handshake.keys());
+    this.send(encodeFetchLinks(GCM_OFFERED));
+    for (const frame of this.#waiting.splice(0)) this.send(frame);
+    return welcome;
+  }
+}

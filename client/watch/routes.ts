@@ -1,0 +1,56 @@
+/**
+ * Finds the watches that want a change, by the key of the change (docs/store.md, "Watches"). The places where ranges begin or end divide
+ * the keys into sections. If a watch wants one key of a section, it wants all keys of this section. So this module searches for the watches
+ * only once per section.
+ */
+import { latin1 } from "../../protocol/base/bytes.ts";
+import type { KeyRange } from "../../protocol/store/key-ranges.ts";
+import type { Wanted } from "./stream.ts";
+
+interface Route<T> extends KeyRange {
+  readonly owner: T;
+}
+
+export class Routes<T extends { readonly wanted: Wanted }> {
+  readonly #routes: readonly Route<T>[];
+  /**
+   * The first key of each section, in ascending order. If a watch wants one key of a section, it wants all of them. No watch wants a key
+   * below the first section.
+   */
+  readonly #begins: readonly string[];
+  readonly #owners = new Map<number, readonly T[]>();
+
+  constructor(owners: Iterable<T>) {
+    this.#routes = [...owners].flatMap((owner) =>
+      owner.wanted.ranges.map(({ from, to }) => ({ from: latin1(from), to: to && latin1(to), owner })),
+    );
+    const ends = this.#routes.flatMap(({ from, to }) => (to === null ? [from] : [from, to]));
+    this.#begins = [...new Set(ends)].sort();
+  }
+
+  /** Returns the watches that have a range with this key. */
+  to(key: Uint8Array): readonly T[] {
+    const section = this.#sectionOf(latin1(key));
+    const known = this.#owners.get(section);
+    if (known) return known;
+    const begin = this.#begins[section];
+    const wanting = this.#routes.filter(
+      ({ from, to }) => begin !== undefined && from <= begin && (to === null || begin < to),
+    );
+    const owners = [...new Set(wanting.map(({ owner }) => owner))];
+    this.#owners.set(section, owners);
+    return owners;
+  }
+
+  /** Returns the index of the last section that begins at this key or before it, or -1. */
+  #sectionOf(key: string): number {
+    let low = 0;
+    let high = this.#begins.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#begins[middle] as string) <= key) low = middle + 1;
+      else high = middle;
+    }
+    return low - 1;
+  }
+}

@@ -1,0 +1,247 @@
+/**
+ * Manages all watches of one session (docs/store.md, "Watches"). It decides which watches share a stream, sends the requests of the
+ * streams, finds the stream to which a reply belongs, and verifies the reply.
+ *
+ * Invariants
+ *  1. A stream gets only verified replies, and only from members of the newest view that this client knows.
+ *  2. A watch has at most one stream. It has none while its reader is too slow.
+ */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Reply } from "../../protocol/gateway/client-frames.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../protocol/store/store-commands.ts";
+import type { Clock } from "../base/ports.ts";
+import { readResult } from "../base/results.ts";
+import type { Replicas } from "../connections/replicas.ts";
+import type { Requests } from "../requests/requests.ts";
+import type { LoneRequest, Sender } from "../requests/sender.ts";
+import { Feed } from "./feed.ts";
+import { groupsOf, type Watch } from "./groups.ts";
+import { SharedStream } from "./shared-stream.ts";
+import type { Post, Stream, Wanted } from "./stream.ts";
+
+/** How often this module looks for busy streams that could be one stream. */
+const LOOK_MS = 1_000;
+/** After this time, twice as many watches may share a stream, because the replicas may have room for larger streams again. */
+const GROW_MS = 60_000;
+
+export interface WatchesOptions {
+  readonly clock: Clock;
+  readonly crypto: Crypto;
+  readonly replicas: Replicas;
+  readonly sender: Sender;
+  readonly requests: Requests;
+  /** A linearizable read without a time-out. */
+  read(command: Uint8Array): Promise<Uint8Array>;
+}
+
+/** An open watch. `feed` returns its changes, and `close` ends it. */
+export interface Subscription {
+  readonly feed: Feed;
+  close(): void;
+}
+
+export class Watches implements Post {
+  readonly #options: WatchesOptions;
+  /** All open watches with their streams. */
+  readonly #watches = new Map<Watch, SharedStream | null>();
+  readonly #streams = new Set<SharedStream>();
+  /** The watches that get a stream at the end of this turn of the event loop. */
+  readonly #joining = new Set<Watch>();
+  #lookedAt = 0;
+  #grownAt = 0;
+  /** The streams that wait for answers, by the position of the member and the digest of the request. */
+  readonly #waiting = new Map<string, Stream>();
+  /**
+   * True if the client must sign the requests of watches. One replica alone can demand signatures here, because a signature costs little
+   * and only watches are affected.
+   */
+  #signed = false;
+
+  constructor(options: WatchesOptions) {
+    this.#options = options;
+  }
+
+  /** @throws QuorateError BUSY, REFUSED, CLUSTER_MISMATCH */
+  open(wanted: Wanted, after: number): Subscription {
+    const { ending } = this.#options.replicas;
+    if (ending) throw ending;
+    if (this.#watches.size >= WATCH_RANGES_MAX) {
+      const message = `this connection has ${WATCH_RANGES_MAX} watches already; end some, or watch a common prefix`;
+      throw new QuorateError("BUSY", message);
+    }
+    const feed = new Feed(() => this.#join(watch));
+    const watch: Watch = { wanted, feed, after, groupMax: WATCH_RANGES_MAX };
+    this.#watches.set(watch, null);
+    this.#join(watch);
+    const close = (): void => {
+      this.#leave(watch);
+      this.#watches.delete(watch);
+    };
+    return { feed, close };
+  }
+
+  // ---- which watches share a stream
+
+  /** Gives this watch a stream at the end of this turn of the event loop, unless the watch is over or already has a stream. */
+  #join(watch: Watch): void {
+    if (this.#watches.get(watch) !== null) return;
+    if (this.#joining.size === 0) this.#options.clock.turnEnd(this.#arrange);
+    this.#joining.add(watch);
+  }
+
+  readonly #arrange = (): void => {
+    const groups = groupsOf(this.#joining);
+    this.#joining.clear();
+    for (const watches of groups) {
+      const stream = new SharedStream({
+        ...this.#options,
+        post: this,
+        watches,
+        onDelivered: this.#delivered,
+        onEnded: this.#ended,
+      });
+      this.#streams.add(stream);
+      for (const watch of watches) this.#watches.set(watch, stream);
+      stream.stream.begin();
+    }
+  };
+
+  #leave(watch: Watch): void {
+    this.#joining.delete(watch);
+    const stream = this.#watches.get(watch);
+    if (!stream) return;
+    this.#watches.set(watch, null);
+    stream.remove(watch);
+    if (stream.isWasteful) this.#release(stream);
+  }
+
+  /** Ends this stream. Its watches get other streams. */
+  #release(stream: SharedStream): void {
+    this.#streams.delete(stream);
+    stream.stream.close();
+    for (const watch of stream.present()) {
+      this.#watches.set(watch, null);
+      this.#join(watch);
+    }
+  }
+
+  readonly #delivered = (stream: SharedStream, watches: Iterable<Watch>): void => {
+    for (const watch of watches) if (watch.feed.full) this.#leave(watch);
+    if (stream.isWasteful && this.#streams.has(stream)) this.#release(stream);
+    const now = this.#options.clock.monotonicMs();
+    if (now >= this.#lookedAt + LOOK_MS) this.#merge(now);
+  };
+
+  /** If the watches of the busy streams can share fewer streams, ends these streams. Their watches then get new streams. */
+  #merge(now: number): void {
+    const seconds = (now - this.#lookedAt) / 1_000;
+    this.#lookedAt = now;
+    if (now >= this.#grownAt + GROW_MS) {
+      this.#grownAt = now;
+      for (const watch of this.#watches.keys()) watch.groupMax = Math.min(WATCH_RANGES_MAX, 2 * watch.groupMax);
+    }
+    const busy = [...this.#streams].filter((stream) => stream.wasBusy(seconds));
+    if (busy.length < 2 || groupsOf(busy.flatMap((stream) => stream.present())).length >= busy.length) return;
+    for (const stream of busy) this.#release(stream);
+  }
+
+  /**
+   * The replicas have ended a stream. If several watches shared it, the reason may concern only one of them. So all of them begin again in
+   * two groups. This is repeated until the watch that the reason concerns has its own stream.
+   */
+  readonly #ended = (stream: SharedStream, error: QuorateError): void => {
+    const watches = stream.present();
+    this.#release(stream);
+    if (watches.length > 1) {
+      for (const watch of watches) watch.groupMax = Math.ceil(watches.length / 2);
+      return;
+    }
+    const unused = [...this.#streams].filter((other) => other.isPartlyUnused);
+    if (error.code === "REFUSED" && unused.length > 0) {
+      // The replicas still count the ranges of watches that have ended. Without these ranges there may be room for this watch.
+      for (const other of unused) this.#release(other);
+      return;
+    }
+    for (const watch of watches) this.#fail(watch, error);
+  };
+
+  /** Ends a watch with an error. The reader gets the error after all delivered changes. */
+  #fail(watch: Watch, error: unknown): void {
+    this.#leave(watch);
+    this.#watches.delete(watch);
+    watch.feed.fail(error);
+  }
+
+  // ---- requests and replies
+
+  build(command: StoreCommand): LoneRequest {
+    const { sender, requests } = this.#options;
+    return sender.buildAlone(encodeStoreCommand(command), { ...requests.nextAlone(), signed: this.#signed });
+  }
+
+  send(
+    request: LoneRequest,
+    { position, sender, stream }: { position: number; sender: number; stream: Stream | null },
+  ) {
+    if (stream) this.#waiting.set(`${position} ${request.digest}`, stream);
+    this.#options.sender.transmitAlone(request, position, sender);
+  }
+
+  forget(position: number, digest: Digest): void {
+    this.#waiting.delete(`${position} ${digest}`);
+  }
+
+  sign(): void {
+    this.#signed = true;
+  }
+
+  /** Returns true when the reply belongs to a watch. */
+  receive(position: number, reply: Reply): boolean {
+    if (this.#waiting.size === 0) return false;
+    const stream = this.#waiting.get(`${position} ${reply.requestDigest}`);
+    if (stream === undefined) return false;
+    const { view, connections } = this.#options.replicas;
+    const connection = connections[position];
+    if (!connection?.vouchesFor(reply)) return true;
+    if (reply.view > view.id) connection.onNamedView(reply.view);
+    if (reply.view === view.id) stream.receive(position, reply);
+    return true;
+  }
+
+  connected(position: number): void {
+    for (const { stream } of this.#streams) stream.connected(position);
+    const { readyCount, view } = this.#options.replicas;
+    if (readyCount === view.quorum) this.#refuseOlderState().catch(() => undefined);
+  }
+
+  /** If all replicas were started from older copies of their disks, a watch would wait for its revision, and miss what comes before. */
+  async #refuseOlderState(): Promise<void> {
+    const reached = Math.max(0, ...[...this.#streams].map(({ stream }) => stream.reached));
+    if (reached === 0) return;
+    const result = readResult(await this.#options.read(encodeStoreCommand({ type: "history" })));
+    if (result.type !== "history" || result.revision >= reached) return;
+    const message = `the cluster went back from revision ${reached} to ${result.revision}, so its data was replaced; read the keys again`;
+    this.fail(new QuorateError("CLUSTER_MISMATCH", message));
+  }
+
+  /** Called when a replica cannot be used for a while. If the replicas refuse this client or were replaced, all watches end. */
+  disconnected(position: number): void {
+    const error = this.#watches.size === 0 ? null : this.#options.replicas.ending;
+    if (error) this.fail(error);
+    else for (const { stream } of this.#streams) stream.disconnected(position);
+  }
+
+  /** Call this when the cluster has a new view. Sends the streams' requests to the members of the new view, with new MACs or signatures. */
+  viewChanged(): void {
+    this.#waiting.clear();
+    for (const { stream } of this.#streams) stream.begin();
+  }
+
+  /** Ends all watches with this error. */
+  fail(error: unknown): void {
+    for (const watch of [...this.#watches.keys()]) this.#fail(watch, error);
+  }
+}

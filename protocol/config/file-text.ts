@@ -1,0 +1,125 @@
+/**
+ * Reads text files as different editors save them: with or without a byte-order mark, in UTF-8 or UTF-16, and with any line ends. The
+ * result is the same for all these forms. Use this module for every file that a person may have written.
+ */
+import { concat, EMPTY, textOf, utf8 } from "../base/bytes.ts";
+import { QuorateError } from "../base/errors.ts";
+import { type Identity, parseKeyFile, type Role } from "../crypto/identity.ts";
+import { type ClusterFile, clusterFileSchema, firstIssue } from "../membership/cluster.ts";
+import { withHosts } from "./host-name.ts";
+import { jsonFaults } from "./json-text.ts";
+import { settingFault } from "./setting-faults.ts";
+
+const LF = 0x0a;
+const CR = 0x0d;
+/** How many bytes of a file the decoder needs to recognise the encoding. */
+const HEAD_BYTES = 4;
+
+/** Converts a text file, piece by piece, to UTF-8 with a newline at the end of each line. Bytes that are not valid UTF-8 stay unchanged. */
+export class FileDecoder {
+  #head: Uint8Array | null = EMPTY;
+  #utf16: InstanceType<typeof TextDecoder> | null = null;
+  #endsInCr = false;
+
+  /** Converts the next piece of the file. @throws TypeError if the file is not valid UTF-16 */
+  push(piece: Uint8Array): Uint8Array {
+    if (this.#head === null)
+      return this.#lines(this.#utf16 ? utf8(this.#utf16.decode(piece, { stream: true })) : piece);
+    this.#head = this.#head.length === 0 ? piece : concat([this.#head, piece]);
+    return this.#head.length < HEAD_BYTES ? EMPTY : this.#begin(this.#head);
+  }
+
+  /** Returns the rest of the text. Call it after the last piece. @throws TypeError if the file is not valid UTF-16 */
+  end(): Uint8Array {
+    const head = this.#head === null ? EMPTY : this.#begin(this.#head);
+    const rest = this.#utf16 ? this.#lines(utf8(this.#utf16.decode())) : EMPTY;
+    return concat([head, rest, this.#endsInCr ? Uint8Array.of(LF) : EMPTY]);
+  }
+
+  #begin(head: Uint8Array): Uint8Array {
+    this.#head = null;
+    const [a, b, c, d] = head;
+    if (a === 0xef && b === 0xbb && c === 0xbf) return this.#lines(head.subarray(3));
+    const little = (a === 0xff && b === 0xfe) || (a !== 0 && b === 0 && c !== 0 && d === 0);
+    const big = (a === 0xfe && b === 0xff) || (a === 0 && b !== 0 && c === 0 && d !== 0);
+    // The decoder skips the byte-order mark.
+    if (little || big) this.#utf16 = new TextDecoder(little ? "utf-16le" : "utf-16be", { fatal: true });
+    return this.push(head);
+  }
+
+  /**
+   * Replaces each line end that is not a newline by a newline. If a piece ends with a carriage return, the method keeps this character for
+   * the next call, because a newline may follow.
+   */
+  #lines(piece: Uint8Array): Uint8Array {
+    if (piece.length === 0 || (!this.#endsInCr && !piece.includes(CR))) return piece;
+    const lines = new Uint8Array(piece.length + 1);
+    let length = 0;
+    for (const byte of piece) {
+      if (this.#endsInCr && byte !== LF) lines[length++] = LF;
+      this.#endsInCr = byte === CR;
+      if (byte !== CR) lines[length++] = byte;
+    }
+    return lines.subarray(0, length);
+  }
+}
+
+const lossy = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Returns the text of a whole file. Bytes that are not valid UTF-8 become U+FFFD, which no setting may contain. */
+export function fileText(bytes: Uint8Array): string {
+  const decoder = new FileDecoder();
+  try {
+    return lossy.decode(concat([decoder.push(bytes), decoder.end()]));
+  } catch {
+    return lossy.decode(bytes);
+  }
+}
+
+/** Returns the text of a whole file, or null if it is not valid UTF-8 or UTF-16. */
+export function exactFileText(bytes: Uint8Array): string | null {
+  const decoder = new FileDecoder();
+  try {
+    return textOf(concat([decoder.push(bytes), decoder.end()]));
+  } catch {
+    return null;
+  }
+}
+
+/** Matches keys and ids, also if a program wrote their hexadecimal digits in capital letters. */
+const CAPITAL_KEYS = /"(?:[0-9a-fA-F]{64}){1,2}"/g;
+
+/** Returns the text of a file that must contain JSON. @throws the result of `invalid` if the text is not JSON */
+export function jsonFileText(bytes: Uint8Array, invalid: (why: string) => Error): string {
+  const text = fileText(bytes);
+  if (text.includes("\ufffd")) throw invalid("is not text in UTF-8 or UTF-16");
+  const { syntax } = jsonFaults(text);
+  if (syntax !== null) throw invalid(`is not JSON (${syntax})`);
+  return text.replace(CAPITAL_KEYS, (key) => key.toLowerCase());
+}
+
+/** The error text for the setting `clients`, which may be a text or a list. All other settings have only one type. */
+const CLIENTS = 'must be "open", or a list of client ids of 64 hexadecimal digits each';
+
+/** Returns the content of a cluster.json. @throws QuorateError CONFIG_INVALID */
+export function clusterFileFrom(bytes: Uint8Array, name: string): ClusterFile {
+  const invalid = (why: string): QuorateError =>
+    new QuorateError("CONFIG_INVALID", `${name} ${why}; it must be the cluster.json that kv init wrote`, { name });
+  const json: unknown = JSON.parse(jsonFileText(bytes, invalid));
+  const parsed = clusterFileSchema.safeParse(json, {
+    error: (issue) => (issue.code === "invalid_union" ? CLIENTS : settingFault(issue)),
+  });
+  if (parsed.success) return withHosts(parsed.data, name);
+  throw new QuorateError("CONFIG_INVALID", `${name}: ${firstIssue(parsed.error)}`, { name });
+}
+
+/** Returns the keys in a key file. @throws QuorateError KEY_FILE_INVALID */
+export function keyFileFrom(bytes: Uint8Array, name: string): { role: Role; identity: Identity } {
+  const invalid = (why: string): QuorateError =>
+    new QuorateError(
+      "KEY_FILE_INVALID",
+      `${name} is not a key file: it ${why}; restore it, or make a new client key with kv client-key`,
+      { name },
+    );
+  return parseKeyFile(jsonFileText(bytes, invalid), name);
+}

@@ -1,0 +1,122 @@
+/**
+ * Keys of replicas, clients and administrators (docs/protocol.md section 2). Each identity has an Ed25519 and an X25519 key pair. The id of
+ * a client is the SHA-256 digest of its public keys. Two identities compute a shared MAC key with X25519 and then HKDF. The HKDF label is
+ * different for each purpose and direction. A shared key never changes.
+ */
+import nacl from "tweetnacl";
+import { bytesOf, concat, copyOf, type Digest, fromHex, hex, utf8 } from "../base/bytes.ts";
+import { QuorateError } from "../base/errors.ts";
+import type { Crypto, MacKey } from "./contract.ts";
+
+export const PUBLIC_KEYS_BYTES = 64;
+
+/** Both public keys, 32 bytes each. */
+export interface PublicKeys {
+  readonly signKey: Uint8Array;
+  readonly boxKey: Uint8Array;
+}
+
+/**
+ * The keys of a client, a replica or an administrator, 32 bytes each. `signSeed` (Ed25519) and `boxSecret` (X25519) are secret. `signKey`
+ * and `boxKey` are their public keys.
+ */
+export interface Identity extends PublicKeys {
+  readonly signSeed: Uint8Array;
+  readonly boxSecret: Uint8Array;
+}
+
+export type Role = "replica" | "client" | "admin";
+
+/**
+ * The purpose of a shared key. The purpose includes the direction. So if an attacker sends a MAC back to its author, the author does not
+ * accept the MAC.
+ */
+export type Purpose = "client-to-replica" | "replica-to-client" | "connect" | "link";
+
+export function newIdentity(crypto: Crypto): Identity {
+  return identityFrom(crypto.random(32), crypto.random(32));
+}
+
+export function identityFrom(signSeed: Uint8Array, boxSecret: Uint8Array): Identity {
+  return {
+    signSeed,
+    boxSecret,
+    signKey: nacl.sign.keyPair.fromSeed(signSeed).publicKey,
+    boxKey: nacl.box.keyPair.fromSecretKey(boxSecret).publicKey,
+  };
+}
+
+/**
+ * Returns `signKey` followed by `boxKey`. AUTH contains these bytes. Envelopes also contain them until a quorum has executed a request of
+ * the client.
+ */
+export function publicKeysBytes(keys: PublicKeys): Uint8Array {
+  return concat([keys.signKey, keys.boxKey]);
+}
+
+export function publicKeysFrom(bytes: Uint8Array): PublicKeys {
+  return { signKey: copyOf(bytes.subarray(0, 32)), boxKey: copyOf(bytes.subarray(32, 64)) };
+}
+
+export function clientIdOf(crypto: Crypto, keys: PublicKeys): Digest {
+  return crypto.sha256(concat([utf8("quorate/client/1"), keys.signKey, keys.boxKey]));
+}
+
+/** Computes the MAC key that two identities share for one purpose in one cluster. @throws QuorateError KEY_FILE_INVALID */
+export function sharedMacKey(
+  crypto: Crypto,
+  options: { cluster: Digest; mine: Pick<Identity, "boxSecret">; theirs: PublicKeys; purpose: Purpose },
+): MacKey {
+  const secret = crypto.agree(options.mine.boxSecret, options.theirs.boxKey);
+  const info = utf8(`quorate/key/1/${options.purpose}`);
+  return crypto.macKey(crypto.hkdf(secret, bytesOf(options.cluster), info, 32));
+}
+
+/**
+ * Returns the content of a key file, as JSON. Other users must not be able to read this file. Programs that read the file compute the
+ * public keys again and compare them with those in the file.
+ */
+export function keyFileText(role: Role, identity: Identity): string {
+  const file = {
+    format: 1,
+    role,
+    signSeed: hex(identity.signSeed),
+    boxSecret: hex(identity.boxSecret),
+    signKey: hex(identity.signKey),
+    boxKey: hex(identity.boxKey),
+  };
+  return `${JSON.stringify(file, null, 2)}\n`;
+}
+
+/** Parses the text of a key file, and checks the keys. @throws QuorateError KEY_FILE_INVALID */
+export function parseKeyFile(text: string, name: string): { role: Role; identity: Identity } {
+  const invalid = (why: string): never => {
+    throw new QuorateError(
+      "KEY_FILE_INVALID",
+      `${name} is not a key file (${why}); restore it, or make a new client key with kv client-key`,
+      {
+        name,
+      },
+    );
+  };
+  let file: Record<string, unknown>;
+  try {
+    file = JSON.parse(text) as Record<string, unknown>;
+  } catch {
+    return invalid("not JSON");
+  }
+  if (typeof file !== "object" || file === null || file.format !== 1) return invalid('"format" must be 1');
+  const part = (field: string): Uint8Array => {
+    const value = file[field];
+    if (typeof value !== "string" || !/^[0-9a-f]{64}$/.test(value))
+      return invalid(`${field} must be 64 hexadecimal digits`);
+    return fromHex(value);
+  };
+  const identity = identityFrom(part("signSeed"), part("boxSecret"));
+  if (hex(identity.signKey) !== file.signKey || hex(identity.boxKey) !== file.boxKey)
+    return invalid("its public keys are not those of its secrets");
+  const { role } = file;
+  if (role !== "replica" && role !== "client" && role !== "admin")
+    return invalid('"role" must be "replica", "client" or "admin"');
+  return { role, identity };
+}

@@ -1,0 +1,190 @@
+/**
+ * The cluster file is public. It lists the first members of the cluster, their addresses, and who may be a client. Later changes are not in
+ * this file. All trust begins with this file: h(0), the first history digest (the *genesis digest*), is computed from the content of this
+ * file (docs/protocol.md sections 1 and 3).
+ */
+import * as z from "zod/mini";
+import en from "zod/v4/locales/en.js";
+import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
+import { QuorateError } from "../base/errors.ts";
+import { Writer } from "../base/layout.ts";
+import { ADMINISTRATORS_MAX, CLIENTS_MAX, REPLICAS_MAX } from "../base/limits.ts";
+import type { Crypto } from "../crypto/contract.ts";
+import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, writeTag } from "../ordering/view.ts";
+
+// This module uses the small version of zod, because browsers load it. That version has no error messages, so they are added here.
+z.config(en());
+
+/**
+ * When a cluster is created from a snapshot, its first store revision is that of the snapshot plus this number. The old cluster never makes
+ * so many revisions after the snapshot. So no revision exists in both clusters with different content.
+ */
+export const ORIGIN_REVISION_OFFSET = 4_294_967_296;
+
+/** A key, id or digest: 32 bytes as hexadecimal digits. */
+export const keySchema = z.string().check(z.regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits"));
+const port = z.int().check(z.minimum(1), z.maximum(65_535));
+
+/** The JSON form of a member. */
+export const memberSchema = z.strictObject({
+  id: z.int().check(z.minimum(0), z.maximum(65_535)),
+  host: z.string().check(z.minLength(1), z.maxLength(255)),
+  clientPort: port,
+  peerPort: port,
+  adminPort: port,
+  signKey: keySchema,
+  boxKey: keySchema,
+});
+
+export const clusterFileSchema = z.strictObject({
+  format: z.literal(1),
+  clusterId: keySchema,
+  mode: z.enum(["bft", "cft"]),
+  f: z.int().check(z.minimum(0)),
+  members: z.array(memberSchema).check(z.minLength(1), z.maxLength(REPLICAS_MAX)),
+  administrators: z.array(keySchema).check(z.minLength(1), z.maxLength(ADMINISTRATORS_MAX)),
+  /** How many administrators must sign a statement. Default 1. */
+  administratorThreshold: z.optional(z.int().check(z.minimum(1), z.maximum(ADMINISTRATORS_MAX))),
+  /** The ids of the allowed clients, as `kv id` prints them, or "open" to allow every client. Use "open" only for development. */
+  clients: z.union([z.literal("open"), z.array(keySchema).check(z.maxLength(10_000))]),
+  /** If true, each request must have a signature instead of a vector of MACs. */
+  signedRequests: z.boolean(),
+  /** The default is "plain". Like the rest of the view, this setting is part of the data from which the genesis digest is computed. */
+  faultModel: z.optional(z.enum(["plain", "malicious"])),
+  /** How many consecutive instances each leader orders. Only for the fault model "malicious". */
+  rotation: z.optional(z.int().check(z.minimum(1), z.maximum(ROTATION_MAX))),
+  maxClients: z.int().check(z.minimum(1), z.maximum(CLIENTS_MAX)),
+  /**
+   * The snapshot that contains the first entries of the cluster. `kv init --from-snapshot` writes this setting. The genesis digest is also
+   * computed from this setting.
+   */
+  origin: z.optional(
+    z.strictObject({
+      /** The id of the cluster from which the snapshot was taken. `root` and `instance` belong to the state in the snapshot. */
+      clusterId: keySchema,
+      root: keySchema,
+      instance: z.int().check(z.minimum(0), z.maximum(Number.MAX_SAFE_INTEGER)),
+      /** SHA-256 of the snapshot file. */
+      snapshot: keySchema,
+      /**
+       * The number that is added to the store revision of the snapshot. So the same revision never means one state in the old cluster and
+       * another state in the new cluster.
+       */
+      revisionOffset: z.literal(ORIGIN_REVISION_OFFSET),
+    }),
+  ),
+});
+/** The content of `cluster.json`, which `kv init` writes: the members, the administrators and the clients of a new cluster. */
+export type ClusterFile = z.infer<typeof clusterFileSchema>;
+export type ClusterOrigin = NonNullable<ClusterFile["origin"]>;
+
+/** The content of a cluster file after its check, in the form that the code uses. */
+export interface Cluster {
+  readonly id: Digest;
+  readonly view: View;
+  readonly genesis: Digest;
+  /** The ids of the allowed clients, or "open" if every client is allowed. */
+  readonly clients: "open" | ReadonlySet<Digest>;
+  readonly signedRequests: boolean;
+  readonly maxClients: number;
+  /** The snapshot that contains the first entries of the cluster, or null if the cluster begins empty. */
+  readonly origin: ClusterOrigin | null;
+}
+
+/** Parses and checks a cluster file. @throws QuorateError CONFIG_INVALID with the path of the first wrong setting */
+export function parseClusterFile(text: string, name: string): ClusterFile {
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch (cause) {
+    throw new QuorateError(
+      "CONFIG_INVALID",
+      `${name} is not JSON; it must be the cluster.json that kv init wrote`,
+      { name },
+      cause,
+    );
+  }
+  const parsed = clusterFileSchema.safeParse(json);
+  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `${name}: ${firstIssue(parsed.error)}`, { name });
+  return parsed.data;
+}
+
+/** Returns the first error on one line, as `path: what is wrong`. */
+export function firstIssue(error: z.core.$ZodError): string {
+  const issue = error.issues[0];
+  if (!issue) return "invalid";
+  const path = issue.path.map(String).join(".");
+  return path === "" ? issue.message : `${path}: ${issue.message}`;
+}
+
+/** Checks the content of a cluster file, and converts it to the form that the code uses. @throws QuorateError CONFIG_INVALID */
+export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
+  const id = latin1(fromHex(file.clusterId)) as Digest;
+  const view = viewOf(crypto, {
+    id: 0,
+    cluster: id,
+    mode: file.mode,
+    f: file.f,
+    members: file.members.map((member) => ({
+      ...member,
+      signKey: fromHex(member.signKey),
+      boxKey: fromHex(member.boxKey),
+    })),
+    administrators: file.administrators.map(fromHex),
+    administratorThreshold: file.administratorThreshold ?? 1,
+    rotation: rotationOf(file),
+  });
+  const clients =
+    file.clients === "open" ? "open" : new Set(file.clients.map((client) => latin1(fromHex(client)) as Digest));
+  const writer = writeTag(new Writer(1024), "quorate/clients/1", id)
+    .u8(file.signedRequests ? 1 : 0)
+    .u53(file.maxClients);
+  if (clients !== "open") for (const client of [...clients].sort()) writer.raw(bytesOf(client));
+  const clientsDigest = crypto.sha256(writer.view());
+  const origin = file.origin ?? null;
+  return {
+    id,
+    view,
+    genesis: genesisDigest(crypto, view, origin ? originDigest(crypto, id, { clientsDigest, origin }) : clientsDigest),
+    clients,
+    signedRequests: file.signedRequests,
+    maxClients: file.maxClients,
+    origin,
+  };
+}
+
+/**
+ * Returns how many consecutive instances each leader orders, or 0 in the fault model "plain".
+ * @throws QuorateError CONFIG_INVALID if `signedRequests` is false in the fault model "malicious", or if `rotation` is set in the fault
+ * model "plain".
+ */
+export function rotationOf({ faultModel, rotation, signedRequests }: ClusterFile): number {
+  if (faultModel !== "malicious") {
+    if (rotation === undefined) return 0;
+    throw new QuorateError("CONFIG_INVALID", 'rotation: leaders rotate only with faultModel "malicious"');
+  }
+  if (!signedRequests) {
+    throw new QuorateError("CONFIG_INVALID", 'signedRequests: must be true with faultModel "malicious"');
+  }
+  return rotation ?? ROTATION_DEFAULT;
+}
+
+/**
+ * Returns a digest over the list of clients and the snapshot. If the cluster begins with a snapshot, the genesis digest contains this
+ * digest instead of the digest over the list of clients.
+ */
+function originDigest(crypto: Crypto, id: Digest, founded: { clientsDigest: Digest; origin: ClusterOrigin }): Digest {
+  const { clusterId, root, instance, snapshot, revisionOffset } = founded.origin;
+  const writer = writeTag(new Writer(256), "quorate/origin/1", id).rawLatin1(founded.clientsDigest);
+  writer.raw(fromHex(clusterId)).raw(fromHex(root)).u53(instance).raw(fromHex(snapshot)).u53(revisionOffset);
+  return crypto.sha256(writer.view());
+}
+
+export function clusterFileText(file: ClusterFile): string {
+  return `${JSON.stringify(file, null, 2)}\n`;
+}
+
+/** Returns a short name for messages: the first eight hexadecimal digits of the digest. */
+export function shortId(digest: Digest): string {
+  return hex(digest).slice(0, 8);
+}

@@ -1,0 +1,288 @@
+/**
+ * Computes the next view (docs/protocol.md section 7). The result depends only on the current view and the decided batch. So every replica,
+ * and every program that follows the chain of views, computes the same view.
+ *
+ * Invariants:
+ * 1. The administrators of the current view signed the change. The change names the current and the resulting view, and its not-after time
+ *    has not passed. So nobody can use an old change again.
+ * 2. Each RECONFIGURE makes only one change. For example, it adds, removes or replaces one member, or it changes f, but it never does two
+ *    of these.
+ * 3. The id of a member or former member is never used again.
+ * 4. A replica that becomes a member or changes its keys has proved that it has the new keys and the state. This proof is valid for only
+ *    one view.
+ */
+
+import { latin1, sameBytes } from "../base/bytes.ts";
+import { assertNever, decoded, isRejection, QuorateError } from "../base/errors.ts";
+import { LINK_BATCH_BYTES_MAX, READY_AGE_INSTANCES_MAX, REPLICAS_MAX } from "../base/limits.ts";
+import type { Crypto } from "../crypto/contract.ts";
+import { isSmallOrder } from "../crypto/ed25519.ts";
+import {
+  type AdministrationResult,
+  administered,
+  administratorsOf,
+  decodeSignedStatement,
+  type SignedStatement,
+} from "../ordering/administration.ts";
+import { BATCH_HEADER_BYTES, BATCH_REQUEST_HEADER_BYTES, type Batch } from "../ordering/batch.ts";
+import { faultsTolerated, type Member, memberOf, type ReplicaId, type View, viewOf } from "../ordering/view.ts";
+import {
+  type Address,
+  type Change,
+  decodeReconfiguration,
+  type Ready,
+  type Reconfiguration,
+  readyStatement,
+  sameAddress,
+} from "./reconfiguration.ts";
+
+/**
+ * The reasons why a RECONFIGURE does not create a new view. Such a RECONFIGURE is decided and executed like any request, but it changes
+ * nothing. These texts are in the replies of replicas, so they must never change (docs/protocol.md section 9).
+ */
+export const REFUSALS = {
+  FORM: "it is no RECONFIGURE in a batch of its own",
+  SIZE: "it is larger than any change needs to be",
+  ADMINISTRATORS: "it is not signed by the administrators of the view in force",
+  EXPIRED: "it was ordered after its not-after time; sign it again",
+  OTHER_VIEW: "it was made for another view than the one in force; look at the view and sign it again",
+  OTHER_RESULT: "the view that comes out is not the one that was signed; are all programs of one version?",
+  NO_CHANGE: "it changes nothing",
+  NOT_A_MEMBER: "the replica it names is no member",
+  ID_USED: "the id was used before, or is below one that was: ids rise, and are never used again",
+  KEY_USED: "another member has that key, or this one has it already",
+  KEY_WEAK: "the box key is of low order: anybody could compute what is shared with it",
+  ADDRESS_USED: "another member listens at that address, or two of the ports are the same",
+  SIZES: "so few replicas cannot stand f faults, or there are too many; change f, or the members, in a step of its own",
+  SIGN_KEY_WEAK: "a signing key is of small order: anybody could sign with it",
+  THRESHOLD: "so many signatures can never come together, or none would be needed",
+  READY_AGE: "its READY is too old, or from the future; let the replica sign a new one",
+  READY_SIGNATURE: "its READY is not signed by the replica's new key for this view, address and id",
+} as const;
+export type RefusalCode = keyof typeof REFUSALS;
+
+export type NextView = { readonly view: View } | { readonly refused: RefusalCode };
+
+/** The parts of a view that a RECONFIGURE can change, with their new values. */
+interface Parts {
+  readonly members: readonly Member[];
+  readonly f: number;
+  readonly idsBelow: number;
+  readonly administrators: readonly Uint8Array[];
+  readonly administratorThreshold: number;
+}
+
+/** The fields of a batch from which the next view is computed. */
+export type DecidedBatch = Pick<Batch, "instance" | "timestampMs" | "requests">;
+
+/**
+ * A secret key that is used only to find weak public keys. Everybody can compute the secret that is shared with a weak key. The value of
+ * the secret key does not matter.
+ */
+const PROBE_SECRET = new Uint8Array(32).fill(9);
+
+/** Returns the view that begins after this batch, or the reason why the cluster stays in `view`. */
+export function nextView(crypto: Crypto, view: View, batch: DecidedBatch): NextView {
+  const signed = statementOf(batch);
+  if (typeof signed === "string") return { refused: signed };
+  const body = decoded(() => decodeReconfiguration(signed.body));
+  if (isRejection(body)) return { refused: "FORM" };
+  if (body.expected !== view.digest) return { refused: "OTHER_VIEW" };
+  if (batch.timestampMs > signed.notAfterMs) return { refused: "EXPIRED" };
+  if (!signedByAdministrators(crypto, view, signed)) return { refused: "ADMINISTRATORS" };
+  const made = viewWith(crypto, view, { change: body.change, instance: batch.instance });
+  if ("refused" in made) return made;
+  return made.view.digest === body.resulting ? made : { refused: "OTHER_RESULT" };
+}
+
+/**
+ * Returns the content of the RECONFIGURE if it is the only request of the batch, and null for any other batch. It does not check signatures
+ * or whether the change is allowed.
+ */
+export function reconfigurationOf(batch: DecidedBatch): Reconfiguration | null {
+  const signed = statementOf(batch);
+  if (typeof signed === "string") return null;
+  const body = decoded(() => decodeReconfiguration(signed.body));
+  return isRejection(body) ? null : body;
+}
+
+function statementOf({ requests }: DecidedBatch): SignedStatement | RefusalCode {
+  const [request] = requests;
+  if (requests.length !== 1 || request?.kind !== "administer") return "FORM";
+  if (request.bytes.length > LINK_BATCH_BYTES_MAX - BATCH_HEADER_BYTES - BATCH_REQUEST_HEADER_BYTES) return "SIZE";
+  const signed = decoded(() => decodeSignedStatement(request.commands[0] as Uint8Array));
+  return isRejection(signed) || signed.type !== "reconfigure" ? "FORM" : signed;
+}
+
+function signedByAdministrators(crypto: Crypto, view: View, signed: SignedStatement): boolean {
+  const checks = administered(view.cluster, signed, administratorsOf(view));
+  if (isRejection(checks)) return false;
+  return checks.every(({ publicKey, statement, signature }) => crypto.verifyRelayed(publicKey, statement, signature));
+}
+
+/**
+ * Returns the view that `change` would create if a batch of this instance contained it. An administrator uses this to see the result before
+ * signing. This function makes all checks of `nextView`, but does not check the signatures of administrators. It also refuses weak keys and
+ * signatures: they contain a *point of small order* (crypto/ed25519.ts). `nextView` must accept them, because clients of earlier releases
+ * do so, and all programs must compute the same view (docs/decisions/045).
+ */
+export function changedView(crypto: Crypto, view: View, at: { change: Change; instance: number }): NextView {
+  const { change } = at;
+  if (change.type === "administrators" && change.keys.some(isSmallOrder)) return { refused: "SIGN_KEY_WEAK" };
+  const claim = readyClaim(view, change);
+  if (claim && isSmallOrder(claim.member.signKey)) return { refused: "SIGN_KEY_WEAK" };
+  const made = viewWith(crypto, view, at);
+  // Faults of a READY are checked last. An administrator can look at a plan before its READY exists, and must then see any other fault.
+  return "view" in made && claim && isSmallOrder(claim.ready.signature) ? { refused: "READY_SIGNATURE" } : made;
+}
+
+function viewWith(crypto: Crypto, view: View, at: { change: Change; instance: number }): NextView {
+  const { change, instance } = at;
+  const parts = applied(crypto, view, change);
+  if (typeof parts === "string") return { refused: parts };
+  const { members, f, administrators, administratorThreshold } = parts;
+  const n = members.length;
+  if (n < 1 || n > REPLICAS_MAX || f > faultsTolerated({ n, mode: view.mode })) return { refused: "SIZES" };
+  if (administratorThreshold < 1 || administratorThreshold > administrators.length) return { refused: "THRESHOLD" };
+  const unready = readyRefusal(crypto, view, { change, instance });
+  if (unready) return { refused: unready };
+  return { view: viewOf(crypto, { ...view, ...parts, id: view.id + 1 }) };
+}
+
+function applied(crypto: Crypto, view: View, change: Change): Parts | RefusalCode {
+  switch (change.type) {
+    case "add":
+      return joined(crypto, view, { member: change.member, without: null });
+    case "replace":
+      if (!memberOf(view, change.id)) return "NOT_A_MEMBER";
+      return joined(crypto, view, { member: change.member, without: change.id });
+    case "remove":
+      if (!memberOf(view, change.id)) return "NOT_A_MEMBER";
+      return { ...view, members: view.members.filter(({ id }) => id !== change.id) };
+    case "setF":
+      return change.f === view.f ? "NO_CHANGE" : { ...view, f: change.f };
+    case "setAddress":
+    case "rotateKey":
+      return altered(crypto, view, change);
+    case "administrators":
+      return sameAdministrators(view, change)
+        ? "NO_CHANGE"
+        : { ...view, administrators: change.keys, administratorThreshold: change.threshold };
+    default:
+      return assertNever(change);
+  }
+}
+
+/** Adds a member. If `without` is not null, removes the member with that id. */
+function joined(
+  crypto: Crypto,
+  view: View,
+  { member, without }: { member: Member; without: ReplicaId | null },
+): Parts | RefusalCode {
+  if (member.id < view.idsBelow) return "ID_USED";
+  const unusable = keyRefusal(crypto, view, member);
+  if (unusable) return unusable;
+  const others = view.members.filter(({ id }) => id !== without);
+  if (addressUsed(others, member)) return "ADDRESS_USED";
+  return { ...view, members: [...others, member], idsBelow: member.id + 1 };
+}
+
+/** Gives a member another address or other keys. */
+function altered(
+  crypto: Crypto,
+  view: View,
+  change: Extract<Change, { type: "setAddress" | "rotateKey" }>,
+): Parts | RefusalCode {
+  const member = memberOf(view, change.id);
+  if (!member) return "NOT_A_MEMBER";
+  const others = view.members.filter(({ id }) => id !== change.id);
+  if (change.type === "rotateKey") {
+    const unusable = keyRefusal(crypto, view, change);
+    return unusable ?? { ...view, members: [...others, rotated(member, change)] };
+  }
+  const { address } = change;
+  if (sameAddress(member, address)) return "NO_CHANGE";
+  if (addressUsed(others, address)) return "ADDRESS_USED";
+  return { ...view, members: [...others, { ...member, ...address }] };
+}
+
+function rotated(member: Member, { signKey, boxKey }: Pick<Member, "signKey" | "boxKey">): Member {
+  return { ...member, signKey, boxKey };
+}
+
+/**
+ * Returns the reason why these keys cannot be used, or null if they can be used. Keys that a member already has are refused, because each
+ * identity must have only one vote. Weak keys are refused, because clients must be able to agree on a shared key with every member.
+ */
+function keyRefusal(
+  crypto: Crypto,
+  view: View,
+  { signKey, boxKey }: Pick<Member, "signKey" | "boxKey">,
+): RefusalCode | null {
+  const used = view.members.some((member) => sameBytes(member.signKey, signKey) || sameBytes(member.boxKey, boxKey));
+  if (used) return "KEY_USED";
+  try {
+    crypto.agree(PROBE_SECRET, boxKey);
+    return null;
+  } catch (error) {
+    if (error instanceof QuorateError) return "KEY_WEAK";
+    throw error;
+  }
+}
+
+function portsOf({ clientPort, peerPort, adminPort }: Address): readonly number[] {
+  return [clientPort, peerPort, adminPort];
+}
+
+/** Returns true if two ports of the address are the same, or if another member on the same host uses one of them. */
+export function addressUsed(others: readonly Address[], address: Address): boolean {
+  const ports = new Set(portsOf(address));
+  if (ports.size !== 3) return true;
+  return others.some((other) => other.host === address.host && portsOf(other).some((port) => ports.has(port)));
+}
+
+function sameAdministrators(view: View, change: Extract<Change, { type: "administrators" }>): boolean {
+  const now = new Set(view.administrators.map(latin1));
+  const same = now.size === change.keys.length && change.keys.every((key) => now.has(latin1(key)));
+  return same && change.threshold === view.administratorThreshold;
+}
+
+/**
+ * A new member, or a member with new keys, needs a READY that is signed for the current view and is not too old. Returns null if the READY
+ * is valid or not needed, and otherwise the reason why it is refused.
+ */
+function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance: number }): RefusalCode | null {
+  const claim = readyClaim(view, at.change);
+  if (claim === null) return null;
+  const { member, ready } = claim;
+  const age = at.instance - ready.instance;
+  if (age < 0 || age > READY_AGE_INSTANCES_MAX) return "READY_AGE";
+  const { instance, root } = ready;
+  const statement = readyStatement(view.cluster, { view: view.digest, member, instance, root });
+  return crypto.verifyRelayed(member.signKey, statement, ready.signature) ? null : "READY_SIGNATURE";
+}
+
+/** Returns the member that gets new keys or joins by this change, and its READY. Returns null if there is no such member. */
+function readyClaim(view: View, change: Change): { member: Member; ready: Ready } | null {
+  switch (change.type) {
+    case "add":
+    case "replace":
+      return change;
+    case "rotateKey":
+      return { member: rotated(memberOf(view, change.id) as Member, change), ready: change.ready };
+    case "remove":
+    case "setF":
+    case "setAddress":
+    case "administrators":
+      return null;
+    default:
+      return assertNever(change);
+  }
+}
+
+/** Returns the answer to the request with the RECONFIGURE. */
+export function reconfigurationResult(next: NextView): AdministrationResult {
+  if ("view" in next) return { type: "executed" };
+  const code = next.refused === "ADMINISTRATORS" ? "NOT_ADMINISTRATOR" : "REFUSED";
+  return { type: "refused", code, message: `${next.refused}: ${REFUSALS[next.refused]}` };
+}

@@ -1,0 +1,215 @@
+/**
+ * Batches, their digests and the history digest (docs/protocol.md section 1). A batch contains the encoded requests exactly as they were
+ * received. Its first four bytes say how its digest is computed.
+ *
+ * Invariants:
+ * 1. The digest of a batch depends only on its bytes, not on the level or on anything else that a replica knows.
+ * 2. No other bytes have the digest of a well-formed batch, not even bytes that are no batch.
+ * 3. A batch with a RECONFIGURE always begins with "QBT1", because clients of every release must read it in a view link.
+ */
+
+import type { Digest } from "../base/bytes.ts";
+import { decoded, isRejection, Malformed } from "../base/errors.ts";
+import { Reader, readU32, Writer } from "../base/layout.ts";
+import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCH_STATEMENTS_MAX, REQUEST_BYTES_MAX } from "../base/limits.ts";
+import type { Crypto } from "../crypto/contract.ts";
+import { reconfigures, upgradeIn } from "./administration.ts";
+import { decodeRequest, type Request } from "./request.ts";
+import { writeTag } from "./view.ts";
+
+const MAGIC = 0x5142_5431; // "QBT1"
+/**
+ * "QBT2" marks a batch with an UPGRADE. No later level may change the format of such a batch. So a release that does not know the new level
+ * can still read the number of that level and show it in the error message.
+ */
+const UPGRADE_MAGIC = 0x5142_5432;
+/** "QBT3" marks a batch whose digest is the hash of its outline (`batchDigestOf`). Such batches exist from level 5 on. */
+const OUTLINED_MAGIC = 0x5142_5433;
+/** "QBT4" is like "QBT3", and also states the elapsed time (u32) after the timestamp. Such batches exist from level 6 on. */
+const TIMED_MAGIC = 0x5142_5434;
+/** Malformed bytes that begin with "QBT3" or "QBT4" have no outline. Their digest is a hash that includes the prefix "QBT!". No batch may begin with it. */
+const BROKEN_MAGIC = 0x5142_5421;
+/** The outline of a batch has the digest of each request with at least this size. To hash a shorter request again costs very little. */
+const OUTLINED_BYTES_MIN = 512;
+/** The most time that a batch stands for if it does not state the elapsed time. */
+export const UNSTATED_MS_MAX = 1_000;
+/** The size of a batch without requests and without an elapsed time. */
+export const BATCH_HEADER_BYTES = 24;
+/** The size of the length field that comes before each request in a batch. */
+export const BATCH_REQUEST_HEADER_BYTES = 4;
+
+export interface Batch {
+  readonly instance: number;
+  /**
+   * The time of this batch (milliseconds since 1970). After the batch is decided, this is the agreed time until the next batch is decided.
+   * It is never lower than the time of the previous batch.
+   */
+  readonly timestampMs: number;
+  readonly requests: readonly Request[];
+  /** The new level, if the batch has an UPGRADE. Undefined in a batch without an UPGRADE. */
+  readonly upgrade?: number | undefined;
+  /** True if the batch begins with "QBT3" or "QBT4". */
+  readonly outlined?: boolean | undefined;
+  /** The time for which the cluster has run since the previous batch. Only "QBT4" states it. */
+  readonly elapsedMs?: number | undefined;
+}
+
+/** The elapsed time that a batch stands for. `lastMs` is the timestamp of the previous batch. */
+export function elapsedMsOf(batch: Pick<Batch, "timestampMs" | "elapsedMs">, lastMs: number): number {
+  return batch.elapsedMs ?? Math.min(batch.timestampMs - lastMs, UNSTATED_MS_MAX);
+}
+
+const writer = new Writer(64 * 1024);
+
+export function encodeBatch(batch: {
+  instance: number;
+  timestampMs: number;
+  requests: readonly Uint8Array[];
+  /** True for a batch with an UPGRADE, which must be its only request. */
+  upgrades?: boolean;
+  /** True for a batch that begins with "QBT3". It has no effect together with `upgrades`. */
+  outlined?: boolean | undefined;
+  /** Turns "QBT3" into "QBT4". The other formats leave it out. */
+  elapsedMs?: number | undefined;
+}): Uint8Array {
+  const outlinedMagic = batch.elapsedMs === undefined ? OUTLINED_MAGIC : TIMED_MAGIC;
+  const magic = batch.upgrades ? UPGRADE_MAGIC : batch.outlined ? outlinedMagic : MAGIC;
+  let bytes = BATCH_HEADER_BYTES + (magic === TIMED_MAGIC ? 4 : 0);
+  for (const request of batch.requests) bytes += BATCH_REQUEST_HEADER_BYTES + request.length;
+  writer.reset(bytes).u32(magic).u53(batch.instance).u53(batch.timestampMs);
+  if (magic === TIMED_MAGIC) writer.u32(batch.elapsedMs ?? 0);
+  writer.u32(batch.requests.length);
+  for (const request of batch.requests) writer.bytes(request);
+  return writer.finish();
+}
+
+/** Returns true if these bytes begin like a batch with an UPGRADE. Releases without levels cannot read such a batch. */
+export function holdsUpgrade(bytes: Uint8Array): boolean {
+  return magicOf(bytes) === UPGRADE_MAGIC;
+}
+
+/** Returns true if these bytes begin with "QBT3" or "QBT4". Releases that do not know level 5 compute a wrong digest for such a batch. */
+export function isOutlined(bytes: Uint8Array): boolean {
+  const magic = magicOf(bytes);
+  return magic === OUTLINED_MAGIC || magic === TIMED_MAGIC;
+}
+
+function magicOf(bytes: Uint8Array): number | null {
+  return bytes.length >= 4 ? readU32(bytes, 0) : null;
+}
+
+/**
+ * Decodes and checks a batch. A RECONFIGURE must be the only request of its batch, so that the next view begins with the next instance and
+ * view links stay small. A batch that begins with "QBT2" must contain one UPGRADE and nothing else. In every other batch, an
+ * UPGRADE has no effect. The caller can pass its own `parse`, to reuse requests that it has already decoded.
+ * @throws Malformed
+ */
+export function decodeBatch(
+  crypto: Crypto,
+  bytes: Uint8Array,
+  parse: (request: Uint8Array, index: number) => Request = (request) => decodeRequest(crypto, request),
+): Batch {
+  if (bytes.length > BATCH_BYTES_MAX) throw new Malformed("BATCH_TOO_LARGE");
+  const reader = new Reader(bytes);
+  const magic = reader.u32();
+  const outlined = isOutlined(bytes);
+  if (magic !== MAGIC && magic !== UPGRADE_MAGIC && !outlined) throw new Malformed("BATCH_MAGIC");
+  const instance = reader.u53();
+  const timestampMs = reader.u53();
+  const elapsedMs = magic === TIMED_MAGIC ? reader.u32() : undefined;
+  const count = reader.u32();
+  if (count > BATCH_REQUESTS_MAX) throw new Malformed("BATCH_REQUESTS");
+  const requests: Request[] = [];
+  const keys = new Set<string>();
+  let statements = 0;
+  for (let index = 0; index < count; index++) {
+    const request = parse(reader.bytes(REQUEST_BYTES_MAX), index);
+    if (request.kind === "unordered") throw new Malformed("BATCH_UNORDERED");
+    if (request.kind === "administer" && ++statements > BATCH_STATEMENTS_MAX) throw new Malformed("BATCH_STATEMENTS");
+    if (keys.has(request.key)) throw new Malformed("BATCH_DUPLICATE");
+    keys.add(request.key);
+    if (count > 1 && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
+    if (outlined && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
+    requests.push(request);
+  }
+  reader.end();
+  if (magic === MAGIC) return { instance, timestampMs, requests };
+  if (magic === OUTLINED_MAGIC) return { instance, timestampMs, requests, outlined };
+  if (magic === TIMED_MAGIC) return { instance, timestampMs, requests, outlined, elapsedMs };
+  const [request] = requests;
+  const upgrade = request && requests.length === 1 ? upgradeIn(request) : null;
+  if (upgrade === null) throw new Malformed("BATCH_UPGRADE");
+  return { instance, timestampMs, requests, upgrade: upgrade.level };
+}
+
+const outline = new Writer(64 * 1024);
+
+/**
+ * Computes the digest of a batch, or of any other bytes. This is the SHA-256 of the bytes, unless they begin with "QBT3" or "QBT4". Then it is the
+ * SHA-256 of their *outline*: the same bytes, but with the digest of each large request in the place of this request. The length before
+ * each request stays, so the outline says which requests were replaced. A caller that has the digests of requests passes `digestOf`.
+ */
+export function batchDigestOf(
+  crypto: Crypto,
+  bytes: Uint8Array,
+  digestOf: (request: Uint8Array, index: number) => Digest = (request) => crypto.sha256(request),
+): Digest {
+  if (!isOutlined(bytes)) return crypto.sha256(bytes);
+  const large = decoded(() => largeRequests(bytes));
+  // These bytes may be the outline of a real batch. So their plain SHA-256 may be the digest of that batch.
+  if (isRejection(large))
+    return crypto.sha256(outline.reset().u32(BROKEN_MAGIC).rawLatin1(crypto.sha256(bytes)).view());
+  if (large.length === 0) return crypto.sha256(bytes);
+  outline.reset();
+  let copied = 0;
+  for (const { index, from, to } of large) {
+    outline.raw(bytes.subarray(copied, from)).rawLatin1(digestOf(bytes.subarray(from, to), index));
+    copied = to;
+  }
+  return crypto.sha256(outline.raw(bytes.subarray(copied)).view());
+}
+
+/** Finds the requests that the outline replaces. @throws Malformed if the count and the lengths do not fit the bytes */
+function largeRequests(bytes: Uint8Array): { index: number; from: number; to: number }[] {
+  const reader = new Reader(bytes);
+  reader.skip(magicOf(bytes) === TIMED_MAGIC ? BATCH_HEADER_BYTES : BATCH_HEADER_BYTES - 4);
+  const count = reader.u32();
+  if (count > BATCH_REQUESTS_MAX) throw new Malformed("BATCH_REQUESTS");
+  const large = [];
+  for (let index = 0; index < count; index++) {
+    const length = reader.u32();
+    reader.skip(length);
+    if (length >= OUTLINED_BYTES_MIN) large.push({ index, from: reader.at - length, to: reader.at });
+  }
+  reader.end();
+  return large;
+}
+
+/** The result of `hashBatch`. */
+export interface BatchDigests {
+  readonly batch: Digest;
+  /** The digests of the requests that were hashed one by one, by their position in the batch. */
+  readonly requests: ReadonlyMap<number, Digest>;
+}
+
+/** Computes the digest of a batch that is decoded later, and keeps the digests of its large requests for that time. */
+export function hashBatch(crypto: Crypto, bytes: Uint8Array): BatchDigests {
+  const requests = new Map<number, Digest>();
+  const batch = batchDigestOf(crypto, bytes, (request, index) => {
+    const digest = crypto.sha256(request);
+    requests.set(index, digest);
+    return digest;
+  });
+  return { batch, requests };
+}
+
+const scratch = new Writer(256);
+
+/** Computes the history digest of an instance: h(i) = SHA-256(tag, cluster, i, h(i-1), digest of the batch). */
+export function historyDigest(
+  crypto: Crypto,
+  link: { cluster: Digest; instance: number; previous: Digest; batchDigest: Digest },
+): Digest {
+  writeTag(scratch.reset(), "quorate/history/1", link.cluster).u53(link.instance);
+  return crypto.sha256(scratch.rawLatin1(link.previous).rawLatin1(link.batchDigest).view());
+}

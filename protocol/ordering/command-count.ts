@@ -1,0 +1,58 @@
+/**
+ * Counts the commands of a request for its cost (`COMMAND_COST` in limits.ts). A transaction counts as many commands as it has comparisons
+ * and operations. So a client gets no larger share of the cluster by putting its commands into transactions.
+ */
+import { decoded, isRejection } from "../base/errors.ts";
+import { REQUEST_COMMANDS_MAX, TXN_DEPTH_MAX } from "../base/limits.ts";
+import { decodeStoreCommand, storeCommandSchema } from "../store/store-commands.ts";
+
+const { txn: TXN } = storeCommandSchema.tags;
+/** The first byte of an encoded transaction: an array with four items. */
+const TXN_HEAD = 0x84;
+
+/**
+ * For each transaction, the number of commands that it counts as. The numbers are kept as long as the transaction is in memory, because the
+ * cost of a request is needed several times.
+ */
+const counts = new WeakMap<Uint8Array, number>();
+
+/**
+ * Returns the number of commands, but at most `REQUEST_COMMANDS_MAX`, the largest number in a request without transactions. So the cost of
+ * a request has an upper limit. A command that cannot be decoded counts as one command.
+ */
+export function countCommands(commands: readonly Uint8Array[]): number {
+  return Math.min(countAll(commands), REQUEST_COMMANDS_MAX);
+}
+
+/** The commands beyond that limit. Their client pays for them after the execution. */
+export function uncountedCommands(commands: readonly Uint8Array[]): number {
+  return Math.max(0, countAll(commands) - REQUEST_COMMANDS_MAX);
+}
+
+function countAll(commands: readonly Uint8Array[]): number {
+  let count = 0;
+  for (const command of commands) count += isTransaction(command) ? partsOf(command) : 1;
+  return count;
+}
+
+function isTransaction(command: Uint8Array): boolean {
+  return command[1] === TXN && command[0] === TXN_HEAD;
+}
+
+function partsOf(command: Uint8Array): number {
+  let parts = counts.get(command);
+  if (parts === undefined) {
+    parts = countParts(command, 1);
+    counts.set(command, parts);
+  }
+  return parts;
+}
+
+function countParts(bytes: Uint8Array, depth: number): number {
+  if (!isTransaction(bytes) || depth > TXN_DEPTH_MAX) return 1;
+  const command = decoded(() => decodeStoreCommand(bytes));
+  if (isRejection(command) || command.type !== "txn") return 1;
+  let parts = 1 + command.conditions.length;
+  for (const operation of [...command.success, ...command.failure]) parts += countParts(operation, depth + 1);
+  return parts;
+}

@@ -1,0 +1,128 @@
+/**
+ * Encodes and decodes the bodies of GRANT, REVOKE, LIST and LIMIT statements (docs/protocol.md section 2). Each grant has only one
+ * encoding: its prefixes are in byte order, and no prefix begins with another one.
+ */
+import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";
+import { bool, bytes, decode, encode, type Infer, list, nullable, record, u53, union } from "../base/codec.ts";
+import { Malformed } from "../base/errors.ts";
+import { Reader, Writer } from "../base/layout.ts";
+import { CLIENTS_MAX, GRANT_PREFIXES_MAX, GRANTS_PAGE_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
+import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
+import { areCanonical } from "../store/key-ranges.ts";
+
+/**
+ * The rights of a client. It may read the keys that begin with a prefix in `read`, and write the keys that begin with a prefix in `write`.
+ * Prefixes are latin1 strings. The empty prefix stands for all keys.
+ */
+export interface Rights {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+}
+
+export const ALL_RIGHTS: Rights = { read: [""], write: [""] };
+
+/** A grant for the client with these public keys. The id of the client is a hash of these keys. */
+export interface Grant extends Rights {
+  readonly keys: Uint8Array;
+  /** The grant ends when agreed time reaches this value (milliseconds since 1970). 0: the grant never ends. */
+  readonly expiresMs: number;
+}
+
+export function encodeGrant({ keys, expiresMs, read, write }: Grant): Uint8Array {
+  const writer = new Writer(256).raw(keys).u53(expiresMs);
+  for (const prefixes of [read, write]) {
+    writer.u32(prefixes.length);
+    for (const prefix of prefixes) writer.bytes(bytesOf(prefix));
+  }
+  return writer.finish();
+}
+
+/** Decodes the body of a GRANT. @throws Malformed, also if the grant gives no rights */
+export function decodeGrant(body: Uint8Array): Grant {
+  const reader = new Reader(body);
+  const keys = reader.raw(PUBLIC_KEYS_BYTES);
+  const expiresMs = reader.u53();
+  const read = readPrefixes(reader);
+  const write = readPrefixes(reader);
+  reader.end();
+  if (read.length === 0 && write.length === 0) throw new Malformed("GRANT_EMPTY");
+  return { keys, expiresMs, read, write };
+}
+
+function readPrefixes(reader: Reader): string[] {
+  const count = reader.u32();
+  if (count > GRANT_PREFIXES_MAX) throw new Malformed("GRANT_PREFIXES");
+  const prefixes: string[] = [];
+  for (let index = 0; index < count; index++) prefixes.push(latin1(reader.bytes(KEY_BYTES_MAX)));
+  if (!areCanonical(prefixes)) throw new Malformed("GRANT_ORDER");
+  return prefixes;
+}
+
+/** Encodes the body of a LIMIT: how many clients there may be. */
+export function encodeClientLimit(maxClients: number): Uint8Array {
+  return new Writer(4).u32(maxClients).finish();
+}
+
+/** Decodes the body of a LIMIT. @throws Malformed */
+export function decodeClientLimit(body: Uint8Array): number {
+  const reader = new Reader(body);
+  const maxClients = reader.u32();
+  reader.end();
+  if (maxClients === 0 || maxClients > CLIENTS_MAX) throw new Malformed("CLIENT_LIMIT");
+  return maxClients;
+}
+
+export function encodeRevocation(client: Digest): Uint8Array {
+  return bytesOf(client);
+}
+
+/** Returns the client id in the body of a REVOKE. @throws Malformed */
+export function decodeRevocation(body: Uint8Array): Digest {
+  if (body.length !== 32) throw new Malformed("REVOCATION");
+  return latin1(body) as Digest;
+}
+
+/** Encodes the body of a LIST, which asks for the rights of clients with ids above `after`, or of all clients if `after` is null. */
+export function encodeListing(after: Digest | null): Uint8Array {
+  return after === null ? new Uint8Array(0) : bytesOf(after);
+}
+
+/** Returns the field `after` in the body of a LIST (see `encodeListing`). @throws Malformed */
+export function decodeListing(body: Uint8Array): Digest | null {
+  if (body.length === 0) return null;
+  if (body.length !== 32) throw new Malformed("LISTING");
+  return latin1(body) as Digest;
+}
+
+const digestBytes = bytes({ min: 32, max: 32 });
+const prefixList = list(bytes({ max: KEY_BYTES_MAX }), { max: GRANT_PREFIXES_MAX });
+
+/** One client in the answer to a LIST. */
+const listedSchema = union({
+  /** The cluster file names this client, so it may do everything. */
+  founding: [1, { id: digestBytes }],
+  granted: [
+    2,
+    { id: digestBytes, keys: bytes({ min: 64, max: 64 }), read: prefixList, write: prefixList, expiresMs: u53 },
+  ],
+  /** The cluster file names this client, but a REVOKE took its rights away. */
+  revoked: [3, { id: digestBytes }],
+});
+export type ListedClient = Infer<typeof listedSchema>;
+
+const listingSchema = record({
+  /** If `open` is true, every client may do everything, and the other fields have no meaning. */
+  open: bool,
+  /** The number of the newest statement that replicas processed. The next statement needs a higher number. */
+  number: u53,
+  /** The time of the batch with the LIST. A grant has ended if its `expiresMs` is not 0 and not later than this time. */
+  nowMs: u53,
+  clients: list(listedSchema, { max: GRANTS_PAGE_MAX }),
+  /** If `next` is not null, there are more clients. Ask again for the clients with ids above `next`. */
+  next: nullable(digestBytes),
+});
+export type Listing = Infer<typeof listingSchema>;
+
+export const encodeListingPage = (listing: Listing): Uint8Array => encode(listingSchema, listing);
+/** Decodes the answer to a LIST. @throws Malformed */
+export const decodeListingPage = (input: Uint8Array): Listing => decode(listingSchema, input);

@@ -1,0 +1,283 @@
+/**
+ * A view is the membership of the cluster: which replicas are members, how many votes decide, and which member leads (docs/protocol.md
+ * section 1). Pure functions only.
+ */
+import { bytesOf, copyOf, type Digest, latin1 } from "../base/bytes.ts";
+import { Malformed, QuorateError } from "../base/errors.ts";
+import { Reader, Writer } from "../base/layout.ts";
+import { HOST_BYTES_MAX, REPLICAS_MAX } from "../base/limits.ts";
+import type { Crypto } from "../crypto/contract.ts";
+
+const KEY_BYTES = 32;
+
+export type ReplicaId = number;
+export type Mode = "bft" | "cft";
+/**
+ * In the fault model `malicious`, leaders take turns, each leader must be as fast as the others are, and clients sign their requests
+ * (docs/protocol.md section 5).
+ */
+export type FaultModel = "plain" | "malicious";
+
+/**
+ * The default of `rotation`: how many consecutive instances each leader orders when leaders take turns
+ * (docs/decisions/027-leaders-in-turn.md).
+ */
+export const ROTATION_DEFAULT = 1_000;
+export const ROTATION_MAX = 1_000_000;
+
+/** One replica of a view: its id, its two public keys (Ed25519 and X25519, 32 bytes each), and its addresses. */
+export interface Member {
+  readonly id: ReplicaId;
+  readonly signKey: Uint8Array;
+  readonly boxKey: Uint8Array;
+  readonly host: string;
+  /** The port for clients. */
+  readonly clientPort: number;
+  /** The port for other replicas. */
+  readonly peerPort: number;
+  /** The HTTP port for administration. */
+  readonly adminPort: number;
+}
+
+/**
+ * The membership of a cluster, and the numbers of replicas that follow from it. Invariants:
+ * 1. Members are sorted by id, and ids are unique.
+ * 2. n >= 3f+1 in bft, n >= 2f+1 in cft.
+ * 3. Any two quorums share at least one correct replica. A weak quorum holds at least one correct replica (in cft: one that has not
+ *    crashed).
+ * 4. Leaders take turns in the fault model `malicious`, and only there. So `rotation` also shows the fault model: it is above 0 only for
+ *    `malicious`. The digest of the view covers `rotation`, and so it also covers the fault model.
+ */
+export interface View {
+  /** The number of the view. The first view of a cluster is 0. */
+  readonly id: number;
+  /** The id of the cluster. */
+  readonly cluster: Digest;
+  /** "bft": replicas may fail in any way. "cft": replicas may only crash. */
+  readonly mode: Mode;
+  readonly members: readonly Member[];
+  /** All ids that members have or had are below this number. So the id of a new member must be this number or a higher one. */
+  readonly idsBelow: number;
+  /** The Ed25519 public keys of the administrators. */
+  readonly administrators: readonly Uint8Array[];
+  /** How many administrators must sign a statement (administration.ts). */
+  readonly administratorThreshold: number;
+  /** The number of members. */
+  readonly n: number;
+  /** How many members may be faulty. */
+  readonly f: number;
+  /** The size of a quorum (Q): floor((n+f)/2)+1 in bft, and floor(n/2)+1 in cft. Test for a quorum with `votes >= view.quorum`. */
+  readonly quorum: number;
+  /** The size of a weak quorum (W): f+1 in bft, and 1 in cft. */
+  readonly weakQuorum: number;
+  /**
+   * n-Q+1. If this many replicas do not take part, there is no quorum. Any group of this many replicas has at least one correct replica.
+   */
+  readonly blocking: number;
+  /**
+   * How many replicas must report something before this replica acts on it, for example an overdue request. The number is 2f+1 in bft, and
+   * 1 in cft. At least W of them are correct. These W send the same report to the leader, and W reports are enough for a correct leader.
+   */
+  readonly witnesses: number;
+  /**
+   * A replica that lost its journal asks all others how it may have voted, and needs this many answers. The replica itself counts as one of
+   * the f faulty ones. So the others that answer include a correct member of every quorum in which it took part. The number is n-Q+f in
+   * bft. In cft, and if f is 0, it is n-Q+1: one member of each such quorum is enough, because no replica lies, and a replica that also lost
+   * its journal does not answer.
+   */
+  readonly rememberers: number;
+  /**
+   * A replica that starts with its journal asks the others before it votes, and needs this many answers. The number is n-Q+f in bft. It is
+   * n-f-1 in cft, because at least this many other replicas always answer.
+   */
+  readonly consulted: number;
+  /**
+   * When a replica fetches a state from a donor, this many other members must have the same root. Together with the donor, W members then
+   * confirm the state. The number is f in bft, and 0 in cft.
+   */
+  readonly rootWitnesses: number;
+  /**
+   * n - f. At least this many replicas always answer, so a replica can wait for this many answers. The synchronizer waits for this many
+   * STOPDATA messages.
+   */
+  readonly reachable: number;
+  /** How many consecutive instances each leader orders when leaders take turns. 0 if they do not take turns. */
+  readonly rotation: number;
+  /** "plain" or "malicious". */
+  readonly faultModel: FaultModel;
+  readonly digest: Digest;
+}
+
+export interface ViewOptions {
+  readonly id: number;
+  readonly cluster: Digest;
+  readonly mode: Mode;
+  readonly f: number;
+  readonly members: readonly Member[];
+  /**
+   * The default is the highest id plus one. Use the default only for the first view. Later views must also count the ids of former members.
+   */
+  readonly idsBelow?: number;
+  readonly administrators: readonly Uint8Array[];
+  /** The default is 1. */
+  readonly administratorThreshold?: number;
+  readonly rotation?: number;
+}
+
+export function quorumOf(sizes: { n: number; f: number; mode: Mode }): number {
+  return sizes.mode === "bft" ? Math.floor((sizes.n + sizes.f) / 2) + 1 : Math.floor(sizes.n / 2) + 1;
+}
+
+export function weakQuorumOf({ f, mode }: { f: number; mode: Mode }): number {
+  return mode === "bft" ? f + 1 : 1;
+}
+
+/** The largest number of faults that n replicas can tolerate. */
+export function faultsTolerated(sizes: { n: number; mode: Mode }): number {
+  return sizes.mode === "bft" ? Math.floor((sizes.n - 1) / 3) : Math.floor((sizes.n - 1) / 2);
+}
+
+/** The smallest number of replicas that can tolerate f faults. */
+export function replicasFor(sizes: { f: number; mode: Mode }): number {
+  return sizes.mode === "bft" ? 3 * sizes.f + 1 : 2 * sizes.f + 1;
+}
+
+/** Computes a view from its members and settings. @throws QuorateError CONFIG_INVALID if they break an invariant of `View`. */
+export function viewOf(crypto: Crypto, options: ViewOptions): View {
+  const members = [...options.members].sort((a, b) => a.id - b.id);
+  const n = members.length;
+  const { f, mode } = options;
+  if (new Set(members.map((member) => member.id)).size !== n) {
+    throw new QuorateError("CONFIG_INVALID", "two members of the view have the same id; give each replica its own");
+  }
+  if (!Number.isInteger(f) || f < 0 || f > faultsTolerated({ n, mode })) {
+    const least = replicasFor({ f, mode });
+    throw new QuorateError(
+      "CONFIG_INVALID",
+      `${n} replicas cannot tolerate f=${f} in ${mode} mode; it takes at least ${least}`,
+      { n, f, mode },
+    );
+  }
+  const { administratorThreshold = 1 } = options;
+  const administrators = new Set(options.administrators.map(latin1)).size;
+  if (administratorThreshold > Math.max(1, administrators)) {
+    const few = `${administrators} different administrators cannot give the ${administratorThreshold} signatures it takes`;
+    throw new QuorateError("CONFIG_INVALID", `${few}; lower administratorThreshold`, { administratorThreshold });
+  }
+  const rotation = options.rotation ?? 0;
+  if (rotation > 0 && mode === "cft") {
+    throw new QuorateError("CONFIG_INVALID", "the malicious fault model takes mode bft; cft trusts every replica");
+  }
+  const idsBelow = options.idsBelow ?? Math.max(0, ...members.map(({ id }) => id + 1));
+  const base = { ...options, members, n, f, rotation, idsBelow, administratorThreshold };
+  return {
+    ...base,
+    faultModel: rotation > 0 ? "malicious" : "plain",
+    quorum: quorumOf({ n, f, mode }),
+    weakQuorum: weakQuorumOf({ f, mode }),
+    blocking: n - quorumOf({ n, f, mode }) + 1,
+    witnesses: mode === "bft" ? 2 * f + 1 : 1,
+    rememberers: n - quorumOf({ n, f, mode }) + (mode === "bft" ? Math.max(f, 1) : 1),
+    consulted: mode === "bft" ? n - quorumOf({ n, f, mode }) + f : n - f - 1,
+    rootWitnesses: mode === "bft" ? f : 0,
+    reachable: n - f,
+    digest: viewDigest(crypto, base),
+  };
+}
+
+function viewDigest(crypto: Crypto, view: Required<ViewOptions>): Digest {
+  const writer = writeTag(new Writer(1024), "quorate/view/1", view.cluster);
+  return crypto.sha256(writeView(writer, view).view());
+}
+
+/**
+ * Encodes everything in a view except the id of its cluster. The digest of the view is computed from the id of the cluster and these bytes.
+ */
+export function encodeView(view: View): Uint8Array {
+  return writeView(new Writer(1024), view).finish();
+}
+
+/** Decodes the bytes of `encodeView`. @throws Malformed; QuorateError CONFIG_INVALID if `viewOf` refuses the view */
+export function decodeView(crypto: Crypto, cluster: Digest, bytes: Uint8Array): View {
+  const reader = new Reader(bytes);
+  const id = reader.u32();
+  const mode: Mode = reader.u8() === 0 ? "bft" : "cft";
+  const f = reader.u32();
+  const rotation = reader.u32();
+  const members = Array.from({ length: counted(reader) }, () => readMember(reader));
+  const administrators = Array.from({ length: counted(reader) }, () => copyOf(reader.bytes(KEY_BYTES)));
+  const administratorThreshold = reader.u32();
+  const idsBelow = reader.u32();
+  reader.end();
+  return viewOf(crypto, { id, cluster, mode, f, rotation, members, administrators, administratorThreshold, idsBelow });
+}
+
+function counted(reader: Reader): number {
+  const count = reader.u32();
+  if (count > REPLICAS_MAX) throw new Malformed("VIEW_COUNT");
+  return count;
+}
+
+function readMember(reader: Reader): Member {
+  const id = reader.u32();
+  const signKey = copyOf(reader.raw(KEY_BYTES));
+  const boxKey = copyOf(reader.raw(KEY_BYTES));
+  const host = new TextDecoder().decode(reader.bytes(HOST_BYTES_MAX));
+  return { id, signKey, boxKey, host, clientPort: reader.u32(), peerPort: reader.u32(), adminPort: reader.u32() };
+}
+
+function writeView(writer: Writer, view: Required<ViewOptions>): Writer {
+  writer
+    .u32(view.id)
+    .u8(view.mode === "bft" ? 0 : 1)
+    .u32(view.f)
+    .u32(view.rotation);
+  writer.u32(view.members.length);
+  for (const member of view.members) {
+    writer.u32(member.id).raw(member.signKey).raw(member.boxKey).bytes(new TextEncoder().encode(member.host));
+    writer.u32(member.clientPort).u32(member.peerPort).u32(member.adminPort);
+  }
+  writer.u32(view.administrators.length);
+  for (const key of view.administrators) writer.bytes(key);
+  writer.u32(view.administratorThreshold);
+  return writer.u32(view.idsBelow);
+}
+
+export function memberOf(view: View, id: ReplicaId): Member | undefined {
+  return view.members.find((member) => member.id === id);
+}
+
+/**
+ * Returns the position of a replica in the list of members, or -1 if it is not a member. The order of the MACs that a client sends with a
+ * request, and the schedule of checkpoints, depend on this position.
+ */
+export function positionOf(view: View, id: ReplicaId): number {
+  return view.members.findIndex((member) => member.id === id);
+}
+
+/**
+ * Returns the leader of an instance in a regency. When leaders take turns, each one orders `rotation` consecutive instances. Each new
+ * regency moves all turns to the next member.
+ */
+export function leaderOf(view: View, regency: number, instance: number): ReplicaId {
+  const shift = view.rotation > 0 ? Math.floor(instance / view.rotation) : 0;
+  return (view.members[(regency + shift) % view.n] as Member).id;
+}
+
+/**
+ * Returns h(0), the digest with which the history begins. This *genesis digest* is computed from the cluster id, the first view and
+ * `clientsDigest`, which covers the rest of the cluster file: `clients`, `maxClients`, `signedRequests` and `origin`.
+ */
+export function genesisDigest(crypto: Crypto, view: View, clientsDigest: Digest): Digest {
+  const writer = new Writer();
+  writeTag(writer, "quorate/genesis/1", view.cluster).raw(bytesOf(view.digest)).raw(bytesOf(clientsDigest));
+  return crypto.sha256(writer.view());
+}
+
+/**
+ * Writes the first fields of all data that is signed, hashed or protected by a MAC: the length of the tag, the tag and the cluster id. The
+ * tag is a text that names the kind of the data. So a signature on data of one kind is never valid for data of another kind.
+ */
+export function writeTag(writer: Writer, tag: string, cluster: Digest): Writer {
+  return writer.u8(tag.length).rawLatin1(tag).rawLatin1(cluster);
+}

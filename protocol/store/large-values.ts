@@ -1,0 +1,35 @@
+/**
+ * Level 6 allows values that earlier releases cannot decode (docs/store.md, "Large values"). Below that level, a command with such a value
+ * is no command. A client of such a release gets an error in place of the value.
+ */
+import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
+
+/** A client says that it reads large values by asking for view links with this number. Older gateways send an empty answer. */
+export const LARGE_VALUES_READ = 0xffff_fff0;
+
+/** The code says nothing about the outcome, because a transaction with such a result was executed. */
+export const UNREADABLE_VALUE = {
+  type: "refused",
+  code: "DECODE_FAILED",
+  message: "the answer has a value of more than 1 MiB, which this release of the client cannot read; update the client",
+} as const;
+
+export function isLarge(bytes: Uint8Array | null): boolean {
+  return bytes !== null && bytes.length > EARLIER_DECODED_BYTES_MAX;
+}
+
+export function hasLargeValue({ value }: { readonly value: Uint8Array | null }): boolean {
+  return isLarge(value);
+}
+
+/** The fields in which a command can have a value. The operations of a transaction are commands of their own. */
+interface ValueFields {
+  readonly type: string;
+  readonly value?: Uint8Array | null;
+  readonly payload?: Uint8Array;
+  readonly conditions?: readonly { readonly bytes: Uint8Array }[];
+}
+
+export function carriesLargeValue({ value, payload, conditions }: ValueFields): boolean {
+  return conditions ? conditions.some(({ bytes }) => isLarge(bytes)) : isLarge(value ?? payload ?? null);
+}

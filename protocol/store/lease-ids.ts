@@ -1,0 +1,37 @@
+/**
+ * The ids of leases (docs/store.md, "Ids of leases"). From level 6 on, the 2^44 ids that begin with the same 20 bits are *reserved*: only
+ * replicas may choose them. Below level 6, replicas *count* their ids from 1. All ids are latin1 strings of eight characters.
+ */
+import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
+
+/** The first hexadecimal digits of a reserved id. As a signed number, such an id is positive. */
+const RESERVED = "71756";
+const FREE_DIGITS = 11;
+export const RESERVED_IDS = 16 ** FREE_DIGITS;
+
+export function isReserved(id: string): boolean {
+  return hex(id).startsWith(RESERVED);
+}
+
+/** Each cluster begins at another place in the reserved ids, and wraps around at their end. */
+export function reservedId(cluster: Digest, index: number): string {
+  return reservedAt((placeOf(bytesOf(cluster)) + index) % RESERVED_IDS);
+}
+
+/** Makes a reserved id of at least six random bytes. */
+export function randomReservedId(random: Uint8Array): string {
+  return reservedAt(placeOf(random));
+}
+
+/** Returns true for the first `count` ids that replicas choose below level 6. */
+export function isCounted(id: string, count = Number.MAX_SAFE_INTEGER): boolean {
+  return Number.parseInt(hex(id), 16) <= count;
+}
+
+function placeOf(bytes: Uint8Array): number {
+  return Number.parseInt(hex(bytes).slice(0, FREE_DIGITS), 16);
+}
+
+function reservedAt(place: number): string {
+  return latin1(fromHex(RESERVED + place.toString(16).padStart(FREE_DIGITS, "0")));
+}

@@ -1,0 +1,92 @@
+/**
+ * Gets requests to the leader that their client could not send there (docs/protocol.md section 5, "Relay"). A request that the leader seems
+ * to have missed is forwarded to all members long before T. For a while, further requests of its session go to the leader as they arrive.
+ *
+ * Invariant: a mistake, such as after a pause of the leader, causes a bounded number of messages.
+ */
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Ordering } from "../ordering/ordering.ts";
+import type { PendingRequest } from "../queue/client-queue.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { Regency } from "../state/regency.ts";
+
+/** A request is missed if it has been due for this part of T plus `MISSED_INSTANCES` times the duration of the last instance. */
+const MISSED_SHARE = 1 / 20;
+const MISSED_INSTANCES = 2;
+const RELAYED_US = 2_000_000;
+const SESSIONS_MAX = 256;
+/** In one tick, one request each of so many clients goes to all members. The last request of a tick may exceed the bytes. */
+const TICK_CLIENTS_MAX = 16;
+const TICK_BYTES_MAX = 256 * 1024;
+
+export class Relay {
+  readonly #context: CoreContext;
+  readonly #queue: RequestQueue;
+  readonly #regency: Regency;
+  readonly #ordering: Ordering;
+  /** For each session whose requests are relayed: until when. Sessions of two clients rarely share a number, and that does no harm. */
+  readonly #untilUs = new Map<number, number>();
+  #instanceUs = 0;
+
+  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, ordering: Ordering) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#regency = regency;
+    this.#ordering = ordering;
+  }
+
+  get #follows(): boolean {
+    return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self;
+  }
+
+  decided(): void {
+    const { previous, executionUs } = this.#ordering.chain;
+    const proposal = previous?.ballot.proposal;
+    if (proposal) this.#instanceUs = this.#context.nowUs - proposal.sinceUs + executionUs;
+  }
+
+  /** A request has come from its client. */
+  arrived({ session, key }: PendingRequest["request"]): void {
+    const entry = this.#untilUs.has(session) ? this.#queue.find(key) : undefined;
+    if (entry && this.#follows) this.#toLeader(entry);
+  }
+
+  tick(): void {
+    const { nowUs, options } = this.#context;
+    for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
+    if (!this.#follows) return;
+    const missedUs = options.requestTimeoutMs * 1_000 * MISSED_SHARE + MISSED_INSTANCES * this.#instanceUs;
+    const clients = new Set<Digest>();
+    let proposed: ReadonlySet<Digest> | null = null;
+    let bytes = 0;
+    for (const entry of this.#queue.lateness.waitingDueBefore(nowUs - missedUs)) {
+      const { client, session, digest } = entry.request;
+      proposed ??= new Set(this.#ordering.proposal?.candidate.batch.requests.map((request) => request.digest));
+      if (proposed.has(digest)) continue;
+      if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
+      if (entry.announcedUs !== null || bytes >= TICK_BYTES_MAX) continue;
+      const announces = !clients.has(client) && clients.size < TICK_CLIENTS_MAX;
+      if (announces) {
+        clients.add(client);
+        entry.announcedUs = nowUs;
+        this.#context.broadcast(this.#forward(entry));
+      }
+      if (announces || this.#toLeader(entry)) bytes += entry.request.bytes.length;
+    }
+  }
+
+  /** Returns false if nothing was sent. While this replica refuses requests, the leader has probably refused those that it does not propose. */
+  #toLeader(entry: PendingRequest): boolean {
+    if (entry.relayedUs !== null || this.#queue.crowded) return false;
+    entry.relayedUs = this.#context.nowUs;
+    this.#context.send(this.#ordering.chain.leader, this.#forward(entry));
+    return true;
+  }
+
+  #forward({ request, envelope }: PendingRequest): MessageOf<"FORWARD"> {
+    const { id: view } = this.#context.view;
+    return { type: "FORWARD", view, regency: this.#regency.number, request: request.bytes, envelope };
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * From level 6 on, a batch says how much time has elapsed since the batch before it, and leases end by the sum of these times
+ * (docs/protocol.md section 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and the clocks of the
+ * day have no effect on it.
+ *
+ * Invariants
+ *  1. Not early: in any period, a replica approves at most the length of this period plus its largest credit and spare (9 s if T is 1 s).
+ *  2. Not late: a leader whose batches leave more than `LAG_MS_MAX` unreported is overdue. The next leader reports the missing time, so
+ *     delays do not add up.
+ *  3. A correct leader reports at most `UNSTATED_MS_MAX` for a standstill.
+ *  4. A batch that reports 0 is always approved, so some leader always gets votes.
+ */
+
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
+import type { CoreContext } from "../state/context.ts";
+
+const LAG_MS_MAX = 2_000;
+/** A correct leader leaves this much of its credit, because the credits of the voters differ a little from it. */
+const RESERVE_MS = 1_000;
+/** After a start, a replica does not know how much credit the others have. */
+const FIRST_CREDIT_MS = 2_000;
+/**
+ * A replica that catches up uses up its credit on old batches, and would then hold every proposal for a moment. So it keeps some of the
+ * time that its full credit could not hold. It takes one dose of it a second, so that old proposals do not use that up, too.
+ */
+const SPARE_MS_MAX = 1_000;
+const DOSE_MS = 125;
+/** Monotonic clocks run at slightly different speeds. Without this tolerance, the difference would add up to a suspicion. */
+const SPEED_TOLERANCE = 1e-4;
+/** A member is alive if its last STATUS is at most this many intervals old. */
+export const ALIVE_HEARTBEATS = 4;
+
+type Times = Pick<CoreContext, "nowUs" | "options" | "level" | "wakeMs" | "executedMs">;
+
+export class ElapsedTime {
+  readonly #context: Times;
+  #atUs: number | null = null;
+  /** The most that this replica approves in the next batch. */
+  #creditMs = FIRST_CREDIT_MS;
+  #spareMs = SPARE_MS_MAX;
+  #nextDoseUs = 0;
+  /** The time up to the last decision that no batch has reported. */
+  #lagMs = 0;
+  #sinceDecisionMs = 0;
+  #stoodStill = false;
+  #overdueSinceUs: number | null = null;
+
+  constructor(context: Times) {
+    this.#context = context;
+  }
+
+  get overdueSinceUs(): number | null {
+    return this.#counts ? this.#overdueSinceUs : null;
+  }
+
+  /** True if this replica, as the leader, should report missing time without waiting for another reason to propose. */
+  get lags(): boolean {
+    return this.overdueSinceUs !== null;
+  }
+
+  /** The elapsed time for a batch that this replica proposes now, or undefined if the batch need not state it. */
+  next(): number | undefined {
+    if (!this.#counts) return undefined;
+    this.#moveOn();
+    return Math.max(0, Math.floor(Math.min(this.#dueMs, this.#creditMs - RESERVE_MS)));
+  }
+
+  /** `lastMs` is the timestamp of the batch before. A batch that reports too much may be allowed later. */
+  allows(batch: Batch, lastMs: number): boolean {
+    if (batch.elapsedMs === undefined && !this.#counts) return true;
+    this.#moveOn();
+    const elapsedMs = elapsedMsOf(batch, lastMs);
+    if (elapsedMs > this.#creditMs) this.#takeSpare();
+    return elapsedMs <= this.#creditMs;
+  }
+
+  /** Must be called with every heartbeat, because a longer silence counts as a pause of this replica. */
+  look(quorumAlive: boolean): void {
+    this.#moveOn();
+    if (!quorumAlive) this.#stoodStill = true;
+  }
+
+  decided(elapsedMs: number, { own }: { readonly own: boolean }): void {
+    this.#moveOn();
+    const toleranceMs = own ? 0 : elapsedMs * SPEED_TOLERANCE;
+    this.#lagMs = this.#counts ? Math.max(0, this.#dueMs - elapsedMs - toleranceMs) : 0;
+    this.#creditMs = Math.max(0, this.#creditMs - elapsedMs + toleranceMs);
+    this.#sinceDecisionMs = 0;
+    this.#stoodStill = false;
+    const overUs = 1_000 * (this.#lagMs - LAG_MS_MAX);
+    const sinceUs = this.#context.nowUs - overUs;
+    this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
+  }
+
+  /** Only while batches follow each other closely. In a long quiet time, a pause of the leader alone would look like a lie. */
+  get #counts(): boolean {
+    const { level, wakeMs, executedMs } = this.#context;
+    return level() >= HARDENING_LEVEL && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;
+  }
+
+  /** One liar cannot keep a quorum from deciding for longer than this. A longer time without a decision is a standstill. */
+  get #gapMsMax(): number {
+    return 4_000 + 3 * this.#context.options.requestTimeoutMs;
+  }
+
+  /** The time that no batch has reported, as far as the credit covers it. */
+  get #dueMs(): number {
+    const gapMs = this.#sinceDecisionMs;
+    const countedMs = this.#stoodStill || gapMs > this.#gapMsMax ? Math.min(gapMs, UNSTATED_MS_MAX) : gapMs;
+    return Math.min(this.#lagMs + countedMs, this.#creditMs);
+  }
+
+  #takeSpare(): void {
+    const { nowUs } = this.#context;
+    if (nowUs < this.#nextDoseUs) return;
+    this.#nextDoseUs = nowUs + 1_000_000;
+    const doseMs = Math.min(DOSE_MS, this.#spareMs);
+    this.#creditMs += doseMs;
+    this.#spareMs -= doseMs;
+  }
+
+  #moveOn(): void {
+    const { nowUs, options } = this.#context;
+    const passedMs = (nowUs - (this.#atUs ?? nowUs)) / 1_000;
+    this.#atUs = nowUs;
+    this.#sinceDecisionMs += passedMs;
+    if (passedMs > ALIVE_HEARTBEATS * options.statusIntervalMs) this.#stoodStill = true;
+    const creditMs = this.#creditMs + passedMs;
+    this.#creditMs = Math.min(creditMs, this.#gapMsMax + RESERVE_MS);
+    this.#spareMs = Math.min(this.#spareMs + creditMs - this.#creditMs, SPARE_MS_MAX);
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * Fetches the batch of the last decided instance. A replica does not have this batch if its state came from a checkpoint. A SYNC that
+ * selects that instance has to carry the batch (docs/protocol.md section 5). The batch comes with the history digest of the instance before
+ * it. The hash of both must be h(i), the history digest of the last decided instance. Otherwise this batch was not decided.
+ */
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
+import type { Position } from "../../../protocol/base/position.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
+import type { CoreContext } from "../state/context.ts";
+import { BATCH_FETCH_RETRY_US, type BatchFetch, type Candidate, nextFetch } from "../state/running-instance.ts";
+import { candidateOf } from "./proposal.ts";
+
+export class LastBatch {
+  readonly #context: CoreContext;
+  readonly #queue: RequestQueue;
+  #candidate: Candidate | null = null;
+  #fetch: BatchFetch | null = null;
+
+  constructor(context: CoreContext, queue: RequestQueue) {
+    this.#context = context;
+    this.#queue = queue;
+  }
+
+  /** Returns the batch with this history digest, or null if it has not been fetched. */
+  find(digest: Digest): Candidate | null {
+    return this.#candidate?.digest === digest ? this.#candidate : null;
+  }
+
+  /** Asks the replicas in `sources` for the batch, one after the other. */
+  ask({ instance, digest }: Position, regency: number, sources: readonly ReplicaId[]): void {
+    const { nowUs, self, view } = this.#context;
+    const next = nextFetch(this.#fetch, { digest, sources, self, nowUs });
+    if (!next) return;
+    this.#fetch = next.fetch;
+    this.#context.send(next.source, { type: "FETCH_HISTORY", view: view.id, regency, from: instance, to: instance });
+    this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
+  }
+
+  /**
+   * Takes the answer to `ask`. Returns true if the answer contained the batch of the last decided instance, `last`. Then `find` returns
+   * this batch.
+   */
+  onHistory(message: MessageOf<"HISTORY">, last: Position): boolean {
+    const { instance, digest } = last;
+    const [bytes] = message.batches;
+    if (this.#fetch?.digest !== digest || message.from !== instance || !bytes) return false;
+    const below: Position = { instance: instance - 1, digest: message.previous, timestampMs: 0 };
+    const candidate = candidateOf(this.#context, this.#queue, below, bytes);
+    if (isRejection(candidate) || candidate.digest !== digest) return false;
+    this.#candidate = candidate;
+    this.#fetch = null;
+    return true;
+  }
+}

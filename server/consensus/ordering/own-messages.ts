@@ -1,0 +1,170 @@
+/**
+ * The messages that this replica itself sent in unfinished ballots (docs/protocol.md section 4, "Restart rules"). This replica sends
+ * exactly the same messages again after a restart, and to a replica whose connection was interrupted.
+ *
+ * Invariants
+ *  1. At a clean stop, a replica writes the *clean-stop record* to its journal. This record has every PROPOSE and WRITE that this replica
+ *     has sent in these ballots. After the restart, these messages are sent again without any change.
+ *  2. An ACCEPT is sent again after a restart only if its record is on disk and this replica has forgotten none of its votes up to the
+ *     instance of this ACCEPT.
+ */
+import { EMPTY } from "../../../protocol/base/bytes.ts";
+import { assert, isRejection } from "../../../protocol/base/errors.ts";
+import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { CoreContext } from "../state/context.ts";
+import { acceptMessage } from "../state/records.ts";
+import type { Start } from "../state/restart.ts";
+import type { Accept, RunningInstance } from "../state/running-instance.ts";
+import type { Chain } from "./chain.ts";
+import { isOrderingMessage, type OrderingMessage } from "./future-messages.ts";
+import type { Permission } from "./permission.ts";
+import { unquestioned } from "./proposal.ts";
+import type { ViewEnd } from "./view-end.ts";
+import type { Recollection } from "./vote-recovery.ts";
+
+export class OwnMessages {
+  readonly #context: CoreContext;
+  readonly #chain: Chain;
+  readonly #viewEnd: ViewEnd;
+  readonly #permission: Permission;
+  readonly #recollection: Recollection;
+  /** This replica's ACCEPT for the last decided instance. Others may still need it. */
+  #lastAccept: Accept | null = null;
+  /** Its PROPOSE and WRITE for that instance. A member that missed them may be the last one whose ACCEPT the others lack. */
+  #lastVotes: readonly OrderingMessage[] = [];
+  /** The messages of the clean-stop record, which must be sent again. */
+  #restored: readonly OrderingMessage[] = [];
+
+  constructor(
+    context: CoreContext,
+    chain: Chain,
+    viewEnd: ViewEnd,
+    permission: Permission,
+    recollection: Recollection,
+  ) {
+    this.#context = context;
+    this.#chain = chain;
+    this.#viewEnd = viewEnd;
+    this.#permission = permission;
+    this.#recollection = recollection;
+  }
+
+  // ---- while running
+
+  /**
+   * Call this when this replica has sent a WRITE. If another member later reports that it has this WRITE, that is no sign that this replica
+   * has forgotten a vote.
+   */
+  writeSent(place: { readonly instance: number; readonly regency: number }): void {
+    this.#recollection.accountFor(place);
+  }
+
+  acceptSent({ instance }: RunningInstance, accept: Accept): void {
+    if (this.#context.view.mode === "cft") this.#recollection.accountFor(accept);
+    if (instance === this.#chain.lastDecided.instance) this.#lastAccept = accept;
+  }
+
+  decided({ ballot, instance }: RunningInstance): void {
+    const { view, self } = this.#context;
+    const proposed = leaderOf(view, ballot.regency, instance) === self ? ballot.proposal?.message : null;
+    this.#lastVotes = [proposed, ballot.ownWrite].filter((message) => !!message);
+    this.#lastAccept = ballot.ownAccept;
+  }
+
+  /** Call this when another regency is installed. Messages of the old regency are not sent again. */
+  regencyInstalled(): void {
+    this.#lastAccept = null;
+    this.#lastVotes = [];
+    this.#restored = [];
+  }
+
+  /** Sends this replica's messages of the last decided instance and of the instances `voted` to a replica whose link was interrupted. */
+  resend(to: ReplicaId, voted: readonly RunningInstance[]): void {
+    for (const message of this.#lastVotes) this.#context.send(to, message);
+    if (this.#lastAccept) this.#context.send(to, this.#lastAccept);
+    for (const { ballot } of voted) {
+      const { proposal, ownWrite, ownAccept } = ballot;
+      if (proposal?.message && this.#leads) this.#context.send(to, proposal.message);
+      if (ownWrite) this.#context.send(to, ownWrite);
+      if (ownAccept) this.#context.send(to, ownAccept);
+    }
+  }
+
+  get #leads(): boolean {
+    return this.#chain.leader === this.#context.self;
+  }
+
+  // ---- clean stop and restart
+
+  /**
+   * Returns the messages for the clean-stop record: every PROPOSE and WRITE that this replica has sent in unfinished ballots. Returns null
+   * while this replica abstains after a crash, because the record would lack the messages that this replica has forgotten. So this replica
+   * abstains after the next start as well.
+   */
+  atStop(voted: readonly RunningInstance[]): readonly OrderingMessage[] | null {
+    const { running } = this.#chain;
+    if (this.#permission.hides(running)) return null;
+    const messages: OrderingMessage[] = [];
+    for (const { ballot } of voted) {
+      if (ballot.proposal?.message && this.#leads) messages.push(ballot.proposal.message);
+      if (ballot.ownWrite) messages.push(ballot.ownWrite);
+    }
+    messages.push(...this.#restored.filter((message) => message.instance > running.instance));
+    return messages;
+  }
+
+  resume(start: Start): void {
+    this.#restored = start.resend.filter(isOrderingMessage);
+    this.resumeSent();
+    this.#resumeAccept(start);
+  }
+
+  /**
+   * Puts the PROPOSE and the WRITE that this replica sent before a clean stop into the running ballot. So they still count, and are sent
+   * again on every new connection. These messages may be for the instance after the running one. So this function is called at the start,
+   * and again after every decision.
+   */
+  resumeSent(): void {
+    const { ballot, instance } = this.#chain.running;
+    for (const message of this.#restored) {
+      if (message.instance !== instance || message.regency !== ballot.regency) continue;
+      if (message.type === "WRITE") {
+        const { digest, signature } = message;
+        ballot.ownWrite = message;
+        ballot.writes.add({ sender: this.#context.self, digest, signature, standing: "valid" });
+      } else if (message.type === "PROPOSE") {
+        const candidate = this.#chain.hold(message.batch);
+        assert(!isRejection(candidate), "a proposal of our own is malformed");
+        ballot.proposal = unquestioned(this.#context, message, candidate);
+      }
+      this.#context.broadcast(message);
+    }
+  }
+
+  /** Continues with the newest accept record, and sends its ACCEPT again. The certificate of the record was verified before the start. */
+  #resumeAccept({ newest, newestAccepted, forgotten, regency: installed }: Start): void {
+    const { running } = this.#chain;
+    if (newest?.instance === running.instance) {
+      const candidate = this.#chain.hold(newest.batch);
+      const fits = !isRejection(candidate) && candidate.digest === newest.digest;
+      assert(fits, "the newest journal record contradicts the history");
+      const certified = newestAccepted?.instance === newest.instance;
+      running.lastRecord = { digest: newest.digest, certification: null, certified, durable: true };
+    }
+    if (!newestAccepted || newestAccepted.regency !== installed) return;
+    const { instance, digest, regency } = newestAccepted;
+    if (forgotten && instance <= (forgotten.until ?? instance)) return;
+    const plain = acceptMessage(this.#context.view.id, regency, newestAccepted);
+    const endsView = (this.#chain.candidate(instance, digest)?.next ?? null) !== null;
+    const accept = endsView ? this.#viewEnd.sign(plain) : plain;
+    if (accept.type === "SIGNED_ACCEPT") this.#viewEnd.own(accept);
+    if (instance === running.instance) {
+      running.ballot.certification = { instance, digest, votes: [], verified: true, journaled: true };
+      running.ballot.ownAccept = accept;
+      const { self } = this.#context;
+      if (!endsView) running.ballot.accepts.add({ sender: self, digest, signature: EMPTY, standing: "valid" });
+    } else if (instance === this.#chain.lastDecided.instance) this.#lastAccept = accept;
+    else return;
+    this.#context.broadcast(accept);
+  }
+}

@@ -1,0 +1,215 @@
+/**
+ * The steps from a proposal to this replica's ACCEPT in one ballot (docs/protocol.md sections 4.2 and 4.3): WRITE, write certificate,
+ * synced journal record, ACCEPT. In cft mode the journal record comes directly after the proposal (section 4, "Crash mode").
+ * `Ordering.progress` calls these steps in order. Once this replica has installed a higher regency, it sends no more votes in the old one.
+ *
+ * Invariants
+ *  1. This replica sends at most one WRITE and one ACCEPT per (view, instance, regency). While it abstains after a restart, it sends no
+ *     WRITE. It may send an ACCEPT then, because it cannot have forgotten an earlier ACCEPT: the record of an ACCEPT is on disk before the
+ *     ACCEPT is first sent.
+ *  2. This replica sends its ACCEPT, and counts it itself, only once the certificate is verified and the record is on disk.
+ *  3. An accept record replaces a record on disk only if the certificate of the accept record is verified and its regency is still
+ *     installed.
+ *  4. Whatever other members say, this replica does not vote for an UPGRADE if the administrators did not sign it, or if this release does
+ *     not know its level (section 9).
+ */
+import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { writeStatement } from "../../../protocol/ordering/messages.ts";
+import { leaderOf } from "../../../protocol/ordering/view.ts";
+import type { CoreContext } from "../state/context.ts";
+import { acceptMessage, acceptRecord, writeChecks } from "../state/records.ts";
+import type {
+  Ballot,
+  Candidate,
+  Certification,
+  LastRecord,
+  Proposal,
+  RunningInstance,
+} from "../state/running-instance.ts";
+import type { Chain } from "./chain.ts";
+import type { OwnMessages } from "./own-messages.ts";
+import type { Permission } from "./permission.ts";
+import { approved } from "./proposal.ts";
+import type { ViewEnd } from "./view-end.ts";
+
+/**
+ * Called after each of two steps: the verification of a ballot's certificate, and the journal write of the accept record. By then the
+ * instance may be decided without this replica, or this replica may have installed another regency.
+ */
+export type CertificationEnded = (running: RunningInstance, ballot: Ballot, certification: Certification) => void;
+
+export class Voting {
+  readonly #context: CoreContext;
+  readonly #chain: Chain;
+  readonly #viewEnd: ViewEnd;
+  readonly #permission: Permission;
+  readonly #own: OwnMessages;
+  readonly #onCertificationEnded: CertificationEnded;
+
+  constructor(
+    context: CoreContext,
+    chain: Chain,
+    viewEnd: ViewEnd,
+    permission: Permission,
+    own: OwnMessages,
+    onCertificationEnded: CertificationEnded,
+  ) {
+    this.#context = context;
+    this.#chain = chain;
+    this.#viewEnd = viewEnd;
+    this.#permission = permission;
+    this.#own = own;
+    this.#onCertificationEnded = onCertificationEnded;
+  }
+
+  /** Sends the WRITE for the proposal, if nothing keeps this replica from voting for it. */
+  write(running: RunningInstance): void {
+    const { ballot, instance } = running;
+    const { proposal } = ballot;
+    if (!proposal || ballot.ownWrite || !this.#permission.mayWrite(running)) return;
+    const { digest, votable } = proposal.candidate;
+    if (!votable || !this.#endorsed(proposal, ballot.writes.count(digest), running)) return;
+    const { self, signer, cluster } = this.#context;
+    const { id: view } = this.#context.view;
+    const { regency } = ballot;
+    const signature = signer(writeStatement(cluster, { view, regency, instance, digest }));
+    ballot.ownWrite = { type: "WRITE", view, regency, instance, digest, signature };
+    this.#context.broadcast(ballot.ownWrite);
+    this.#own.writeSent(ballot.ownWrite);
+    ballot.writes.add({ sender: self, digest, signature, standing: "valid" });
+  }
+
+  #followersOf({ ballot, instance }: RunningInstance, { candidate }: Proposal): number {
+    const leader = leaderOf(this.#context.view, ballot.regency, instance);
+    return ballot.accepts.count(candidate.digest) - (ballot.accepts.has(leader) ? 1 : 0);
+  }
+
+  /**
+   * Returns true if this replica can approve everything in the proposal alone, or if W other members vote for it. At least one of those W
+   * members is correct and has checked the proposal.
+   */
+  #endorsed(proposal: Proposal, votes: number, running: RunningInstance): boolean {
+    const vouched = votes >= this.#context.view.weakQuorum;
+    return vouched || approved(proposal, this.#chain.isTimely(running, proposal));
+  }
+
+  /**
+   * Writes the proposal to the journal in cft mode. In this mode the leader proposes only one batch per (instance, regency), so the
+   * proposal itself replaces the write certificate that bft mode needs. The leader never lies, but its clock may be wrong. So this replica
+   * may hold a proposal because of the timestamp, until one member other than the leader has sent an ACCEPT.
+   */
+  adopt(running: RunningInstance): void {
+    const { ballot, instance } = running;
+    const { proposal } = ballot;
+    if (!proposal || ballot.certification || !this.#permission.mayAdopt(running)) return;
+    if (!proposal.candidate.votable || !this.#endorsed(proposal, this.#followersOf(running, proposal), running)) return;
+    const { candidate } = proposal;
+    const { digest } = candidate;
+    const certification: Certification = { instance, digest, votes: [], verified: true, journaled: false };
+    ballot.certification = certification;
+    this.#journal(running, ballot, candidate, certification);
+  }
+
+  /**
+   * Makes a certificate of Q WRITEs, verifies it, and writes it to the journal. The first record of an instance is written during the
+   * verification, later ones after it.
+   */
+  certify(running: RunningInstance): void {
+    const { ballot, instance } = running;
+    if (ballot.certification || !this.#permission.isOpen(ballot)) return;
+    const digest = ballot.writes.reached(this.#context.view.quorum);
+    if (digest === null) return;
+    const votes = ballot.writes.of(digest);
+    const candidate = running.candidates.get(digest);
+    if (!candidate) {
+      const voters = votes.map((vote) => vote.sender);
+      this.#chain.fetchBatch(instance, digest, voters);
+      return;
+    }
+    if (!this.#permission.mayVote || !candidate.votable) return;
+    const valid = votes.filter((vote) => vote.standing === "valid");
+    const unverified = votes.filter((vote) => vote.standing === "unverified");
+    const chosen = [...valid, ...unverified].slice(0, this.#context.view.quorum);
+    const certification: Certification = { instance, digest, votes: chosen, verified: false, journaled: false };
+    ballot.certification = certification;
+    // An earlier record on disk may be the only record of a decided batch. An unverified certificate must not replace that record. So if
+    // there is an earlier record, the new one is written only after the verification.
+    const replaced = running.lastRecord;
+    this.#verifyWrites(running, ballot, certification, () => {
+      if (replaced && this.#mayReplace(replaced, running, ballot, digest)) {
+        this.#journal(running, ballot, candidate, certification);
+      }
+    });
+    if (!replaced) this.#journal(running, ballot, candidate, certification);
+  }
+
+  /**
+   * Returns true if the new record may still be written. During the verification, a record of a later regency, or a decision for another
+   * batch, may have gone to the journal.
+   */
+  #mayReplace(replaced: LastRecord, { lastRecord }: RunningInstance, ballot: Ballot, digest: Digest): boolean {
+    return this.#permission.isOpen(ballot) && (lastRecord === replaced || lastRecord?.digest === digest);
+  }
+
+  #verifyWrites(running: RunningInstance, ballot: Ballot, certification: Certification, verified: () => void): void {
+    const open = certification.votes.filter((vote) => vote.standing === "unverified");
+    if (open.length === 0) {
+      certification.verified = true;
+      verified();
+      return;
+    }
+    const { instance, digest } = certification;
+    const place = { view: this.#context.view.id, regency: ballot.regency, instance, digest };
+    const votes = open.map((vote) => ({ replica: vote.sender, signature: vote.signature }));
+    this.#context.verify(writeChecks(this.#context, place, votes), (valid) => {
+      open.forEach((vote, index) => {
+        if (valid[index]) {
+          vote.standing = "valid";
+          return;
+        }
+        ballot.writes.invalidate(vote);
+        this.#context.emit({ type: "misbehaved", replica: vote.sender, code: "WRITE_SIGNATURE" });
+      });
+      certification.verified = valid.every((ok) => ok);
+      if (certification.verified) verified();
+      else this.#failed(running, ballot, certification);
+      this.#onCertificationEnded(running, ballot, certification);
+    });
+  }
+
+  /** Drops an invalid certificate. The remaining votes may still make a valid one. */
+  #failed(running: RunningInstance, ballot: Ballot, certification: Certification): void {
+    if (ballot.certification === certification) ballot.certification = null;
+    if (running.lastRecord?.certification !== certification) return;
+    running.lastRecord.certified = false;
+    this.#chain.certificateFailed(running, certification.digest);
+  }
+
+  #journal(running: RunningInstance, ballot: Ballot, candidate: Candidate, certification: Certification): void {
+    const place = { view: this.#context.view.id, regency: ballot.regency };
+    const lastRecord: LastRecord = { digest: candidate.digest, certification, certified: true, durable: false };
+    running.lastRecord = lastRecord;
+    this.#context.journal([acceptRecord(place, candidate, certification.votes)], () => {
+      certification.journaled = true;
+      lastRecord.durable = true;
+      this.#chain.journaled(running);
+      this.#onCertificationEnded(running, ballot, certification);
+    });
+  }
+
+  /** Sends the ACCEPT once the certificate is valid and its record is on disk. */
+  accept(running: RunningInstance, ballot: Ballot): void {
+    const { certification } = ballot;
+    if (!certification?.verified || !certification.journaled || ballot.ownAccept) return;
+    if (!this.#permission.mayAccept(running, ballot)) return;
+    const { digest } = certification;
+    const accept = acceptMessage(this.#context.view.id, ballot.regency, certification);
+    // `candidates` contains the batch, because this replica certified the batch itself. `next` is null unless the batch ends the view.
+    const endsView = running.candidates.get(digest)?.next !== null;
+    ballot.ownAccept = endsView ? this.#viewEnd.sign(accept) : accept;
+    this.#context.broadcast(ballot.ownAccept);
+    if (ballot.ownAccept.type === "SIGNED_ACCEPT") this.#viewEnd.own(ballot.ownAccept);
+    else ballot.accepts.add({ sender: this.#context.self, digest, signature: EMPTY, standing: "valid" });
+    this.#own.acceptSent(running, ballot.ownAccept);
+  }
+}

@@ -1,0 +1,73 @@
+/** Opens a port, with the same errors for every server of a replica (docs/errors.md). */
+
+import type { Server } from "node:net";
+import { QuorateError } from "../../../protocol/base/errors.ts";
+import { hostPort } from "../../../protocol/config/host-name.ts";
+
+export interface ListenAddress {
+  readonly host: string;
+  /** 0 means any free port. */
+  readonly port: number;
+}
+
+export interface ListenOptions {
+  readonly listen: ListenAddress;
+  /** The setting that the error message names when the port cannot be opened. */
+  readonly setting: string;
+}
+
+const SANDBOX = "a sandbox or a security policy of the system forbids it";
+/** Errors that another address or port would not cure. */
+const NOT_THE_ADDRESS: Readonly<Record<string, string>> = {
+  EACCES: SANDBOX,
+  EPERM: SANDBOX,
+  EAFNOSUPPORT: "this kind of address (IPv6?) is switched off here, or forbidden (RestrictAddressFamilies= of systemd)",
+  EMFILE: "this process has too many open files; raise the limit (LimitNOFILE= of systemd, ulimit -n)",
+  ENFILE: "the system has too many open files",
+};
+
+/** Resolves with the port once the server listens. @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
+export function listening(server: Server, options: ListenOptions): Promise<number> {
+  const { listen, setting } = options;
+  return new Promise((resolve, reject) => {
+    const failed = (cause: unknown): void => reject(listenError({ listen, setting, cause }));
+    server.once("error", failed);
+    server.listen({ host: listen.host, port: listen.port, exclusive: true }, () => {
+      server.off("error", failed);
+      const address = server.address();
+      resolve(typeof address === "object" && address !== null ? address.port : listen.port);
+    });
+  });
+}
+
+/**
+ * Returns the error PORT_IN_USE, or CONFIG_INVALID for an address on which the server cannot listen. `setting` names the setting to change.
+ */
+export function listenError(options: ListenOptions & { cause: unknown }): QuorateError {
+  const { listen, setting, cause } = options;
+  const code = systemCode(cause);
+  const detail = { host: listen.host, port: listen.port, errno: code };
+  if (code === "EADDRINUSE") {
+    const message = `port ${listen.port} is in use: stop what listens there, or change ${setting} with kv view set-address`;
+    return new QuorateError("PORT_IN_USE", message, detail, cause);
+  }
+  if (code === "EACCES" && listen.port < 1_024) {
+    const why = `cannot listen on ${hostPort(listen.host, listen.port)} (EACCES): the system keeps low ports for root`;
+    const todo =
+      "allow them to kv-server (AmbientCapabilities=CAP_NET_BIND_SERVICE of systemd), or take ports from 1024 on";
+    return new QuorateError("CONFIG_INVALID", `${why}; ${todo}`, detail, cause);
+  }
+  if (NOT_THE_ADDRESS[code]) {
+    const message = `cannot listen on ${hostPort(listen.host, listen.port)} (${code}): ${NOT_THE_ADDRESS[code]}`;
+    return new QuorateError("CONFIG_INVALID", message, detail, cause);
+  }
+  const otherwise = "or, when no quorum answers, with kv view set-addresses";
+  const todo = `check listen in node.yaml, or change host and ${setting} with kv view set-address, ${otherwise}`;
+  const message = `cannot listen on ${hostPort(listen.host, listen.port)} (${code}): ${todo}`;
+  return new QuorateError("CONFIG_INVALID", message, detail, cause);
+}
+
+function systemCode(cause: unknown): string {
+  const code = (cause as { code?: unknown } | null)?.code;
+  return typeof code === "string" ? code : "unknown";
+}

@@ -1,0 +1,526 @@
+/**
+ * The protocol of a gateway on one client connection, independent of the WebSocket library (docs/protocol.md sections 2, 3 and 8): HELLO
+ * with a fresh nonce, an AUTH with a MAC over this nonce, WELCOME, then requests. This file also applies all limits: how long a handshake
+ * may take, how many connections may be open, and how many unread bytes may be queued. The WebSocket servers only move bytes
+ * (carrier.ts).
+ */
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { isRejection, QuorateError } from "../../../protocol/base/errors.ts";
+import {
+  CLIENT_FRAME_BYTES_MAX,
+  CONNECTION_QUEUE_BYTES_MAX,
+  CONNECTIONS_MAX,
+  CONNECTIONS_PER_CLIENT_MAX,
+  CONNECTIONS_QUEUE_BYTES_MAX,
+  HANDSHAKE_MS_MAX,
+  IDLE_CONNECTION_MS_MAX,
+  STRANGERS_MAX,
+} from "../../../protocol/base/limits.ts";
+import { type Crypto, equalMacs } from "../../../protocol/crypto/contract.ts";
+import { isSmallOrder } from "../../../protocol/crypto/ed25519.ts";
+import { clientIdOf, type Identity, publicKeysFrom, sharedMacKey } from "../../../protocol/crypto/identity.ts";
+import { COLLECTOR_ASKED, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
+import {
+  type Auth,
+  authStatement,
+  CLOSE_CODES,
+  decodeClientFrame,
+  encodeHello,
+  encodeLinks,
+  encodeWelcome,
+  NONCE_BYTES,
+} from "../../../protocol/gateway/client-frames.ts";
+import { GCM_OFFERED } from "../../../protocol/gateway/gcm-offer.ts";
+import { nonceAt } from "../../../protocol/gateway/hello-time.ts";
+import { LARGE_ANSWERS_ACCEPTED } from "../../../protocol/gateway/large-answers.ts";
+import { BLIND_PING, encodeNotice, encodePong, PING, SLOW_BYTES } from "../../../protocol/gateway/pings.ts";
+import { LARGE_VALUES_READ } from "../../../protocol/store/large-values.ts";
+import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
+import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
+import { FloodGuard } from "./flood-guard.ts";
+import { GatewayEncryption } from "./gateway-encryption.ts";
+
+export type CloseName = keyof typeof CLOSE_CODES;
+
+/** The limits of a gateway. Tests may set lower values. */
+export interface GatewayLimits extends CarrierLimits {
+  readonly connectionsMax: number;
+  readonly connectionsPerClientMax: number;
+  readonly strangersMax: number;
+  /** How many unread bytes may be queued for all connections together. */
+  readonly queuesBytesMax: number;
+}
+
+export const GATEWAY_LIMITS: GatewayLimits = {
+  connectionsMax: CONNECTIONS_MAX,
+  connectionsPerClientMax: CONNECTIONS_PER_CLIENT_MAX,
+  strangersMax: STRANGERS_MAX,
+  frameBytesMax: CLIENT_FRAME_BYTES_MAX,
+  queueBytesMax: CONNECTION_QUEUE_BYTES_MAX,
+  queuesBytesMax: CONNECTIONS_QUEUE_BYTES_MAX,
+  handshakeMs: HANDSHAKE_MS_MAX,
+  idleMs: IDLE_CONNECTION_MS_MAX,
+};
+
+/** Returns the client's id, or the reason why it may not connect. */
+export type Authenticate = (
+  auth: Auth,
+  nonce: Uint8Array,
+  encrypted: boolean,
+) => { client: Digest } | { refused: CloseName };
+
+/**
+ * Returns the check that real gateways use. The sender must be a client. The MAC in its AUTH must be valid for this replica and this nonce.
+ * An administrator may connect too, but must also sign the AUTH, because the MAC does not prove that the sender has the secret signing key.
+ */
+export function authenticator(options: {
+  crypto: Crypto;
+  cluster: Digest;
+  replica: number;
+  identity: Identity;
+  admit(client: Digest): boolean;
+  administers(signKey: Uint8Array): boolean;
+}): Authenticate {
+  const { crypto, cluster, replica, identity, admit, administers } = options;
+  return (auth, nonce, encrypted) => {
+    const theirs = publicKeysFrom(auth.keys);
+    if (isSmallOrder(theirs.signKey)) return { refused: "UNAUTHENTICATED" }; // every sender can sign with such a key
+    const client = clientIdOf(crypto, theirs);
+    const { signature } = auth;
+    const admitted = admit(client);
+    if (!admitted && !(signature && administers(theirs.signKey))) return { refused: "NOT_A_CLIENT" };
+    try {
+      const key = sharedMacKey(crypto, { cluster, mine: identity, theirs, purpose: "connect" });
+      const statement = authStatement({ cluster, replica, nonce, client, session: auth.session, encrypted });
+      if (!equalMacs(crypto.mac(key, statement), auth.mac)) return { refused: "UNAUTHENTICATED" };
+      const proven = admitted || (signature !== null && crypto.verify(theirs.signKey, statement, signature));
+      return proven ? { client } : { refused: "UNAUTHENTICATED" };
+    } catch (error) {
+      if (error instanceof QuorateError) return { refused: "UNAUTHENTICATED" }; // everybody could compute the shared key
+      throw error;
+    }
+  };
+}
+
+/** The clock for the handshake deadline. The simulator uses its own clock. */
+export interface SessionTime {
+  /** Returns a time in milliseconds that never goes back. */
+  nowMs(): number;
+  /** Calls `run` repeatedly, once in each period, until the returned function is called. */
+  every(periodMs: number, run: () => void): () => void;
+}
+
+const REAL_TIME: SessionTime = {
+  nowMs: () => performance.now(),
+  every(periodMs, run) {
+    const timer = setInterval(run, periodMs);
+    return () => clearInterval(timer);
+  },
+};
+
+export interface ClientSessionsOptions {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly replica: number;
+  readonly view: number;
+  readonly authenticate: Authenticate;
+  readonly events: Omit<GatewayEvents, "admit" | "administers">;
+  readonly limits: GatewayLimits;
+  /** The keys with which the gateway encrypts. Without these keys, the gateway cannot encrypt. */
+  readonly identity?: Identity;
+  /** The clock; the real time by default. */
+  readonly time?: SessionTime;
+}
+
+const WELCOME = encodeWelcome();
+const STILL_HERE = encodeNotice(0);
+/** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
+const QUIET_LOOKS_MAX = 3;
+/**
+ * On average, each connection gets at most one answer with view links in this time. But the gateway may send up to `LINKS_AT_ONCE_MAX`
+ * answers without a pause between them. Further requests for view links are dropped.
+ */
+const LINKS_MS_MIN = 250;
+const LINKS_AT_ONCE_MAX = 8;
+/**
+ * The reason that a client without encryption gets when administrators have forbidden connections without encryption. Clients of the first
+ * release show it to their user. A WebSocket can send at most 123 bytes as the reason for closing.
+ */
+export const PLAIN_REASON = "this cluster accepts only encrypted connections: install a newer release of the client";
+
+/** One connection. Its WebSocket server uses it as a `Receiver`, and all other modules use it as a `ClientConnection`. */
+export class ClientSession implements ClientConnection, Receiver {
+  readonly id: number;
+  client: Digest = "";
+  session = 0;
+  readonly openedMs: number;
+  readonly nonce: Uint8Array;
+  authenticated = false;
+  /**
+   * True for a client that has connected again too early, after the gateway had cut it off for flooding. The gateway does not answer this
+   * client, and closes the connection when the time for the handshake is over. If the gateway refused the client immediately, the client
+   * would connect again and again.
+   */
+  held = false;
+  closed = false;
+  /** True if this client asked to be told who the leader is. */
+  followsLeader = false;
+  acceptsLargeAnswers = false;
+  readsLargeValues = false;
+  /** The kind of ping that this client sends, or null. */
+  ping: number | null = null;
+  quietLooks = 0;
+  /** Null if the gateway cannot encrypt. */
+  encryption: GatewayEncryption | null = null;
+  /**
+   * Limits how often this client gets view links. Each answer with view links moves this time forward by `LINKS_MS_MIN`. While the time is
+   * too far in the future, the gateway drops requests for view links.
+   */
+  linksPaidMs = 0;
+  readonly together: ((send: () => void) => void) | null;
+  readonly #owner: ClientSessions;
+  readonly #carrier: Carrier;
+
+  constructor(options: {
+    id: number;
+    owner: ClientSessions;
+    carrier: Carrier;
+    nonce: Uint8Array;
+    openedMs: number;
+  }) {
+    this.id = options.id;
+    this.openedMs = options.openedMs;
+    this.#owner = options.owner;
+    this.#carrier = options.carrier;
+    this.nonce = options.nonce;
+    const { together } = options.carrier;
+    this.together =
+      together &&
+      ((send) => {
+        if (!this.closed) together(send);
+      });
+  }
+
+  get remote(): string {
+    return this.#carrier.remote;
+  }
+
+  /** True if nobody on the way can read what the client and the gateway send after the handshake. */
+  get encrypted(): boolean {
+    return this.encryption?.begun === true;
+  }
+
+  send(frame: Uint8Array): boolean {
+    if (this.ping === BLIND_PING && frame.length > SLOW_BYTES) this.send(encodeNotice(frame.length));
+    if (this.closed) return false;
+    this.quietLooks = 0;
+    if (this.#carrier.send(this.encryption?.sent(frame) ?? frame)) {
+      if (this.#carrier.queuedBytes > 0) this.#owner.queued(this);
+      return !this.closed;
+    }
+    this.fail("TOO_SLOW", "TOO_SLOW");
+    return false;
+  }
+
+  /** Sends the WELCOME, which completes the handshake. A carrier that can encrypt frames does so from now on. */
+  welcome(): void {
+    if (this.send(WELCOME) && this.#carrier.encryption) this.encryption?.handOver(this.#carrier.encryption);
+  }
+
+  /** Bytes that the client has not read yet. */
+  get queuedBytes(): number {
+    return this.closed ? 0 : this.#carrier.queuedBytes;
+  }
+
+  turnedAway(bytes: number): void {
+    this.#owner.floods.turnedAway(this.client, bytes);
+  }
+
+  close(code: number, reason: string): void {
+    if (this.closed) return;
+    this.closed = true;
+    this.#carrier.end(code, reason);
+    this.#owner.remove(this);
+  }
+
+  /** Closes the connection of a client that does not encrypt, although it must. */
+  refusePlain(): void {
+    if (this.closed) return;
+    this.#owner.fault("PLAIN", this.remote);
+    this.close(CLOSE_CODES.NOT_A_CLIENT, PLAIN_REASON);
+  }
+
+  /** Counts a fault, then closes the connection. */
+  fail(name: CloseName, fault: string): void {
+    if (this.closed) return;
+    this.#owner.fault(fault, this.remote);
+    this.close(CLOSE_CODES[name], name);
+  }
+
+  received(bytes: Uint8Array, isBinary: boolean): void {
+    if (this.closed) return;
+    if (isBinary) this.decrypted(this.encryption ? this.encryption.received(bytes) : bytes);
+    else this.fail("BAD_FRAME", "TEXT_FRAME");
+  }
+
+  /** Handles a frame that is not encrypted any more. Null stands for a frame that could not be decrypted. */
+  decrypted(frame: Uint8Array | null): void {
+    if (this.closed) return;
+    if (frame === null) {
+      this.fail(this.authenticated ? "BAD_FRAME" : "UNAUTHENTICATED", "FRAME_MAC");
+      return;
+    }
+    const decoded = decodeClientFrame(frame);
+    if (isRejection(decoded)) this.fail("BAD_FRAME", decoded.code);
+    else if (decoded.type === "FETCH_LINKS" && decoded.fromView === LARGE_ANSWERS_ACCEPTED)
+      this.acceptsLargeAnswers = true;
+    else if (decoded.type === "FETCH_LINKS" && decoded.fromView === LARGE_VALUES_READ) this.readsLargeValues = true;
+    else if (decoded.type === "FETCH_LINKS" && decoded.fromView === GCM_OFFERED) this.encryption?.acceptGcm();
+    else if (decoded.type === "FETCH_LINKS") this.#owner.answerLinks(this, decoded.fromView);
+    else if (decoded.type === "AUTH") this.#owner.auth(this, decoded);
+    else if (this.authenticated) this.#owner.request(this, decoded.envelope, decoded.request);
+    else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
+  }
+
+  gone(fault: string | null): void {
+    if (this.closed) return;
+    this.closed = true;
+    if (fault !== null) this.#owner.fault(fault, this.remote);
+    this.#owner.remove(this);
+  }
+}
+
+/** All connections of one gateway. */
+export class ClientSessions implements Receivers<ClientSession> {
+  readonly events: Omit<GatewayEvents, "admit" | "administers">;
+  readonly limits: GatewayLimits;
+  readonly floods = new FloodGuard((client) => this.#cutOff(client));
+  readonly #options: ClientSessionsOptions;
+  readonly #open = new Set<ClientSession>();
+  /** Connections that are not authenticated yet, oldest first. */
+  readonly #strangers = new Set<ClientSession>();
+  readonly #bySession = new Map<Digest, Map<number, ClientSession>>();
+  /** The connections with unread bytes. For each connection: how many unread bytes it had at its last check. `#queuedBytes` is the sum. */
+  readonly #slow = new Map<ClientSession, number>();
+  #queuedBytes = 0;
+  readonly #time: SessionTime;
+  readonly #endWatch: () => void;
+  #lastId = 0;
+
+  constructor(options: ClientSessionsOptions) {
+    this.#options = options;
+    this.events = options.events;
+    this.limits = options.limits;
+    this.#time = options.time ?? REAL_TIME;
+    this.#endWatch = this.#time.every(Math.min(1_000, options.limits.handshakeMs / 4), () => this.#expire());
+  }
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  /** The sum of the unread bytes of all connections. Each connection counts with the number of its last check. */
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
+  /**
+   * Opens a connection and sends HELLO. If too many connections are open, closes the oldest unauthenticated one. If no other connection is
+   * unauthenticated, closes the new connection.
+   */
+  open(carrier: Carrier): ClientSession {
+    const { crypto, cluster, replica, view, identity } = this.#options;
+    const timeMs = this.events.timeMs?.();
+    const encrypts = identity !== undefined;
+    const nonce = timeMs === undefined ? crypto.random(NONCE_BYTES) : nonceAt(crypto, cluster, { timeMs, encrypts });
+    const openedMs = this.#time.nowMs();
+    const session = new ClientSession({ id: ++this.#lastId, owner: this, carrier, nonce, openedMs });
+    if (this.#open.size >= this.limits.connectionsMax || this.#strangers.size >= this.limits.strangersMax) {
+      const [oldest] = this.#strangers;
+      (oldest ?? session).fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
+      if (session.closed) return session;
+    }
+    this.#open.add(session);
+    this.#strangers.add(session);
+    const hello = encodeHello({ cluster, replica, view, nonce });
+    if (identity) session.encryption = new GatewayEncryption({ crypto, cluster, own: identity, hello });
+    session.send(hello);
+    return session;
+  }
+
+  /**
+   * Called when a client has unread bytes. If all clients together have too many unread bytes, closes the connection with the most unread
+   * bytes.
+   */
+  queued(session: ClientSession): void {
+    this.#look(session);
+    if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
+    for (const each of [...this.#slow.keys()]) this.#look(each);
+    if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
+    let slowest = session;
+    for (const [each, bytes] of this.#slow) if (bytes > (this.#slow.get(slowest) ?? 0)) slowest = each;
+    slowest.fail("TOO_SLOW", "TOO_SLOW");
+  }
+
+  /** Updates the number of unread bytes of this connection. */
+  #look(session: ClientSession): void {
+    const { queuedBytes } = session;
+    this.#queuedBytes += queuedBytes - (this.#slow.get(session) ?? 0);
+    if (queuedBytes > 0) this.#slow.set(session, queuedBytes);
+    else this.#slow.delete(session);
+  }
+
+  connectionOf(client: Digest, session: number): ClientConnection | undefined {
+    return this.#bySession.get(client)?.get(session);
+  }
+
+  /**
+   * Passes a request to the replica. If this request makes the client's traffic a flood, `came` closes the connection, and the request is
+   * ignored.
+   */
+  request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void {
+    this.floods.came(session.client, request.length, this.#time.nowMs());
+    if (!session.closed) this.events.onRequest(session, envelope, request);
+  }
+
+  #cutOff(client: Digest): void {
+    for (const session of [...(this.#bySession.get(client)?.values() ?? [])]) session.fail("FLOOD", "FLOOD");
+  }
+
+  auth(session: ClientSession, auth: Auth): void {
+    if (session.authenticated || session.held || auth.session === 0) {
+      session.fail("BAD_FRAME", "UNEXPECTED_AUTH");
+      return;
+    }
+    const { crypto, authenticate } = this.#options;
+    // The flood check comes first, because it is cheap. To verify the AUTH, the gateway computes a shared key, which costs more than
+    // everything else here.
+    session.held = this.floods.barred(clientIdOf(crypto, publicKeysFrom(auth.keys)), this.#time.nowMs());
+    if (session.held) return;
+    const outcome = authenticate(auth, session.nonce, session.encrypted);
+    if ("refused" in outcome) session.fail(outcome.refused, outcome.refused);
+    else if (!session.encrypted && this.events.admitPlain?.(outcome.client) === false) session.refusePlain();
+    else {
+      this.#welcome(session, outcome.client, auth.session);
+      if (session.authenticated) this.events.onAuthenticated?.(session, auth.keys);
+    }
+  }
+
+  /**
+   * Answers a ping, or a request for view links or for information about the leader (`COLLECTOR_ASKED`). Every client may send such a request, even
+   * before AUTH, because a client that knows only an old view perhaps does not know the keys of the current members.
+   */
+  answerLinks(session: ClientSession, fromView: number): void {
+    const nowMs = this.#time.nowMs();
+    const paidMs = Math.max(session.linksPaidMs, nowMs) + LINKS_MS_MIN;
+    if (paidMs - nowMs > LINKS_MS_MIN * LINKS_AT_ONCE_MAX) {
+      this.fault("LINKS_RATE", session.remote);
+      return;
+    }
+    session.linksPaidMs = paidMs;
+    if (fromView === PING || fromView === BLIND_PING) {
+      session.ping = fromView;
+      session.send(encodePong(fromView, this.events.serves?.() ?? true));
+      return;
+    }
+    if (fromView === COLLECTOR_ASKED) {
+      session.followsLeader = true;
+      this.#tellLeader(session);
+      return;
+    }
+    session.send(encodeLinks(fromView, this.events.links?.(fromView) ?? []));
+  }
+
+  #tellLeader(session: ClientSession): void {
+    const hint = this.events.collector?.();
+    session.send(encodeLinks(COLLECTOR_ASKED, hint ? [encodeCollectorHint(hint)] : []));
+  }
+
+  /** Called when the information about the leader has changed. Sends it to every client that asked for it. */
+  collectorChanged(): void {
+    for (const session of this.#open) if (session.followsLeader) this.#tellLeader(session);
+  }
+
+  /** Closes all connections of clients that do not encrypt. */
+  requireEncryption(): void {
+    for (const session of this.#open) if (session.authenticated && !session.encrypted) session.refusePlain();
+  }
+
+  #welcome(session: ClientSession, client: Digest, number: number): void {
+    if (!this.#mayStay(client, number)) {
+      session.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
+      return;
+    }
+    this.#strangers.delete(session);
+    session.client = client;
+    session.session = number;
+    session.authenticated = true;
+    let sessions = this.#bySession.get(client);
+    if (!sessions) {
+      sessions = new Map();
+      this.#bySession.set(client, sessions);
+    }
+    const older = sessions.get(number);
+    sessions.set(number, session);
+    older?.close(CLOSE_CODES.SUPERSEDED, "SUPERSEDED");
+    session.welcome();
+  }
+
+  /**
+   * Returns true if this client may have one more connection. If the gateway is full, the client with the most connections loses one of
+   * them.
+   */
+  #mayStay(client: Digest, session: number): boolean {
+    const { connectionsMax, connectionsPerClientMax, strangersMax } = this.limits;
+    const own = this.#bySession.get(client);
+    if (own?.has(session)) return true;
+    if (own && own.size >= connectionsPerClientMax) return false;
+    const kept = Math.min(strangersMax, Math.floor(connectionsMax / 10));
+    if (this.#open.size - this.#strangers.size < connectionsMax - kept) return true;
+    let most: ReadonlyMap<number, ClientSession> = new Map();
+    for (const sessions of this.#bySession.values()) if (sessions.size > most.size) most = sessions;
+    if (most.size <= (own?.size ?? 0) + 1) return false;
+    [...most.values()].at(-1)?.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
+    return true;
+  }
+
+  full(): void {
+    this.events.onFull?.();
+  }
+
+  fault(code: string, remote: string): void {
+    this.events.onFault({ code, remote });
+  }
+
+  remove(session: ClientSession): void {
+    this.#strangers.delete(session);
+    this.#queuedBytes -= this.#slow.get(session) ?? 0;
+    this.#slow.delete(session);
+    if (!this.#open.delete(session) || !session.authenticated) return;
+    const sessions = this.#bySession.get(session.client);
+    if (sessions?.get(session.session) === session) {
+      sessions.delete(session.session);
+      if (sessions.size === 0) this.#bySession.delete(session.client);
+    }
+    this.events.onClosed(session);
+  }
+
+  /** Closes all connections with GOING_AWAY. */
+  close(): void {
+    this.#endWatch();
+    for (const session of this.#open) session.close(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");
+  }
+
+  #expire(): void {
+    for (const session of [...this.#slow.keys()]) this.#look(session);
+    for (const session of this.#open) {
+      if (session.ping !== null && ++session.quietLooks >= QUIET_LOOKS_MAX) session.send(STILL_HERE);
+    }
+    const openedBefore = this.#time.nowMs() - this.limits.handshakeMs;
+    for (const session of this.#strangers) {
+      if (session.openedMs > openedBefore) return;
+      if (session.held) session.fail("FLOOD", "FLOOD");
+      else session.fail("UNAUTHENTICATED", "HANDSHAKE_TIMEOUT");
+    }
+  }
+}

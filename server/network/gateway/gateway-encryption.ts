@@ -1,0 +1,85 @@
+/**
+ * Decrypts and encrypts all frames of one client connection for the gateway (docs/protocol.md section 2, "Encryption"). Clients of the
+ * first release do not begin a handshake, and their frames pass unchanged.
+ */
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { FrameLock } from "../../../protocol/crypto/frame-lock.ts";
+import { type BoxKeys, NOISE_NK, NoiseHandshake, type NoiseKeys } from "../../../protocol/crypto/noise.ts";
+import { frameTypeOf } from "../../../protocol/gateway/client-frames.ts";
+import {
+  CLIENT_HANDSHAKE,
+  GATEWAY_HANDSHAKE,
+  handshakeFrame,
+  handshakePrologue,
+} from "../../../protocol/gateway/client-handshake.ts";
+import type { CarrierEncryption } from "./carrier.ts";
+
+export interface GatewayEncryptionOptions {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly own: BoxKeys;
+  /** The HELLO of this connection. */
+  readonly hello: Uint8Array;
+}
+
+export class GatewayEncryption {
+  readonly #options: GatewayEncryptionOptions;
+  #handshake: NoiseHandshake | null = null;
+  #keys: NoiseKeys | null = null;
+  #lock: FrameLock | null = null;
+  /** Not null if the carrier encrypts the frames after the handshake. */
+  #carrier: CarrierEncryption | null = null;
+
+  constructor(options: GatewayEncryptionOptions) {
+    this.#options = options;
+  }
+
+  /** True if the client has begun a handshake, so that everything after it is encrypted. */
+  get begun(): boolean {
+    return this.#handshake !== null;
+  }
+
+  /** Call this when the client has said that it can open frames with AES-GCM. Before the handshake is complete, this has no effect. */
+  acceptGcm(): void {
+    (this.#lock ?? this.#carrier)?.acceptGcm();
+  }
+
+  /**
+   * Gives the keys to the carrier, if there was a handshake. Call this directly after the WELCOME was sent, so that no key is used twice
+   * with the same counter. From then on, only frames that the carrier has decrypted are valid, so `received` returns null.
+   */
+  handOver(carrier: CarrierEncryption): void {
+    if (!this.#keys) return;
+    carrier.begin(this.#keys);
+    this.#keys = null;
+    this.#lock = null;
+    this.#carrier = carrier;
+  }
+
+  /** Returns the frame that the client sent, or null if somebody changed it or the client must not send it now. */
+  received(bytes: Uint8Array): Uint8Array | null {
+    if (this.#lock) return this.#lock.open(bytes);
+    if (this.#handshake) return null;
+    if (bytes[0] !== CLIENT_HANDSHAKE) return bytes;
+    const { crypto, cluster, own, hello } = this.#options;
+    const prologue = handshakePrologue(cluster, hello);
+    const handshake = new NoiseHandshake(crypto, { pattern: NOISE_NK, initiator: false, prologue, own });
+    const frame = handshake.read(bytes.subarray(1));
+    if (frame === null || frameTypeOf(frame) !== "AUTH") return null;
+    this.#handshake = handshake;
+    return frame;
+  }
+
+  /**
+   * Returns the bytes to send for this frame. They are encrypted if the client has begun a handshake. The WELCOME completes this handshake.
+   */
+  sent(frame: Uint8Array): Uint8Array {
+    if (this.#lock) return this.#lock.seal(frame);
+    if (this.#carrier || this.#handshake === null || frameTypeOf(frame) !== "WELCOME") return frame;
+    const answer = handshakeFrame(GATEWAY_HANDSHAKE, this.#handshake.write(frame));
+    this.#keys = this.#handshake.keys();
+    this.#lock = new FrameLock(this.#options.crypto, this.#keys);
+    return answer;
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * The gateway for clients (contract.ts) with the libraries ws and node:http. A replica uses it if uWebSockets.js has no binary here, or if
+ * the port also accepts TLS. The rules for connections are in client-session.ts.
+ */
+import { createServer, type IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { type WebSocket, WebSocketServer } from "ws";
+import { listening } from "../base/listening.ts";
+import type { Carrier, GatewayServer, GatewayServerOptions } from "./carrier.ts";
+import type { Pem } from "./certificate.ts";
+import { acceptTls } from "./tls-detection.ts";
+
+const SEND = { binary: true, compress: false, fin: true } as const;
+/** How long clients have to read the close frame before their connections are cut. */
+const GOODBYE_MS = 100;
+const IDLE_LOOKS = 6;
+
+class WsCarrier implements Carrier {
+  readonly remote: string;
+  readonly together = null;
+  /** The bytes that the socket had read at the last look, and how many looks have found no more. */
+  readBytes = 0;
+  silentLooks = 0;
+  readonly stream: Socket;
+  readonly socket: WebSocket;
+  readonly #queueBytesMax: number;
+
+  constructor(socket: WebSocket, options: { stream: Socket; queueBytesMax: number }) {
+    this.socket = socket;
+    this.stream = options.stream;
+    this.remote = options.stream.remoteAddress ?? "unknown";
+    this.#queueBytesMax = options.queueBytesMax;
+  }
+
+  get queuedBytes(): number {
+    return this.socket.bufferedAmount;
+  }
+
+  send(frame: Uint8Array): boolean {
+    const waiting = this.socket.bufferedAmount;
+    if (waiting > 0 && waiting + frame.length > this.#queueBytesMax) return false;
+    this.socket.send(frame, SEND);
+    return true;
+  }
+
+  end(code: number, reason: string): void {
+    this.socket.close(code, reason);
+  }
+}
+
+/** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
+export async function openWsGateway(
+  options: GatewayServerOptions & {
+    /** With this function, the port also accepts TLS. It returns the current certificate, or null if there is none. */
+    readonly tls?: (() => Pem | null) | undefined;
+  },
+): Promise<GatewayServer> {
+  const { sessions } = options;
+  const { limits } = sessions;
+  const carriers = new Set<WsCarrier>();
+  const server = createServer({ headersTimeout: limits.handshakeMs, requestTimeout: limits.handshakeMs });
+  server.maxConnections = options.socketsMax;
+  server.on("drop", () => sessions.full());
+  server.on("request", (_request, response) => {
+    response.writeHead(426, { Upgrade: "websocket", Connection: "close" }).end("WebSocket only\n");
+  });
+  const webSockets = new WebSocketServer({
+    noServer: true,
+    maxPayload: limits.frameBytesMax,
+    perMessageDeflate: false,
+    clientTracking: false,
+    skipUTF8Validation: true,
+  });
+  const accept = (socket: WebSocket, request: IncomingMessage): void => {
+    const carrier = new WsCarrier(socket, { stream: request.socket, queueBytesMax: limits.queueBytesMax });
+    carriers.add(carrier);
+    const session = sessions.open(carrier);
+    socket.on("message", (data: Buffer, isBinary: boolean) => session.received(data, isBinary));
+    socket.on("error", (error: Error & { code?: string }) => session.gone(faultOf(error.code)));
+    socket.on("close", () => {
+      carriers.delete(carrier);
+      session.gone(null);
+    });
+  };
+  const { tls: pemOf } = options;
+  const closeSilent = pemOf && acceptTls(server, { pemOf, firstByteMs: limits.handshakeMs });
+  server.on("upgrade", (request, socket, head) => webSockets.handleUpgrade(request, socket, head, accept));
+  const port = await listening(server, options);
+  // If a connection cannot be accepted (too many open files), the server continues.
+  server.on("error", () => sessions.fault("ACCEPT_FAILED", "unknown"));
+  const watch = setInterval(() => dropIdle(carriers), limits.idleMs / IDLE_LOOKS);
+  return {
+    port,
+    async close() {
+      clearInterval(watch);
+      const closed = new Promise<void>((resolve) => server.close(() => resolve()));
+      sessions.close();
+      const cut = setTimeout(() => {
+        for (const carrier of carriers) carrier.socket.terminate();
+        server.closeAllConnections();
+        closeSilent?.();
+      }, GOODBYE_MS);
+      await closed;
+      clearTimeout(cut);
+    },
+  };
+}
+
+/** Pings a client that was silent for half of `idleMs`, and cuts it off after all of it. A part of a large frame counts as a sign of life. */
+function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
+  for (const carrier of carriers) {
+    const { bytesRead } = carrier.stream;
+    carrier.silentLooks = bytesRead === carrier.readBytes ? carrier.silentLooks + 1 : 0;
+    carrier.readBytes = bytesRead;
+    if (carrier.silentLooks === IDLE_LOOKS / 2) carrier.socket.ping();
+    else if (carrier.silentLooks >= IDLE_LOOKS) carrier.socket.terminate();
+  }
+}
+
+function faultOf(code: string | undefined): string | null {
+  if (code === "WS_ERR_UNSUPPORTED_MESSAGE_LENGTH") return "FRAME_TOO_LARGE";
+  return code?.startsWith("WS_ERR_") ? "WEBSOCKET_PROTOCOL" : null;
+}

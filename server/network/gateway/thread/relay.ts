@@ -1,0 +1,197 @@
+/**
+ * The connections on the gateway's thread. The relay passes their messages to the event loop, and carries out its orders (records.ts). It
+ * decides nothing about clients. When it has the keys of a connection, it encrypts and decrypts the frames.
+ */
+import { bytesOf, copyOf, keepable, latin1 } from "../../../../protocol/base/bytes.ts";
+import { readU32 } from "../../../../protocol/base/layout.ts";
+import type { Crypto } from "../../../../protocol/crypto/contract.ts";
+import { FrameLock } from "../../../../protocol/crypto/frame-lock.ts";
+import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
+import type { Carrier, CarrierLimits, Receiver, Receivers } from "../carrier.ts";
+import type { Outbox } from "./outbox.ts";
+import { EVENT, eachRecord, ORDER, sharedNumber } from "./records.ts";
+
+/** The libraries do not report how much a slow client has read. So the relay asks them at this interval. */
+const SLOW_LOOK_MS = 10;
+
+class Connection implements Receiver {
+  readonly number: number;
+  readonly carrier: Carrier;
+  /** The bytes that the event loop has sent, and that the system has not taken yet. */
+  readonly unread = sharedNumber();
+  lock: FrameLock | null = null;
+  closed = false;
+  readonly #relay: Relay;
+  /** True after a message for which the event loop will end this connection. */
+  #faulty = false;
+  /** The part of `unread` that was in the queue of the library at the last call of `look`. */
+  #queued = 0;
+
+  constructor(relay: Relay, number: number, carrier: Carrier) {
+    this.#relay = relay;
+    this.number = number;
+    this.carrier = carrier;
+  }
+
+  received(bytes: Uint8Array, isBinary: boolean): void {
+    if (this.closed || this.#faulty) return;
+    if (!isBinary) this.#refuse(EVENT.text);
+    else if (!this.lock) this.#relay.pass(EVENT.binary, this.number, copyOf(bytes));
+    else {
+      const frame = this.lock.open(bytes);
+      if (frame) this.#relay.pass(EVENT.decrypted, this.number, frame);
+      else this.#refuse(EVENT.forged);
+    }
+  }
+
+  #refuse(kind: number): void {
+    this.#faulty = true;
+    this.#relay.pass(kind, this.number);
+  }
+
+  gone(fault: string | null): void {
+    if (this.closed) return;
+    this.#relay.remove(this);
+    this.#relay.outbox.add(EVENT.gone, this.number, bytesOf(fault ?? ""));
+  }
+
+  /** Sends frames of the event loop, in one write if the library can do this. */
+  send(frames: readonly Uint8Array[]): void {
+    const { carrier } = this;
+    let bytes = 0;
+    const send = (): void => {
+      for (const frame of frames) {
+        bytes += frame.length;
+        // A library may keep a frame for a long time. Without a copy, the whole message of the event loop would stay in memory.
+        if (this.closed || carrier.send(this.lock?.seal(frame) ?? keepable(frame))) continue;
+        this.gone("TOO_SLOW");
+        carrier.end(CLOSE_CODES.TOO_SLOW, "TOO_SLOW");
+      }
+    };
+    if (carrier.together && frames.length > 1) carrier.together(send);
+    else send();
+    if (this.look(bytes)) this.#relay.slow(this);
+  }
+
+  /** Updates `unread`. The library got `passed` bytes since the last call. Returns true if the library still has some bytes. */
+  look(passed = 0): boolean {
+    if (this.closed) return false;
+    const queued = this.carrier.queuedBytes;
+    Atomics.add(this.unread, 0, queued - this.#queued - passed);
+    this.#queued = queued;
+    return queued > 0;
+  }
+
+  end(code: number, reason: string): void {
+    if (this.closed) return;
+    this.#relay.remove(this);
+    this.carrier.end(code, reason);
+  }
+}
+
+export interface RelayOptions {
+  readonly crypto: Crypto;
+  readonly limits: CarrierLimits;
+  readonly outbox: Outbox;
+  /** Calls `obey` now for all orders that have arrived. */
+  readonly takeOrders: () => void;
+}
+
+export class Relay implements Receivers {
+  readonly limits: CarrierLimits;
+  readonly outbox: Outbox;
+  readonly #crypto: Crypto;
+  readonly #takeOrders: () => void;
+  readonly #connections = new Map<number, Connection>();
+  /** The connections for which the library has bytes in its queue. */
+  readonly #slow = new Set<Connection>();
+  #nextLook: NodeJS.Timeout | undefined;
+  #lastNumber = 0;
+
+  constructor({ crypto, limits, outbox, takeOrders }: RelayOptions) {
+    this.#takeOrders = takeOrders;
+    this.#crypto = crypto;
+    this.outbox = outbox;
+    // The event loop applies the limit for unread bytes. It does not count what encryption and framing add, so the library needs more room.
+    this.limits = { ...limits, queueBytesMax: 2 * limits.queueBytesMax };
+  }
+
+  get size(): number {
+    return this.#connections.size;
+  }
+
+  open(carrier: Carrier): Receiver {
+    do this.#lastNumber = (this.#lastNumber + 1) >>> 0;
+    while (this.#connections.has(this.#lastNumber));
+    const connection = new Connection(this, this.#lastNumber, carrier);
+    this.#connections.set(connection.number, connection);
+    this.outbox.add(EVENT.opened, connection.number, bytesOf(carrier.remote), connection.unread);
+    return connection;
+  }
+
+  /**
+   * Passes a client's message to the event loop. A library reads all its sockets before the thread gets its next order, and with many
+   * messages this can take many turns of the event loop. So the relay takes the orders in between. Otherwise one client could delay all
+   * replies, and also the order to end its own connection.
+   */
+  pass(kind: number, connection: number, bytes?: Uint8Array): void {
+    if (this.outbox.add(kind, connection, bytes)) this.#takeOrders();
+  }
+
+  full(): void {
+    this.outbox.full();
+  }
+
+  fault(code: string, remote: string): void {
+    this.outbox.fault(code, remote);
+  }
+
+  close(): void {
+    for (const connection of this.#connections.values()) connection.end(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");
+  }
+
+  /** Carries out the orders of one message. An order for a connection that has ended is ignored. */
+  obey(records: ArrayBuffer): void {
+    let sender: Connection | undefined;
+    let frames: Uint8Array[] = [];
+    eachRecord(records, (kind, number, bytes) => {
+      if (sender && (kind !== ORDER.send || number !== sender.number)) {
+        sender.send(frames);
+        sender = undefined;
+        frames = [];
+      }
+      const connection = sender ?? this.#connections.get(number);
+      if (!connection) return;
+      if (kind !== ORDER.send) this.#change(connection, kind, bytes);
+      else {
+        sender = connection;
+        frames.push(bytes);
+      }
+    });
+    sender?.send(frames);
+  }
+
+  #change(connection: Connection, kind: number, bytes: Uint8Array): void {
+    if (kind === ORDER.acceptGcm) connection.lock?.acceptGcm();
+    else if (kind === ORDER.end) connection.end(readU32(bytes, 0), latin1(bytes.subarray(4)));
+    else {
+      const half = bytes.length / 2;
+      connection.lock = new FrameLock(this.#crypto, { send: bytes.subarray(0, half), receive: bytes.subarray(half) });
+    }
+  }
+
+  remove(connection: Connection): void {
+    connection.closed = true;
+    this.#connections.delete(connection.number);
+  }
+
+  slow(connection: Connection): void {
+    this.#slow.add(connection);
+    this.#nextLook ??= setTimeout(this.#look, SLOW_LOOK_MS);
+  }
+
+  readonly #look = (): void => {
+    for (const connection of this.#slow) if (!connection.look()) this.#slow.delete(connection);
+    this.#nextLook = this.#slow.size > 0 ? setTimeout(this.#look, SLOW_LOOK_MS) : undefined;
+  };
+}

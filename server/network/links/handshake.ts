@@ -1,0 +1,281 @@
+/**
+ * The handshake of a replica link (docs/protocol.md section 2), without I/O. Both sides send HELLO with a random nonce, then PROOF. A PROOF
+ * is a MAC over both HELLOs. Its key is computed from the permanent shared secret of the two replicas, both HELLOs, and the ids and public
+ * keys of the sender and the receiver, in this order. If both sides can encrypt, two messages of the Noise protocol follow (pattern KK:
+ * each side already knows the other's public key). The dialer sends the first one. These messages give both sides the keys of the frames.
+ * No other message is accepted before the handshake is complete.
+ *
+ * The replica with the lower id dials and the other one listens. So there is one connection per pair. Each HELLO names the role of its
+ * sender. So a HELLO or PROOF from one side is not valid as a message from the other side. Without encryption, the keys of the frames are
+ * computed from the same data as the key of the PROOF, but with another label. The nonce also says which messages its sender knows, and
+ * whether it can encrypt (vocabulary.ts).
+ */
+import { bytesOf, copyOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection, Malformed, type Rejection } from "../../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { WIRE_VERSION } from "../../../protocol/base/limits.ts";
+import { type Crypto, equalMacs, type MacKey } from "../../../protocol/crypto/contract.ts";
+import type { Identity } from "../../../protocol/crypto/identity.ts";
+import { type BoxKeys, frameKeys, NOISE_KK, NoiseHandshake } from "../../../protocol/crypto/noise.ts";
+import { type Member, type ReplicaId, writeTag } from "../../../protocol/ordering/view.ts";
+import { type FrameCiphers, framed, type LinkFaultCode } from "./frames.ts";
+import { bothEncrypt, NONCE_BYTES, type Vocabulary, vocabularyIn } from "./vocabulary.ts";
+
+const MAGIC = 0x5142_4c31; // "QBL1"
+const PROOF_BYTES = 32;
+/** The payload of both Noise messages. It says that the sender can open frames with AES-GCM. Older releases send none, and ignore it. */
+const OPENS_GCM = Uint8Array.of(1);
+/** The largest body of a frame (everything after the length) that is accepted before a link is authenticated. */
+export const HANDSHAKE_BODY_BYTES_MAX = 128;
+
+const ROLES = ["dialer", "listener"] as const;
+export type LinkRole = (typeof ROLES)[number];
+
+/** Returns the role of `self` on the link to `peer`. The replica with the lower id dials. */
+export function roleTowards(self: ReplicaId, peer: ReplicaId): LinkRole {
+  return self < peer ? "dialer" : "listener";
+}
+
+/** The permanent shared secret of two replicas. It is computed once per peer. */
+export interface PeerSecret {
+  readonly secret: Uint8Array;
+  readonly boxKey: Uint8Array;
+}
+
+/** @throws QuorateError KEY_FILE_INVALID when the member's public key is *of small order*: anybody could compute the shared secret. */
+export function peerSecret(
+  crypto: Crypto,
+  options: { cluster: Digest; identity: Identity; member: Member },
+): PeerSecret {
+  const agreed = crypto.agree(options.identity.boxSecret, options.member.boxKey);
+  const secret = crypto.hkdf(agreed, bytesOf(options.cluster), utf8("quorate/key/1/link"), 32);
+  return { secret, boxKey: options.member.boxKey };
+}
+
+/** `boxSecret` and `boxKey` are the keys of this replica. */
+export interface HandshakeContext extends BoxKeys {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly self: ReplicaId;
+  /** Returns undefined when `peer` is not another member. */
+  secretOf(peer: ReplicaId): PeerSecret | undefined;
+  /**
+   * Returns true while a member that misbehaved must wait before it may connect again. Until then, its connections are closed without an
+   * answer.
+   */
+  refuses(peer: ReplicaId): boolean;
+  /** Returns true if this replica accepts only links that are encrypted. */
+  mustEncrypt(): boolean;
+  /** Returns a new nonce of `NONCE_BYTES` bytes. It also names the messages that this replica knows (vocabulary.ts). */
+  readonly nonce: () => Uint8Array;
+}
+
+export type HandshakeStep =
+  | { readonly type: "fault"; readonly code: LinkFaultCode }
+  | { readonly type: "refused" }
+  | { readonly type: "wait" }
+  /** Send these bytes, and wait for the next frame. */
+  | { readonly type: "send"; readonly bytes: Uint8Array }
+  | {
+      readonly type: "done";
+      readonly peer: ReplicaId;
+      /** Send these bytes before the first frame. They may be empty. */
+      readonly bytes: Uint8Array;
+      readonly sendKey: MacKey;
+      readonly receiveKey: MacKey;
+      /** Null if the link is not encrypted. */
+      readonly ciphers: { readonly send: FrameCiphers; readonly receive: FrameCiphers } | null;
+      /** The messages that both ends know. */
+      readonly vocabulary: Vocabulary;
+    };
+
+interface HelloFields {
+  readonly version: number;
+  readonly cluster: Digest;
+  readonly from: ReplicaId;
+  readonly to: ReplicaId;
+  readonly role: number;
+  readonly nonce: Uint8Array;
+}
+
+function encodeHello(hello: HelloFields): Uint8Array {
+  const writer = new Writer(HANDSHAKE_BODY_BYTES_MAX).u32(MAGIC).u8(hello.version).rawLatin1(hello.cluster);
+  return writer.u32(hello.from).u32(hello.to).u8(hello.role).raw(hello.nonce).finish();
+}
+
+function decodeHello(bytes: Uint8Array): HelloFields | Rejection {
+  return decoded(() => {
+    const reader = new Reader(bytes);
+    if (reader.u32() !== MAGIC) throw new Malformed("LINK_MAGIC");
+    const hello = {
+      version: reader.u8(),
+      cluster: reader.rawLatin1(32) as Digest,
+      from: reader.u32(),
+      to: reader.u32(),
+      role: reader.u8(),
+      nonce: reader.raw(NONCE_BYTES),
+    };
+    reader.end();
+    return hello;
+  });
+}
+
+interface LinkKeys {
+  readonly sendProof: MacKey;
+  readonly receiveProof: MacKey;
+  readonly send: MacKey;
+  readonly receive: MacKey;
+}
+
+/** One handshake on one connection. The caller passes it the content of each received frame, in order. */
+export class Handshake {
+  readonly #context: HandshakeContext;
+  readonly #role: LinkRole;
+  readonly #nonce: Uint8Array;
+  /** The id that the other side must have. A listener knows it once the HELLO has arrived. */
+  #peer: ReplicaId | null;
+  #dialerHello: Uint8Array = EMPTY;
+  #listenerHello: Uint8Array = EMPTY;
+  #keys: LinkKeys | null = null;
+  /** The permanent public key of the other side. Null if the link will not be encrypted. */
+  #encryptedFor: Uint8Array | null = null;
+  #noise: NoiseHandshake | null = null;
+  #vocabulary: Vocabulary = new Set();
+
+  private constructor(context: HandshakeContext, role: LinkRole, peer: ReplicaId | null) {
+    this.#context = context;
+    this.#role = role;
+    this.#peer = peer;
+    this.#nonce = context.nonce();
+  }
+
+  /** Creates the handshake of the side that dials, and the first bytes that this side sends. */
+  static dial(context: HandshakeContext, peer: ReplicaId): { handshake: Handshake; bytes: Uint8Array } {
+    const handshake = new Handshake(context, "dialer", peer);
+    handshake.#dialerHello = handshake.#hello(peer);
+    return { handshake, bytes: framed(handshake.#dialerHello) };
+  }
+
+  static listen(context: HandshakeContext): Handshake {
+    return new Handshake(context, "listener", null);
+  }
+
+  receive(body: Uint8Array): HandshakeStep {
+    if (this.#noise) return this.#receiveNoise(body, this.#noise);
+    return this.#keys === null ? this.#receiveHello(body) : this.#receiveProof(body, this.#keys);
+  }
+
+  #hello(to: ReplicaId): Uint8Array {
+    const { cluster, self } = this.#context;
+    const role = ROLES.indexOf(this.#role);
+    return encodeHello({ version: WIRE_VERSION, cluster, from: self, to, role, nonce: this.#nonce });
+  }
+
+  #receiveHello(body: Uint8Array): HandshakeStep {
+    const { cluster, self } = this.#context;
+    const hello = decodeHello(body);
+    if (isRejection(hello)) return { type: "fault", code: "LINK_HANDSHAKE" };
+    if (hello.version !== WIRE_VERSION) return { type: "fault", code: "LINK_VERSION" };
+    if (hello.cluster !== cluster) return { type: "fault", code: "LINK_CLUSTER" };
+    const peer = hello.from;
+    const secret = this.#context.secretOf(peer);
+    const theirRole = this.#role === "dialer" ? "listener" : "dialer";
+    const expected = hello.to === self && (this.#peer === null || this.#peer === peer);
+    if (!secret || !expected || ROLES[hello.role] !== theirRole || roleTowards(self, peer) !== this.#role) {
+      return { type: "fault", code: "LINK_IDENTITY" };
+    }
+    if (this.#context.refuses(peer)) return { type: "refused" };
+    this.#peer = peer;
+    this.#vocabulary = vocabularyIn(this.#context.crypto, this.#nonce, hello.nonce);
+    if (this.#role === "dialer") this.#listenerHello = copyOf(body);
+    else {
+      this.#dialerHello = copyOf(body);
+      this.#listenerHello = this.#hello(peer);
+    }
+    if (bothEncrypt(this.#context.crypto, this.#nonce, hello.nonce)) this.#encryptedFor = secret.boxKey;
+    // Encryption is mandatory here, but the peer cannot encrypt. This replica stops before it sends its PROOF, so the peer never sends
+    // messages on this link.
+    else if (this.#context.mustEncrypt()) return { type: "fault", code: "LINK_PLAIN" };
+    const keys = this.#deriveKeys(secret, peer);
+    this.#keys = keys;
+    const proof = framed(bytesOf(this.#proof(keys.sendProof)));
+    const bytes = this.#role === "dialer" ? proof : Buffer.concat([framed(this.#listenerHello), proof]);
+    return { type: "send", bytes };
+  }
+
+  #beginNoise(theirs: Uint8Array): HandshakeStep {
+    const { crypto, cluster } = this.#context;
+    const prologue = writeTag(new Writer(), "quorate/link-noise/1", cluster).bytes(this.#dialerHello);
+    const noise = new NoiseHandshake(crypto, {
+      pattern: NOISE_KK,
+      initiator: this.#role === "dialer",
+      prologue: prologue.bytes(this.#listenerHello).finish(),
+      own: this.#context,
+      theirs,
+    });
+    this.#noise = noise;
+    return this.#role === "dialer" ? { type: "send", bytes: framed(noise.write(OPENS_GCM)) } : { type: "wait" };
+  }
+
+  #receiveNoise(body: Uint8Array, noise: NoiseHandshake): HandshakeStep {
+    const payload = noise.read(body);
+    if (payload === null) return { type: "fault", code: "LINK_MAC" };
+    const gcm = payload[0] === OPENS_GCM[0];
+    const bytes = this.#role === "dialer" ? EMPTY : framed(noise.write(OPENS_GCM));
+    const keys = noise.keys();
+    const send = frameKeys(this.#context.crypto, keys.send);
+    const receive = frameKeys(this.#context.crypto, keys.receive);
+    return {
+      type: "done",
+      peer: this.#peer as ReplicaId,
+      bytes,
+      sendKey: send.mac,
+      receiveKey: receive.mac,
+      ciphers: {
+        send: { stream: send.cipher, gcm: gcm ? send.gcm : null },
+        receive: { stream: receive.cipher, gcm: gcm ? receive.gcm : null },
+      },
+      vocabulary: this.#vocabulary,
+    };
+  }
+
+  #receiveProof(body: Uint8Array, keys: LinkKeys): HandshakeStep {
+    if (body.length !== PROOF_BYTES) return { type: "fault", code: "LINK_HANDSHAKE" };
+    const proof = new Reader(body).rawLatin1(PROOF_BYTES);
+    if (!equalMacs(proof, this.#proof(keys.receiveProof))) return { type: "fault", code: "LINK_MAC" };
+    if (this.#encryptedFor) return this.#beginNoise(this.#encryptedFor);
+    const peer = this.#peer as ReplicaId;
+    return {
+      type: "done",
+      peer,
+      bytes: EMPTY,
+      sendKey: keys.send,
+      receiveKey: keys.receive,
+      ciphers: null,
+      vocabulary: this.#vocabulary,
+    };
+  }
+
+  #proof(key: MacKey): Digest {
+    const { crypto, cluster } = this.#context;
+    const transcript = writeTag(new Writer(), "quorate/link-proof/1", cluster);
+    return crypto.mac(key, transcript.bytes(this.#dialerHello).bytes(this.#listenerHello).view());
+  }
+
+  #deriveKeys(secret: PeerSecret, peer: ReplicaId): LinkKeys {
+    const { crypto, cluster, self } = this.#context;
+    const salt = crypto.sha256(new Writer().bytes(this.#dialerHello).bytes(this.#listenerHello).view());
+    const mine = { id: self, boxKey: this.#context.boxKey };
+    const theirs = { id: peer, boxKey: secret.boxKey };
+    const derive = (label: string, from: typeof mine, to: typeof mine): MacKey => {
+      const info = writeTag(new Writer(), label, cluster).u32(from.id).u32(to.id).raw(from.boxKey).raw(to.boxKey);
+      return crypto.macKey(crypto.hkdf(secret.secret, bytesOf(salt), info.finish(), 32));
+    };
+    return {
+      sendProof: derive("quorate/link-proof-key/1", mine, theirs),
+      receiveProof: derive("quorate/link-proof-key/1", theirs, mine),
+      send: derive("quorate/link-frame-key/1", mine, theirs),
+      receive: derive("quorate/link-frame-key/1", theirs, mine),
+    };
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * Sends view links to a replica that perhaps knows no current member (docs/protocol.md section 7, decisions/036). This happens when all
+ * members that it knew were replaced while it was away. If a replica cannot open its link to another replica, it sends its chain of views
+ * to that replica. Every sender may do this, because view links contain their own proof. The sender uses one short connection to the peer
+ * port:
+ *
+ *   -> PRESENT {magic, version, cluster, newest view}   <- KNOWN {newest view}   -> LINKS from there on
+ */
+import { connect as dialTcp, type Socket } from "node:net";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { LINK_BYTES_MAX, LINKS_PER_ANSWER_MAX, WIRE_VERSION } from "../../../protocol/base/limits.ts";
+import { DIAL_EACH_ADDRESS } from "../../../protocol/gateway/dialling.ts";
+import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
+import { FrameSplitter, framed, type LinkFaultCode } from "./frames.ts";
+
+const MAGIC = 0x5142_5631; // "QBV1"
+const KNOWN_BYTES_MAX = 8;
+/** The largest body of a frame with view links. It has room for four links of the greatest size. */
+const BODY_BYTES_MAX = 4 * (LINK_BYTES_MAX + 4) + 4;
+
+export type PeerAddress = Pick<Member, "host" | "peerPort">;
+
+/** The chain of views that this replica knows. */
+export interface ChainPort {
+  newest(): number;
+  /** Returns the encoded view links, beginning with the link from this view to the next one. */
+  from(viewId: number): readonly Uint8Array[];
+  /**
+   * Returns the addresses that the given replica had in earlier views. A replica that lost its data knows only the view in its cluster file
+   * at first, so it may listen at such an address.
+   */
+  formerly(replica: ReplicaId): readonly PeerAddress[];
+  /**
+   * Adds valid view links to the chain, beginning at the newest view. Returns false if a link does not continue the chain. Each view link
+   * that is added costs a quorum of signature checks, and so does the first view link that is refused.
+   */
+  take(links: readonly Uint8Array[]): boolean;
+}
+
+interface Presented {
+  readonly version: number;
+  readonly cluster: Digest;
+  readonly newest: number;
+}
+
+/** What the receiver does after a frame. */
+export type PresentationStep =
+  | { readonly type: "fault"; readonly code: LinkFaultCode }
+  /** Send these bytes, and wait for the next frame. Its body may have at most `bodyBytesMax` bytes. */
+  | { readonly type: "send"; readonly bytes: Uint8Array; readonly bodyBytesMax: number }
+  | { readonly type: "done" };
+
+/** Returns true if the sender wants to send view links. `body` is the content of the first frame of a connection. */
+export function isPresentation(body: Uint8Array): boolean {
+  return body.length >= 4 && new Reader(body).u32() === MAGIC;
+}
+
+/** The replica that receives view links, without I/O. The caller passes it the content of each received frame, in order. */
+export class PresentationReceiver {
+  readonly #cluster: Digest;
+  readonly #chain: ChainPort;
+  #presented = false;
+
+  constructor(cluster: Digest, chain: ChainPort) {
+    this.#cluster = cluster;
+    this.#chain = chain;
+  }
+
+  receive(body: Uint8Array): PresentationStep {
+    if (this.#presented) return this.#receiveLinks(body);
+    this.#presented = true;
+    const presented = decodePresented(body);
+    if (presented === null) return { type: "fault", code: "LINK_HANDSHAKE" };
+    if (presented.version !== WIRE_VERSION) return { type: "fault", code: "LINK_VERSION" };
+    if (presented.cluster !== this.#cluster) return { type: "fault", code: "LINK_CLUSTER" };
+    const newest = this.#chain.newest();
+    if (presented.newest <= newest) return { type: "done" };
+    return { type: "send", bytes: framed(new Writer(4).u32(newest).finish()), bodyBytesMax: BODY_BYTES_MAX };
+  }
+
+  #receiveLinks(body: Uint8Array): PresentationStep {
+    const links = decodeLinks(body);
+    if (links === null) return { type: "fault", code: "LINK_HANDSHAKE" };
+    return this.#chain.take(links) ? { type: "done" } : { type: "fault", code: "LINK_CHAIN" };
+  }
+}
+
+/**
+ * Sends the chain of views to a member, or as many view links as one frame can contain. Opens a separate connection for this, and returns
+ * the connection. The member does not say whether it accepted the view links. If it did, a link to the member opens later.
+ */
+export function present(
+  { host, peerPort }: PeerAddress,
+  { cluster, chain, timeoutMs }: { cluster: Digest; chain: ChainPort; timeoutMs: number },
+): Socket {
+  const socket = dialTcp({ host, port: peerPort, noDelay: true, ...DIAL_EACH_ADDRESS });
+  const deadline = setTimeout(() => socket.destroy(), timeoutMs);
+  const splitter = new FrameSplitter(KNOWN_BYTES_MAX);
+  let answered = false;
+  /** Only one answer is accepted, because the other end may be any process and could send without end. */
+  const answer = (body: Uint8Array): LinkFaultCode | null => {
+    const known = answered ? null : decodeKnown(body);
+    answered = true;
+    if (known === null) return "LINK_HANDSHAKE";
+    socket.end(framed(encodeLinks(chain.from(known))));
+    return null;
+  };
+  socket.once("connect", () => {
+    socket.write(framed(encodePresented({ version: WIRE_VERSION, cluster, newest: chain.newest() })));
+  });
+  socket.on("data", (chunk: Buffer) => {
+    if (splitter.push(chunk, answer) !== null) socket.destroy();
+  });
+  socket.on("error", () => socket.destroy());
+  socket.once("close", () => clearTimeout(deadline));
+  return socket;
+}
+
+function encodePresented({ version, cluster, newest }: Presented): Uint8Array {
+  return new Writer(48).u32(MAGIC).u8(version).rawLatin1(cluster).u32(newest).finish();
+}
+
+function decodePresented(body: Uint8Array): Presented | null {
+  const presented = decoded(() => {
+    const reader = new Reader(body);
+    if (reader.u32() !== MAGIC) throw new Malformed("LINK_MAGIC");
+    const fields = { version: reader.u8(), cluster: reader.rawLatin1(32) as Digest, newest: reader.u32() };
+    reader.end();
+    return fields;
+  });
+  return isRejection(presented) ? null : presented;
+}
+
+function decodeKnown(body: Uint8Array): number | null {
+  const known = decoded(() => {
+    const reader = new Reader(body);
+    const newest = reader.u32();
+    reader.end();
+    return newest;
+  });
+  return isRejection(known) ? null : known;
+}
+
+/** Encodes as many view links as one frame can contain, beginning with the first one. */
+function encodeLinks(links: readonly Uint8Array[]): Uint8Array {
+  let bytes = 4;
+  const some = links.slice(0, LINKS_PER_ANSWER_MAX).filter((link) => {
+    bytes += link.length + 4;
+    return bytes <= BODY_BYTES_MAX;
+  });
+  const writer = new Writer(4096).u32(some.length);
+  for (const link of some) writer.bytes(link);
+  return writer.finish();
+}
+
+function decodeLinks(body: Uint8Array): Uint8Array[] | null {
+  const links = decoded(() => {
+    const reader = new Reader(body);
+    const count = reader.u32();
+    if (count > LINKS_PER_ANSWER_MAX) throw new Malformed("LINKS_COUNT");
+    const found = Array.from({ length: count }, () => Uint8Array.from(reader.bytes(LINK_BYTES_MAX)));
+    reader.end();
+    return found;
+  });
+  return isRejection(links) ? null : links;
+}

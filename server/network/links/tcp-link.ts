@@ -1,0 +1,191 @@
+/**
+ * One TCP connection between two replicas, from its first byte to its end (docs/protocol.md section 2): the handshake within its deadline,
+ * then frames. Any fault ends this connection, is reported once, and affects nothing else.
+ */
+
+import type { Socket } from "node:net";
+import { FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { hostPort } from "../../../protocol/config/host-name.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { FrameOpener, FrameSealer, FrameSplitter, type LinkFaultCode } from "./frames.ts";
+import { HANDSHAKE_BODY_BYTES_MAX, Handshake, type HandshakeContext } from "./handshake.ts";
+import { type ChainPort, isPresentation, PresentationReceiver } from "./presentation.ts";
+import type { Vocabulary } from "./vocabulary.ts";
+
+export interface TcpLinkEvents {
+  onAuthenticated(link: TcpLink, peer: ReplicaId): void;
+  onMessage(link: TcpLink, message: Uint8Array): void;
+  /** Called exactly once, for any reason. `fault` is null when the connection ended without a fault. */
+  onClosed(link: TcpLink, fault: LinkFaultCode | null): void;
+}
+
+export interface TcpLinkOptions {
+  readonly socket: Socket;
+  readonly context: HandshakeContext;
+  readonly events: TcpLinkEvents;
+  readonly handshakeMs: number;
+  /** The member that is being dialled. Null on an accepted connection. */
+  readonly dials: ReplicaId | null;
+  /** Handles connections that begin with view links instead of a handshake. Null if such connections are refused. */
+  readonly chain: ChainPort | null;
+}
+
+interface Session {
+  readonly sealer: FrameSealer;
+  readonly opener: FrameOpener;
+}
+
+export class TcpLink {
+  /** The authenticated member, or null before the handshake is done. */
+  peer: ReplicaId | null = null;
+  /** The messages that both ends know. Empty before the handshake is done. */
+  vocabulary: Vocabulary = new Set();
+  /** True if nobody on the way can read the messages. False before the handshake is done. */
+  encrypted = false;
+  /** The address of the other end, for diagnostics. */
+  remote = "";
+  /** Every received chunk sets this to true. tcp-links.ts sets it to false regularly, to detect silence. */
+  heard = true;
+  closed = false;
+  /** The last error that the operating system reported for this connection, or "no answer". */
+  problem = "no answer";
+  readonly #socket: Socket;
+  readonly #context: HandshakeContext;
+  readonly #events: TcpLinkEvents;
+  readonly #splitter = new FrameSplitter(HANDSHAKE_BODY_BYTES_MAX);
+  readonly #deadline: NodeJS.Timeout;
+  /** The chain of views. It is needed only until the first frame has arrived, and is null after that. */
+  #chain: ChainPort | null;
+  #handshake: Handshake | null = null;
+  #presentation: PresentationReceiver | null = null;
+  #session: Session | null = null;
+
+  constructor(options: TcpLinkOptions) {
+    const { socket, dials } = options;
+    this.#socket = socket;
+    this.#context = options.context;
+    this.#events = options.events;
+    this.#chain = options.chain;
+    this.#deadline = setTimeout(() => this.#late(), options.handshakeMs);
+    socket.setNoDelay(true);
+    socket.on("data", (chunk: Buffer) => this.#onData(chunk));
+    socket.on("error", ({ code, message }: NodeJS.ErrnoException) => {
+      this.problem = code ?? message;
+      this.close(null);
+    });
+    socket.on("close", () => this.close(null));
+    if (dials === null) {
+      this.#nameRemote();
+      this.#handshake = Handshake.listen(this.#context);
+    } else socket.once("connect", () => this.#onConnect(dials));
+  }
+
+  /** Sends all messages in as few frames as the limits allow. Works only on an authenticated link. */
+  send(messages: readonly Uint8Array[]): void {
+    if (this.closed || this.#session === null) return;
+    const parts = this.#session.sealer.seal(messages);
+    if (parts.length > 1) this.#socket.cork();
+    for (const part of parts) this.#socket.write(part);
+    if (parts.length > 1) this.#socket.uncork();
+  }
+
+  /** Bytes that were passed to the socket and that the kernel has not accepted yet. */
+  get unsentBytes(): number {
+    return this.#socket.writableLength;
+  }
+
+  close(fault: LinkFaultCode | null): void {
+    if (this.closed) return;
+    this.closed = true;
+    clearTimeout(this.#deadline);
+    this.#socket.destroy();
+    this.#events.onClosed(this, fault);
+  }
+
+  #late(): void {
+    // If TCP did not establish the connection in time, the peer is down. That is not a fault.
+    this.close(this.#socket.connecting ? null : "LINK_TIMEOUT");
+  }
+
+  #nameRemote(): void {
+    const { remoteAddress = "unknown", remotePort = 0 } = this.#socket;
+    this.remote = hostPort(remoteAddress, remotePort);
+  }
+
+  #onConnect(peer: ReplicaId): void {
+    this.#nameRemote();
+    const { handshake, bytes } = Handshake.dial(this.#context, peer);
+    this.#handshake = handshake;
+    this.#socket.write(bytes);
+  }
+
+  #onData(chunk: Uint8Array): void {
+    if (this.closed) return;
+    this.heard = true;
+    const fault = this.#splitter.push(chunk, this.#take);
+    if (fault === null) return;
+    this.close(this.peer === null && fault === "LINK_LENGTH" ? "LINK_HANDSHAKE" : fault);
+  }
+
+  readonly #take = (body: Uint8Array): LinkFaultCode | null => {
+    if (this.closed) return null;
+    if (this.#session !== null) return this.#session.opener.open(body, this.#deliver);
+    const chain = this.#chain;
+    this.#chain = null;
+    if (chain && isPresentation(body)) this.#presentation = new PresentationReceiver(this.#context.cluster, chain);
+    return this.#presentation ? this.#receiveLinks(this.#presentation, body) : this.#shake(body);
+  };
+
+  readonly #deliver = (message: Uint8Array): boolean => {
+    this.#events.onMessage(this, message);
+    return !this.closed;
+  };
+
+  #receiveLinks(presentation: PresentationReceiver, body: Uint8Array): LinkFaultCode | null {
+    const step = presentation.receive(body);
+    switch (step.type) {
+      case "fault":
+        return step.code;
+      case "send":
+        this.#splitter.bytesMax = step.bodyBytesMax;
+        this.#socket.write(step.bytes);
+        return null;
+      case "done":
+        this.close(null);
+        return null;
+    }
+  }
+
+  #shake(body: Uint8Array): LinkFaultCode | null {
+    const step = this.#handshake?.receive(body);
+    if (step === undefined) return "LINK_HANDSHAKE";
+    switch (step.type) {
+      case "fault":
+        return step.code;
+      case "refused":
+        this.close(null);
+        return null;
+      case "wait":
+        return null;
+      case "send":
+        this.#socket.write(step.bytes);
+        return null;
+      case "done": {
+        const { crypto } = this.#context;
+        if (step.bytes.length > 0) this.#socket.write(step.bytes);
+        this.#session = {
+          sealer: new FrameSealer(crypto, step.sendKey, step.ciphers?.send),
+          opener: new FrameOpener(crypto, step.receiveKey, step.ciphers?.receive),
+        };
+        this.#handshake = null;
+        this.#splitter.bytesMax = FRAME_BYTES_MAX;
+        clearTimeout(this.#deadline);
+        this.peer = step.peer;
+        this.vocabulary = step.vocabulary;
+        this.encrypted = step.ciphers !== null;
+        this.#events.onAuthenticated(this, step.peer);
+        return null;
+      }
+    }
+  }
+}

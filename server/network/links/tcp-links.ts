@@ -1,0 +1,405 @@
+/**
+ * Links to every other member over TCP (docs/protocol.md section 2). They are authenticated and ordered, and they reconnect; messages are
+ * lost only when a link reconnects. Of each pair, the replica with the lower id dials and the other one listens, so the two replicas never
+ * dial each other at the same time. A newly authenticated connection replaces the earlier one, because the peer has lost the earlier
+ * connection, even if this replica has not noticed that yet. Messages that are queued for a peer in one turn of the event loop leave in one
+ * frame at `flush`.
+ */
+
+import { createServer, connect as dialTcp, type Server, type Socket } from "node:net";
+import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
+import { HANDSHAKE_MS_MAX, LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { hostPort } from "../../../protocol/config/host-name.ts";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import type { Identity } from "../../../protocol/crypto/identity.ts";
+import { DIAL_EACH_ADDRESS } from "../../../protocol/gateway/dialling.ts";
+import type { MessageType } from "../../../protocol/ordering/messages.ts";
+import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { LinkEvents, Links } from "../base/contract.ts";
+import { type ListenAddress, listening } from "../base/listening.ts";
+import { type LinkFaultCode, MESSAGE_BYTES_MAX } from "./frames.ts";
+import { type HandshakeContext, type PeerSecret, peerSecret, roleTowards } from "./handshake.ts";
+import { type ChainPort, present } from "./presentation.ts";
+import { TcpLink } from "./tcp-link.ts";
+import { nonceOf, VOCABULARY } from "./vocabulary.ts";
+
+/** The limits of links. Tests may set lower values. Times are in milliseconds. */
+export interface LinkLimits {
+  readonly handshakeMs: number;
+  /** An authenticated link that receives nothing for this long is closed, because its other end may have disappeared without closing it. */
+  readonly silenceMs: number;
+  readonly backoffMsMin: number;
+  readonly backoffMsMax: number;
+  readonly queueBytesMax: number;
+  /** Greatest number of accepted connections that are not authenticated. */
+  readonly unauthenticatedMax: number;
+}
+
+const LIMITS: LinkLimits = {
+  handshakeMs: HANDSHAKE_MS_MAX,
+  silenceMs: 10_000,
+  backoffMsMin: 50,
+  backoffMsMax: 2_000,
+  queueBytesMax: LINK_QUEUE_BYTES_MAX,
+  unauthenticatedMax: 64,
+};
+
+/** The number of checks for silent links within `silenceMs`. */
+const SILENCE_LOOKS = 4;
+/** After this many checks without a link, a member that this replica dials is reported as unreachable. */
+const UNREACHED_LOOKS = 2 * SILENCE_LOOKS;
+/** After this many checks with an open link, the earlier faults of its peer are forgotten. */
+const FORGIVEN_LOOKS = 4 * SILENCE_LOOKS;
+
+export interface TcpLinksOptions {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly self: ReplicaId;
+  readonly identity: Identity;
+  /** All members of the view, including this replica. */
+  readonly members: readonly Member[];
+  readonly listen: ListenAddress;
+  readonly events: LinkEvents;
+  /**
+   * The chain of views. This replica sends it to members to which it has no link, and accepts view links from every sender. If `chain` is
+   * not set, this replica does neither.
+   */
+  readonly chain?: ChainPort;
+  readonly limits?: Partial<LinkLimits>;
+  /** Creates the nonces of handshakes. A test can use it to imitate another release. */
+  readonly nonce?: () => Uint8Array;
+}
+
+/** What this replica knows about another member and the link to it. */
+interface Slot {
+  readonly member: Member;
+  readonly secret: PeerSecret;
+  readonly dials: boolean;
+  link: TcpLink | null;
+  /** The connection that is being dialled and is not authenticated yet. */
+  dialling: TcpLink | null;
+  redial: NodeJS.Timeout | null;
+  /** The number of dials since the last authenticated link. */
+  attempts: number;
+  /**
+   * The number of faults of the peer. Each fault doubles the pause before the next connection to the peer. After `FORGIVEN_LOOKS` checks
+   * with an open link, the number is 0 again.
+   */
+  offences: number;
+  refusedUntilMs: number;
+  queue: Uint8Array[];
+  queueBytes: number;
+  silentLooks: number;
+  standingLooks: number;
+  unreachedLooks: number;
+  /** Why the last dial failed. */
+  problem: string;
+  /** The connection that sends the chain of views to this member. */
+  presenting: Socket | null;
+  /** How often this replica has tried to send the chain to this member. This decides which address of the member is tried next. */
+  presentations: number;
+}
+
+class TcpLinks implements Links {
+  port = 0;
+  readonly #options: TcpLinksOptions;
+  readonly #self: ReplicaId;
+  readonly #events: LinkEvents;
+  readonly #limits: LinkLimits;
+  readonly #slots = new Map<ReplicaId, Slot>();
+  readonly #context: HandshakeContext;
+  readonly #server: Server;
+  /** Accepted connections that are not authenticated, oldest first. */
+  readonly #strangers = new Set<TcpLink>();
+  #dirty: Slot[] = [];
+  #mustEncrypt = false;
+  #watch: NodeJS.Timeout | null = null;
+  #closed = false;
+
+  constructor(options: TcpLinksOptions) {
+    const { crypto, cluster, self, identity } = options;
+    this.#options = options;
+    this.#self = self;
+    this.#events = options.events;
+    this.#limits = { ...LIMITS, ...options.limits };
+    for (const member of options.members) if (member.id !== self) this.#addSlot(member);
+    this.#context = {
+      crypto,
+      cluster,
+      self,
+      boxSecret: identity.boxSecret,
+      boxKey: identity.boxKey,
+      secretOf: (peer) => this.#slots.get(peer)?.secret,
+      refuses: (peer) => performance.now() < (this.#slots.get(peer)?.refusedUntilMs ?? 0),
+      mustEncrypt: () => this.#mustEncrypt,
+      nonce: options.nonce ?? (() => nonceOf(crypto, VOCABULARY)),
+    };
+    this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
+  }
+
+  async open(listen: ListenAddress): Promise<void> {
+    this.port = await listening(this.#server, { listen, setting: `peerPort of replica ${this.#self}` });
+    this.#watch = setInterval(() => this.#look(), this.#limits.silenceMs / SILENCE_LOOKS);
+    for (const slot of this.#slots.values()) if (slot.dials) this.#dial(slot);
+  }
+
+  admit(member: Member): void {
+    if (this.#closed || member.id === this.#self) return;
+    const known = this.#slots.get(member.id);
+    if (known && isSame(known.member, member)) return;
+    if (known) this.#forget(known);
+    const slot = this.#addSlot(member);
+    if (slot.dials) this.#dial(slot);
+  }
+
+  dismiss(replica: ReplicaId): void {
+    const slot = this.#slots.get(replica);
+    if (slot) this.#forget(slot);
+  }
+
+  #forget(slot: Slot): void {
+    const { link, member } = slot;
+    this.#slots.delete(member.id);
+    endConnections(slot);
+    if (link) this.#events.onDisconnected(member.id);
+  }
+
+  #addSlot(member: Member): Slot {
+    const { crypto, cluster, identity } = this.#options;
+    const slot: Slot = {
+      member,
+      secret: peerSecret(crypto, { cluster, identity, member }),
+      dials: roleTowards(this.#self, member.id) === "dialer",
+      link: null,
+      dialling: null,
+      redial: null,
+      attempts: 0,
+      offences: 0,
+      refusedUntilMs: 0,
+      queue: [],
+      queueBytes: 0,
+      silentLooks: 0,
+      standingLooks: 0,
+      unreachedLooks: 0,
+      problem: "no answer",
+      presenting: null,
+      presentations: 0,
+    };
+    this.#slots.set(member.id, slot);
+    return slot;
+  }
+
+  send(peer: ReplicaId, payload: Uint8Array): void {
+    const slot = this.#slots.get(peer);
+    const link = slot?.link;
+    if (!slot || !link) return;
+    if (payload.length > MESSAGE_BYTES_MAX) {
+      this.#events.onFault({ from: null, code: "LINK_MESSAGE_SIZE", remote: link.remote });
+      return;
+    }
+    if (slot.queueBytes + link.unsentBytes + payload.length > this.#limits.queueBytesMax) {
+      link.close("LINK_QUEUE");
+      return;
+    }
+    if (slot.queue.length === 0) this.#dirty.push(slot);
+    slot.queue.push(payload);
+    slot.queueBytes += payload.length;
+  }
+
+  flush(): void {
+    if (this.#dirty.length === 0) return;
+    const dirty = this.#dirty;
+    this.#dirty = [];
+    for (const slot of dirty) {
+      if (slot.queue.length === 0) continue;
+      slot.link?.send(slot.queue);
+      slot.queue = [];
+      slot.queueBytes = 0;
+    }
+  }
+
+  punish(peer: ReplicaId, code: string): void {
+    const slot = this.#slots.get(peer);
+    const link = slot?.link;
+    if (!slot || !link) return;
+    this.#events.onFault({ from: peer, code, remote: link.remote });
+    this.#offended(slot);
+    link.close(null);
+  }
+
+  connected(): readonly ReplicaId[] {
+    const ids: ReplicaId[] = [];
+    for (const [id, slot] of this.#slots) if (slot.link !== null) ids.push(id);
+    return ids.sort((a, b) => a - b);
+  }
+
+  knows(peer: ReplicaId, type: MessageType): boolean {
+    return this.#slots.get(peer)?.link?.vocabulary.has(type) ?? false;
+  }
+
+  requireEncryption(): void {
+    this.#mustEncrypt = true;
+    for (const { link } of this.#slots.values()) if (link && !link.encrypted) link.close("LINK_PLAIN");
+  }
+
+  queuedBytes(peer: ReplicaId): number {
+    const slot = this.#slots.get(peer);
+    return slot ? slot.queueBytes + (slot.link?.unsentBytes ?? 0) : 0;
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    if (this.#watch) clearInterval(this.#watch);
+    const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
+    for (const stranger of this.#strangers) stranger.close(null);
+    for (const slot of this.#slots.values()) endConnections(slot);
+    await closed;
+  }
+
+  #accept(socket: Socket): void {
+    const [oldest] = this.#strangers;
+    if (oldest && this.#strangers.size >= this.#limits.unauthenticatedMax) oldest.close("LINK_FLOOD");
+    this.#strangers.add(this.#link(socket, null));
+  }
+
+  #dial(slot: Slot): void {
+    slot.redial = null;
+    slot.attempts++;
+    const { host, peerPort, id } = slot.member;
+    slot.dialling = this.#link(dialTcp({ host, port: peerPort, noDelay: true, ...DIAL_EACH_ADDRESS }), id);
+  }
+
+  #link(socket: Socket, dials: ReplicaId | null): TcpLink {
+    const { handshakeMs } = this.#limits;
+    const chain = dials === null ? (this.#options.chain ?? null) : null;
+    return new TcpLink({ socket, dials, chain, context: this.#context, events: this, handshakeMs });
+  }
+
+  onAuthenticated(link: TcpLink, peer: ReplicaId): void {
+    // The handshake may have begun before encryption was required.
+    if (this.#mustEncrypt && !link.encrypted) {
+      link.close("LINK_PLAIN");
+      return;
+    }
+    const slot = this.#slots.get(peer) as Slot;
+    this.#strangers.delete(link);
+    if (slot.dialling === link) slot.dialling = null;
+    slot.link?.close(null);
+    slot.link = link;
+    slot.attempts = 0;
+    slot.silentLooks = 0;
+    slot.standingLooks = 0;
+    slot.unreachedLooks = 0;
+    this.#events.onConnected(peer);
+  }
+
+  onMessage(link: TcpLink, message: Uint8Array): void {
+    this.#events.onMessage(link.peer as ReplicaId, message);
+  }
+
+  onClosed(link: TcpLink, fault: LinkFaultCode | null): void {
+    this.#strangers.delete(link);
+    const slot = link.peer === null ? this.#dialled(link) : this.#slots.get(link.peer);
+    if (fault !== null) this.#events.onFault({ from: link.peer, code: fault, remote: link.remote });
+    if (!slot) return;
+    if (fault !== null && link.peer !== null) this.#offended(slot);
+    if (slot.dialling === link) {
+      slot.dialling = null;
+      slot.problem = fault ?? link.problem;
+    }
+    if (slot.link === link) {
+      slot.link = null;
+      slot.queue = [];
+      slot.queueBytes = 0;
+      if (!this.#closed) this.#events.onDisconnected(slot.member.id);
+    }
+    this.#redialLater(slot);
+  }
+
+  #dialled(link: TcpLink): Slot | undefined {
+    for (const slot of this.#slots.values()) if (slot.dialling === link) return slot;
+    return undefined;
+  }
+
+  #offended(slot: Slot): void {
+    slot.offences++;
+    slot.refusedUntilMs = performance.now() + this.#backoffMs(slot.offences);
+  }
+
+  #redialLater(slot: Slot): void {
+    if (this.#closed || !slot.dials || slot.link || slot.dialling || slot.redial) return;
+    slot.redial = setTimeout(() => this.#dial(slot), this.#backoffMs(Math.max(slot.attempts, slot.offences)));
+  }
+
+  /**
+   * Returns how long to wait before the next attempt: the minimum after the first failure, doubled for each further failure, up to the
+   * maximum. Up to half of this time is subtracted at random.
+   */
+  #backoffMs(failures: number): number {
+    const { backoffMsMin, backoffMsMax } = this.#limits;
+    const whole = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(30, Math.max(0, failures - 1)));
+    return whole * (1 - Math.random() / 2);
+  }
+
+  #reportUnreachable({ member: { id, host, peerPort }, problem }: Slot): void {
+    this.#events.onUnreachable?.(id, { address: hostPort(host, peerPort), reason: problem });
+  }
+
+  /**
+   * Sends the chain of views to a member that has no link to this replica. Perhaps all members that this member knows were replaced. If so,
+   * it refuses links with this replica until it knows the newer views.
+   */
+  #present(slot: Slot): void {
+    const { chain, cluster } = this.#options;
+    if (!chain || chain.newest() === 0 || slot.presenting) return;
+    const places = [slot.member, ...chain.formerly(slot.member.id)];
+    const place = places[slot.presentations++ % places.length] ?? slot.member;
+    const socket = present(place, { cluster, chain, timeoutMs: this.#limits.handshakeMs });
+    slot.presenting = socket;
+    socket.once("close", () => {
+      slot.presenting = null;
+    });
+  }
+
+  /** Checks all links. Runs `SILENCE_LOOKS` times within `silenceMs`. */
+  #look(): void {
+    for (const slot of this.#slots.values()) {
+      const link = slot.link;
+      if (link === null) {
+        if (slot.dials && ++slot.unreachedLooks === UNREACHED_LOOKS) this.#reportUnreachable(slot);
+        this.#present(slot);
+        continue;
+      }
+      slot.silentLooks = link.heard ? 0 : slot.silentLooks + 1;
+      link.heard = false;
+      if (++slot.standingLooks >= FORGIVEN_LOOKS) slot.offences = 0;
+      if (slot.silentLooks >= SILENCE_LOOKS) link.close("LINK_TIMEOUT");
+    }
+  }
+}
+
+/** Ends all connections to a member: open ones, those being opened, and a planned redial. */
+function endConnections({ redial, dialling, presenting, link }: Slot): void {
+  if (redial) clearTimeout(redial);
+  dialling?.close(null);
+  presenting?.destroy();
+  link?.close(null);
+}
+
+function isSame(one: Member, other: Member): boolean {
+  const sameKeys = sameBytes(one.boxKey, other.boxKey) && sameBytes(one.signKey, other.signKey);
+  return sameKeys && one.host === other.host && one.peerPort === other.peerPort;
+}
+
+/**
+ * Opens this replica's links: it listens, and it permanently dials every member with a higher id. `onMessage` gets bytes that are valid
+ * only during the call. Payloads that were passed to `send` must not change any more. Events may be called during `send` (when a queue is
+ * full) and during `punish`.
+ * @throws QuorateError PORT_IN_USE, CONFIG_INVALID (address), KEY_FILE_INVALID (a member's public key is not safe: see `peerSecret`)
+ */
+export async function openTcpLinks(options: TcpLinksOptions): Promise<Links & { readonly port: number }> {
+  const links = new TcpLinks(options);
+  await links.open(options.listen);
+  return links;
+}

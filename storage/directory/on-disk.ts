@@ -1,0 +1,256 @@
+/**
+ * Implements durable storage with LevelDB: a data directory with two stores. Every write to a store is synced, because otherwise LevelDB
+ * could lose a write between two others (docs/protocol.md section 6; docs/data-format.md). The lock of LevelDB prevents a second server
+ * from using the same directory.
+ */
+import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { syncFile, syncPath } from "../../files/sync.ts";
+import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { type ByteStore, damaged, type StoreName } from "../base/byte-store.ts";
+import type { OpenStorage } from "../base/contract.ts";
+import { exists, isMissing, sizeBytes, textOf } from "../base/files.ts";
+import {
+  KEPT_HISTORY_NOTE,
+  type KeptHistory,
+  keptHistoryText,
+  parseKeptHistory,
+  surplusAside,
+} from "../base/kept-history.ts";
+import { damageIn } from "../leveldb/damaged-files.ts";
+import { lockedError, systemError } from "../leveldb/errors.ts";
+import { isLocked } from "../leveldb/lock-probe.ts";
+import { misplacedVersions, noteOrder } from "../leveldb/older-versions.ts";
+import { QuietStore } from "../leveldb/quiet-store.ts";
+import { SplitStore } from "../leveldb/split-store.ts";
+import { LevelStore, memtableBytes } from "../leveldb/store.ts";
+import type { Directory, Place } from "./directory.ts";
+import { openDirectory } from "./open.ts";
+import { recoveredIn } from "./recovered.ts";
+
+/**
+ * The marker file that `kv init` writes into a new data directory. It means that the replica has never voted. The server deletes this file
+ * when it has created the journal.
+ */
+export const FOUNDING_MARKER = "founding.json";
+
+/** The subdirectory for stores that are set aside. */
+const ASIDE = "aside";
+
+/** Opens the data directory of a replica. `OpenStorage` lists the errors. */
+export const openStorage: OpenStorage = async ({ directory, founding }) => {
+  const { stores: recovered, reported } = await recoveredIn(directory);
+  const opened = new DataDirectory(directory, memtableBytes(founding.replica));
+  const storage = await openDirectory(opened, { founding, crypto: nodeCrypto, recovered });
+  await reported();
+  return storage;
+};
+
+/**
+ * Creates a data directory (mode 0700) for a new replica of the cluster with this id (64 hexadecimal digits). The directory contains only
+ * the marker file, which allows a server to create the stores of a new replica there.
+ * @throws QuorateError DIRECTORY_EXISTS if the directory is not empty, STORAGE_FAILED
+ */
+export async function prepareDirectory(options: { directory: string; clusterId: string }): Promise<void> {
+  const { directory, clusterId } = options;
+  try {
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    await chmod(directory, 0o700);
+    if ((await readdir(directory)).length > 0) {
+      throw new QuorateError("DIRECTORY_EXISTS", `${directory} is not empty; choose another data directory`, {
+        directory,
+      });
+    }
+    const file = await open(join(directory, FOUNDING_MARKER), "wx", 0o600);
+    try {
+      await file.writeFile(`${JSON.stringify({ format: 1, clusterId })}\n`);
+      await syncFile(file);
+    } finally {
+      await file.close();
+    }
+    await syncPath(directory);
+  } catch (cause) {
+    if (cause instanceof QuorateError) throw cause;
+    throw new QuorateError(
+      "STORAGE_FAILED",
+      `the data directory ${directory} cannot be prepared: ${textOf(cause)}`,
+      { directory },
+      cause,
+    );
+  }
+}
+
+class DataDirectory implements Directory {
+  readonly #path: string;
+  readonly #memtableBytes: number;
+
+  constructor(path: string, memtableBytes: number) {
+    this.#path = path;
+    this.#memtableBytes = memtableBytes;
+  }
+
+  async marker() {
+    let text: string;
+    try {
+      text = await readFile(join(this.#path, FOUNDING_MARKER), "utf8");
+    } catch (cause) {
+      if (isMissing(cause)) return null;
+      throw this.#unreadable(cause);
+    }
+    try {
+      const { format, clusterId } = JSON.parse(text) as { format?: unknown; clusterId?: unknown };
+      if (format === 1 && typeof clusterId === "string") return { cluster: latin1(fromHex(clusterId)) };
+    } catch {
+      // The text is not JSON. The error below reports every text that is not a valid marker.
+    }
+    throw new QuorateError(
+      "STORAGE_FAILED",
+      `${join(this.#path, FOUNDING_MARKER)} is not what \`kv init\` writes; if this is the right data directory, delete it`,
+      { file: FOUNDING_MARKER },
+    );
+  }
+
+  async removeMarker(): Promise<void> {
+    await this.#try("written", async () => {
+      await rm(join(this.#path, FOUNDING_MARKER), { force: true });
+      await syncPath(this.#path);
+    });
+  }
+
+  exists(place: Place): Promise<boolean> {
+    return this.#try("read", () => exists(join(this.#path, place)));
+  }
+
+  async open(place: "journal" | "state" | "staging"): Promise<ByteStore> {
+    const path = join(this.#path, place);
+    await this.#try("written", () => this.#make());
+    const damage = await this.#try("read", () => damageIn(path));
+    if (damage) await this.#refuseLocked(place);
+    if (damage) throw damaged(place, damage);
+    // In the state and the staged state, LevelDB can find an older version of a key first (older-versions.ts). The journal does not need
+    // this check: its instances are read as ranges, which always return the newest version of a key.
+    const misplaced = place === "journal" ? null : await this.#try("read", () => misplacedVersions(path));
+    const opened = await LevelStore.open(place, path, this.#memtableBytes);
+    try {
+      await this.#try("written", () => syncPath(this.#path));
+      if (misplaced && misplaced.length > 0) await opened.write(misplaced);
+      if (misplaced) await this.#try("written", () => noteOrder(path));
+      return new QuietStore(await SplitStore.open(place, path, opened));
+    } catch (error) {
+      await opened.close();
+      throw error;
+    }
+  }
+
+  /**
+   * Throws an error if another server has the damaged store open. The repair would rename the store, and a store in use must keep its name.
+   * This method tests only the lock of the journal: the server that has this lock also owns the other stores.
+   */
+  async #refuseLocked(place: StoreName): Promise<void> {
+    // If the lock cannot be tested, for example on a file system without hard links, the damage is repaired anyway.
+    const locked = place === "journal" && (await isLocked(this.#path, place).catch(() => false));
+    if (locked) throw lockedError(place, join(this.#path, place));
+  }
+
+  /**
+   * Creates the data directory. If the path is still missing after that, this method reports an unreadable directory and no damage: perhaps
+   * the path is a symbolic link to a disk that is not mounted.
+   */
+  async #make(): Promise<void> {
+    try {
+      await mkdir(this.#path, { recursive: true, mode: 0o700 });
+    } catch (cause) {
+      throw isMissing(cause) ? this.#unreadable(cause) : cause;
+    }
+  }
+
+  move(from: Place, to: Place): Promise<void> {
+    return this.#rename(from, to);
+  }
+
+  async setAside(place: "journal" | "state"): Promise<string | null> {
+    if (!(await this.exists(place))) return null;
+    const aside = join(this.#path, ASIDE);
+    const name = await this.#try("written", async () => {
+      await mkdir(aside, { recursive: true, mode: 0o700 });
+      const taken = (await readdir(aside)).map((each) => Number(new RegExp(`^${place}-(\\d+)$`).exec(each)?.[1] ?? 0));
+      return join(ASIDE, `${place}-${Math.max(0, ...taken) + 1}`);
+    });
+    await this.#rename(place, name);
+    await this.#try("written", () => syncPath(aside));
+    // If old stores cannot be deleted now, the next call of `setAside` tries it again.
+    await this.#thinOut(place).catch(() => undefined);
+    return name;
+  }
+
+  async keptHistory(): Promise<KeptHistory | null> {
+    return this.#try("read", async () => {
+      const text = await readFile(join(this.#path, ASIDE, KEPT_HISTORY_NOTE), "utf8").catch((cause: unknown) => {
+        if (isMissing(cause)) return null;
+        throw cause;
+      });
+      return text === null ? null : parseKeptHistory(text);
+    });
+  }
+
+  async keepHistory(kept: KeptHistory): Promise<void> {
+    const aside = join(this.#path, ASIDE);
+    await this.#try("written", async () => {
+      await mkdir(aside, { recursive: true, mode: 0o700 });
+      const file = await open(join(aside, `${KEPT_HISTORY_NOTE}.new`), "w", 0o600);
+      try {
+        await file.writeFile(keptHistoryText(kept));
+        await syncFile(file);
+      } finally {
+        await file.close();
+      }
+      await rename(join(aside, `${KEPT_HISTORY_NOTE}.new`), join(aside, KEPT_HISTORY_NOTE));
+      await syncPath(aside);
+      await syncPath(this.#path);
+    });
+  }
+
+  /** Deletes some of the stores that were set aside, so that repeated damage does not fill the disk. */
+  async #thinOut(place: "journal" | "state"): Promise<void> {
+    const aside = join(this.#path, ASIDE);
+    const names = (await readdir(aside)).filter((name) => new RegExp(`^${place}-\\d+$`).test(name));
+    const surplus = surplusAside(names, await this.keptHistory());
+    for (const name of surplus) await rm(join(aside, name), { recursive: true, force: true });
+  }
+
+  async remove(place: "staging" | "removed"): Promise<void> {
+    await this.#try("written", () => rm(join(this.#path, place), { recursive: true, force: true }));
+  }
+
+  sizeBytes(what: "staging" | "aside"): Promise<number> {
+    return this.#try("read", () => sizeBytes(join(this.#path, what)));
+  }
+
+  async #rename(from: string, to: string): Promise<void> {
+    await this.#try("written", async () => {
+      await rename(join(this.#path, from), join(this.#path, to));
+      await syncPath(this.#path);
+    });
+  }
+
+  async #try<T>(what: "read" | "written", action: () => Promise<T>): Promise<T> {
+    try {
+      return await action();
+    } catch (cause) {
+      if (cause instanceof QuorateError) throw cause;
+      if (what === "read") throw this.#unreadable(cause);
+      throw systemError({ store: "state", path: this.#path, what: "could not be written" }, cause);
+    }
+  }
+
+  #unreadable(cause: unknown): QuorateError {
+    return new QuorateError(
+      "STORAGE_FAILED",
+      `the data directory ${this.#path} cannot be read: ${textOf(cause)}`,
+      { directory: this.#path },
+      cause,
+    );
+  }
+}

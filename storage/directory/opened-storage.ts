@@ -1,0 +1,156 @@
+/**
+ * An open data directory with both stores and the staged state. It can replace the current state by the staged one, and set stores aside.
+ */
+
+import { assert } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Certificate } from "../../protocol/ordering/messages.ts";
+import type { ByteStore } from "../base/byte-store.ts";
+import type { DiskUse, Repair, Storage } from "../base/contract.ts";
+import type { KeptHistory } from "../base/kept-history.ts";
+import type { StoredJournal } from "../journal/journal.ts";
+import { StoredStaging } from "../state/staging.ts";
+import type { StoredState } from "../state/state.ts";
+import { type Directory, installStaged, isDamage } from "./directory.ts";
+
+interface Parts {
+  readonly directory: Directory;
+  readonly crypto: Crypto;
+  readonly journal: StoredJournal;
+  readonly state: StoredState;
+  readonly stores: { readonly journal: ByteStore; readonly state: ByteStore };
+  readonly repairs: readonly Repair[];
+}
+
+export class OpenedStorage implements Storage {
+  readonly journal: StoredJournal;
+  readonly state: StoredState;
+  readonly repairs: readonly Repair[];
+  readonly #directory: Directory;
+  readonly #crypto: Crypto;
+  readonly #stores: Parts["stores"];
+  #staging: StoredStaging | null = null;
+  #open = true;
+
+  constructor(parts: Parts) {
+    this.journal = parts.journal;
+    this.state = parts.state;
+    this.repairs = parts.repairs;
+    this.#directory = parts.directory;
+    this.#crypto = parts.crypto;
+    this.#stores = parts.stores;
+  }
+
+  async stage(): Promise<StoredStaging> {
+    const free = this.#staging === null || this.#staging.closed;
+    assert(this.#open && free, "one state is under construction at a time");
+    const found = await this.#openStaging();
+    if (found) {
+      this.#staging = found;
+      return found;
+    }
+    await this.#directory.remove("staging");
+    const anew = await this.#openStaging();
+    assert(anew !== null, "a new staging was not completed");
+    this.#staging = anew;
+    return anew;
+  }
+
+  async unstage(): Promise<void> {
+    await this.#staging?.close();
+    this.#staging = null;
+    await this.#directory.remove("staging");
+  }
+
+  async install(certificate: Certificate | null): Promise<void> {
+    const staged = this.#staging?.completed;
+    assert(staged, "only a completed state is installed");
+    try {
+      await staged.writeInstallNote(certificate);
+      // The journal stays open and locked until the new state is in its place, so that no other server can open the directory before that.
+      await Promise.all([this.#staging?.close(), this.state.close()]);
+      await installStaged(this.#directory);
+    } finally {
+      await this.close();
+    }
+  }
+
+  async condemn(store: "journal" | "state"): Promise<string | null> {
+    try {
+      if (store === "state") await this.state.close();
+      return await this.#directory.setAside(store);
+    } finally {
+      await this.close();
+    }
+  }
+
+  async setHistoryAside({ detail, sinceMs }: Pick<KeptHistory, "detail" | "sinceMs">): Promise<KeptHistory> {
+    const directory = this.#directory;
+    try {
+      const earlier = await directory.keptHistory();
+      // The note causes an alarm at every start. It is written before the stores are moved. Otherwise a crash between these two steps could
+      // leave moved stores and no alarm.
+      if (!earlier) await directory.keepHistory({ detail, sinceMs, stores: [] });
+      await this.state.close();
+      const stores: string[] = [];
+      // The journal is moved first. If a crash follows, the next start finds no journal, and so it knows that this replica does not know
+      // its own votes.
+      for (const store of ["journal", "state"] as const) stores.push((await directory.setAside(store)) ?? "");
+      const kept = { detail, sinceMs, stores: stores.filter((store) => store !== "") };
+      // If stores were set aside earlier for the same reason, the file other-history.json keeps the names of those stores: the earliest
+      // stores show best how the fault began.
+      if (!earlier || earlier.stores.length === 0) await directory.keepHistory(kept);
+      return kept;
+    } finally {
+      await this.close();
+    }
+  }
+
+  keptHistory(): Promise<KeptHistory | null> {
+    return this.#directory.keptHistory();
+  }
+
+  async diskUse(): Promise<DiskUse> {
+    const [journalBytes, stateBytes, stagingBytes, asideBytes] = await Promise.all([
+      this.#stores.journal.sizeBytes(),
+      this.#stores.state.sizeBytes(),
+      this.#directory.sizeBytes("staging"),
+      this.#directory.sizeBytes("aside"),
+    ]);
+    return { journalBytes, stateBytes, stagingBytes, asideBytes };
+  }
+
+  async shrink(): Promise<void> {
+    await this.#stores.journal.shrink();
+    await this.#stores.state.shrink();
+  }
+
+  async lost(): Promise<"journal" | "state" | null> {
+    const { journal, state } = this.#stores;
+    if (!(await journal.present())) return "journal";
+    return (await state.present()) ? null : "state";
+  }
+
+  async close(): Promise<void> {
+    this.#open = false;
+    await Promise.all([this.#staging?.close(), this.state.close()]);
+    await this.journal.close();
+  }
+
+  /** Opens the staged state on disk. Returns null if it is damaged or was already completed, because no chunks can be added then. */
+  async #openStaging(): Promise<StoredStaging | null> {
+    let store: ByteStore | null = null;
+    let staging: StoredStaging | null = null;
+    try {
+      store = await this.#directory.open("staging");
+      staging = await StoredStaging.open(store, this.#crypto);
+    } catch (error) {
+      if (!isDamage(error)) {
+        await store?.close();
+        throw error;
+      }
+    }
+    if (!staging) await store?.close();
+    return staging;
+  }
+}

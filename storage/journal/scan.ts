@@ -1,0 +1,306 @@
+/**
+ * Reads the whole journal once when it is opened, and checks each record (docs/data-format.md, "At open"). It checks the checksums and the
+ * chain of history digests (docs/protocol.md section 1). It also checks that no instance between the first and the last one is missing, and
+ * that no write before the newest write is missing. LevelDB does not find such damage, because it skips damaged records without an error.
+ */
+
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { historyDigest } from "../../protocol/ordering/batch.ts";
+import { type ByteStore, damaged, type Entry, numberOf } from "../base/byte-store.ts";
+import type { Founding, InstanceRecord, JournalSummary } from "../base/contract.ts";
+import { HeldRecords } from "./held-records.ts";
+import {
+  type ControlRecord,
+  completeInstance,
+  decodeControl,
+  decodeFounding,
+  decodeInstance,
+  FOUNDING_KEY,
+  instanceKey,
+  JOURNAL_END_KEY,
+  JOURNAL_FORMAT_FILES,
+  KIND,
+} from "./records.ts";
+
+/** The largest number of writes for which a `WriteSet` has space. No journal has so many writes. */
+const WRITES_MAX = 2 ** 33;
+
+/** The result of `scanJournal`. A `StoredJournal` is created from this data. */
+export interface Scan {
+  readonly summary: JournalSummary;
+  /** The format number in the founding record. */
+  readonly format: number;
+  /** The number of the newest write to the journal. */
+  readonly write: number;
+  /**
+   * The newest control record. It has the data that belongs to the whole journal, such as the regency and the base, which is the instance
+   * before the first one in the journal (docs/data-format.md, "Journal").
+   */
+  readonly control: ControlRecord;
+  /** All control records on disk. The keys are the numbers of their writes. */
+  readonly controls: ReadonlyMap<number, ControlRecord>;
+  /**
+   * The number of the write whose control record still has messages of a clean stop, even if these are not valid any more. Null if there is
+   * no such record.
+   */
+  readonly stop: number | null;
+  readonly held: HeldRecords;
+}
+
+/**
+ * The numbers of the writes that were found in the journal. The set begins at the lowest number that must exist. It is complete if no
+ * number up to the newest one is missing.
+ */
+class WriteSet {
+  readonly #from: number;
+  #bits = new Uint8Array(1024);
+  #count = 0;
+  newest: number;
+
+  constructor(from: number) {
+    this.#from = from;
+    this.newest = from;
+  }
+
+  add(write: number): void {
+    const index = write - this.#from;
+    if (index < 0 || index >= WRITES_MAX) throw new Malformed("NUMBER_RANGE");
+    const at = Math.floor(index / 8);
+    if (at >= this.#bits.length) {
+      const grown = new Uint8Array(Math.max(at + 1, this.#bits.length * 2));
+      grown.set(this.#bits);
+      this.#bits = grown;
+    }
+    const mask = 1 << (index % 8);
+    if (((this.#bits[at] as number) & mask) !== 0) return;
+    this.#bits[at] = (this.#bits[at] as number) | mask;
+    this.#count++;
+    this.newest = Math.max(this.newest, write);
+  }
+
+  get complete(): boolean {
+    return this.#count === this.newest - this.#from + 1;
+  }
+}
+
+/** Reads the founding record (`Founding`) and compares it with the configuration. Returns the format, or null if the store is empty. */
+async function readFounding(store: ByteStore, crypto: Crypto, expected: Founding): Promise<number | null> {
+  const value = store.get(FOUNDING_KEY);
+  if (!value) {
+    for await (const _ of store.chunks({ from: FOUNDING_KEY, to: JOURNAL_END_KEY, entriesMax: 1 })) {
+      throw damaged("journal", "it holds records but not its founding record");
+    }
+    return null;
+  }
+  const { format, founding } = orDamaged({ record: "founding" }, () => decodeFounding(crypto, value));
+  if (!founding) {
+    throw new QuorateError(
+      "STORAGE_FORMAT",
+      `the journal has format ${format}, this version reads up to ${JOURNAL_FORMAT_FILES}; run the version that wrote it`,
+      { store: "journal", found: format, expected: JOURNAL_FORMAT_FILES },
+    );
+  }
+  for (const field of ["cluster", "replica", "genesis"] as const) {
+    if (founding[field] === expected[field]) continue;
+    throw new QuorateError(
+      "CLUSTER_MISMATCH",
+      `the data directory was founded for another ${field}; check dataDir and the cluster file of this replica`,
+      { field },
+    );
+  }
+  return format;
+}
+
+/**
+ * Reads and checks the whole journal. Returns null if the store is empty.
+ * @throws QuorateError STORAGE_FORMAT, CLUSTER_MISMATCH; STORAGE_DAMAGED, with `instance` if the damage is at a known instance
+ */
+export async function scanJournal(store: ByteStore, crypto: Crypto, founding: Founding): Promise<Scan | null> {
+  const format = await readFounding(store, crypto, founding);
+  if (format === null) return null;
+  const pass = new Pass(crypto, founding);
+  const range = { from: FOUNDING_KEY, to: JOURNAL_END_KEY, entriesMax: Number.POSITIVE_INFINITY };
+  for await (const chunk of store.chunks(range)) for (const entry of chunk) pass.take(entry);
+  return pass.end(store, format);
+}
+
+class Pass {
+  readonly #crypto: Crypto;
+  readonly #founding: Founding;
+  /**
+   * Control records are read before instance records, because their keys are lower. So all control records are known when the first
+   * instance record is read.
+   */
+  readonly #controls = new Map<number, ControlRecord>();
+  #control: ControlRecord | null = null;
+  #stop: number | null = null;
+  #instances: InstancePass | null = null;
+
+  constructor(crypto: Crypto, founding: Founding) {
+    this.#crypto = crypto;
+    this.#founding = founding;
+  }
+
+  take([key, value]: Entry): void {
+    const kind = key[0];
+    if (kind === KIND.instance) this.#instancePass().take(key, value);
+    else if (kind === KIND.control) orDamaged({ record: "control" }, () => this.#takeControl(key, value));
+    else if (kind !== KIND.founding || key.length !== 1) throw damaged("journal", "it holds a record of unknown kind");
+  }
+
+  /**
+   * Reads a control record. Control records are read in the order of their writes, so the last one is the newest. Only the newest one is
+   * valid.
+   */
+  #takeControl(key: Uint8Array, value: Uint8Array): void {
+    const control = decodeControl(this.#crypto, key, value);
+    const write = numberOf(key);
+    this.#controls.set(write, control);
+    if (control.cleanStop) this.#stop = write;
+    this.#control = control;
+  }
+
+  /** Ignores control records that were deleted from the journal, but that LevelDB still returns because of a bug (docs/decisions/050). */
+  #forgetDropped(controlsFrom: number): void {
+    for (const write of this.#controls.keys()) if (write < controlsFrom) this.#controls.delete(write);
+    if (this.#stop !== null && this.#stop < controlsFrom) this.#stop = null;
+  }
+
+  #instancePass(): InstancePass {
+    if (this.#instances) return this.#instances;
+    if (!this.#control) throw damaged("journal", "it holds no control record");
+    this.#forgetDropped(this.#control.controlsFrom);
+    const options = {
+      crypto: this.#crypto,
+      founding: this.#founding,
+      control: this.#control,
+      controls: this.#controls,
+    };
+    this.#instances = new InstancePass(options);
+    return this.#instances;
+  }
+
+  async end(store: ByteStore, format: number): Promise<Scan> {
+    const instances = this.#instancePass();
+    const control = this.#control as ControlRecord;
+    const { held, accepted } = instances;
+    const write = instances.end();
+    const { view, regency, wanted, base, keptCertificate, forgotten } = control;
+    const empty = held.last === base.instance;
+    const summary: JournalSummary = {
+      founding: this.#founding,
+      base,
+      first: empty ? 0 : held.first,
+      last: empty ? 0 : held.last,
+      newestAccepted: accepted > 0 ? await readRecord(store, this.#crypto, accepted) : null,
+      keptCertificate,
+      forgotten,
+      regency: { view, regency, wanted },
+      // The messages of a clean stop are valid only if the newest write contains them. After a later write, the replica may have sent votes
+      // that are not among these messages.
+      cleanStop: this.#controls.has(write) ? control.cleanStop : null,
+    };
+    return { summary, format, write, control, controls: this.#controls, stop: this.#stop, held };
+  }
+}
+
+/** Checks the instance records, one after the other. */
+class InstancePass {
+  readonly held: HeldRecords;
+  /** The highest instance that has a certificate, or 0 if there is none. */
+  accepted = 0;
+  readonly #crypto: Crypto;
+  readonly #founding: Founding;
+  readonly #writes: WriteSet;
+  readonly #controlsFrom: number;
+  /** The numbers of all writes that had a control record, even if a later write has deleted that record. */
+  readonly #withControl = new Set<number>();
+  /** The writes whose records were all deleted or replaced. */
+  readonly #superseded = new Set<number>();
+  #digest: Digest;
+
+  constructor(options: {
+    crypto: Crypto;
+    founding: Founding;
+    control: ControlRecord;
+    controls: ReadonlyMap<number, ControlRecord>;
+  }) {
+    const { crypto, founding, control, controls } = options;
+    this.#crypto = crypto;
+    this.#founding = founding;
+    this.held = new HeldRecords(control.base.instance);
+    this.#digest = control.base.digest;
+    this.#writes = new WriteSet(control.writesFrom);
+    this.#controlsFrom = control.controlsFrom;
+    for (const [write, { superseded, bared }] of controls) {
+      for (const known of [write, ...bared]) this.#withControl.add(known);
+      for (const gone of superseded) this.#superseded.add(gone);
+      orDamaged({ record: "control" }, () => {
+        for (const known of [write, ...superseded]) this.#writes.add(known);
+      });
+    }
+  }
+
+  take(key: Uint8Array, value: Uint8Array): void {
+    const expected = this.held.last + 1;
+    const instance = orDamaged({ record: "instance" }, () => numberOf(key));
+    // Ignore this record: the journal deleted it when it removed the beginning of the log. An error of LevelDB can bring deleted records
+    // back (docs/decisions/050). This does not hide a missing write, because `end` checks the numbers of all writes.
+    if (instance < expected) return;
+    if (instance > expected) {
+      throw damaged("journal", `instance ${expected} is missing before ${instance}`, { instance: expected });
+    }
+    const raw = orDamaged({ instance }, () => {
+      const decoded = decodeInstance(this.#crypto, key, value);
+      this.#writes.add(decoded.write);
+      return decoded;
+    });
+    if (this.#superseded.has(raw.write)) {
+      throw damaged("journal", `instance ${instance} is as it was before it was replaced`, { instance });
+    }
+    if (raw.withControl && raw.write >= this.#controlsFrom && !this.#withControl.has(raw.write)) {
+      throw damaged("journal", `the control record written with instance ${instance} is missing`, { instance });
+    }
+    const { cluster } = this.#founding;
+    const link = { cluster, instance, previous: this.#digest, batchDigest: raw.batchDigest };
+    if (historyDigest(this.#crypto, link) !== raw.digest) {
+      throw damaged("journal", `instance ${instance} does not continue the history before it`, { instance });
+    }
+    this.#digest = raw.digest;
+    const accepted = raw.certificateBytes.length > 0;
+    if (accepted) this.accepted = instance;
+    this.held.set(instance, { write: raw.write, bytes: key.length + value.length, accepted });
+  }
+
+  /** Returns the number of the newest write. @throws QuorateError STORAGE_DAMAGED if an earlier write is missing */
+  end(): number {
+    if (this.#writes.complete) return this.#writes.newest;
+    throw damaged("journal", "a write before the newest one is missing", { instance: this.held.last });
+  }
+}
+
+/**
+ * Reads an instance record, which must exist. It reads a range and not a single key, because in a range LevelDB always finds the newest
+ * version of a key. An earlier release may have left older versions (docs/decisions/050).
+ * @throws QuorateError STORAGE_DAMAGED
+ */
+export async function readRecord(store: ByteStore, crypto: Crypto, instance: number): Promise<InstanceRecord> {
+  const range = { from: instanceKey(instance), to: instanceKey(instance + 1), entriesMax: 1 };
+  for await (const [entry] of store.chunks(range)) {
+    if (entry) return orDamaged({ instance }, () => completeInstance(decodeInstance(crypto, ...entry)));
+  }
+  throw damaged("journal", `instance ${instance} is missing`, { instance });
+}
+
+/** Runs a decoder on bytes of the journal. If the bytes are malformed, it throws STORAGE_DAMAGED. */
+export function orDamaged<T>(detail: Readonly<Record<string, unknown>>, decode: () => T): T {
+  try {
+    return decode();
+  } catch (cause) {
+    if (!(cause instanceof Malformed)) throw cause;
+    const what = "instance" in detail ? `the record of instance ${detail.instance}` : `the ${detail.record} record`;
+    throw damaged("journal", `${what} does not match its digest (${cause.code})`, detail, cause);
+  }
+}

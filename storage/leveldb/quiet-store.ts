@@ -1,0 +1,100 @@
+/**
+ * A store in which no read of several entries runs at the same time as a write. Reads and writes run one after the other, in the order in
+ * which they were requested. A long range is read in several short pieces, and writes can run between them. Single keys can be read at any
+ * time.
+ *
+ * So no LevelDB iterator is open during a write, and LevelDB does not keep older versions of keys for an iterator (docs/decisions/050).
+ */
+import type { BareStore, ByteSnapshot, ByteStore, Change, Entry, KeyRange } from "../base/byte-store.ts";
+
+/** A long range is read in pieces, so that writes need not wait for the whole range. This is the size of one piece. */
+const PIECE = { entries: 4_096, bytes: 1024 * 1024 } as const;
+const ZERO = Buffer.from([0]);
+const EVERYTHING: KeyRange = { from: ZERO, to: Buffer.from([0xff, 0xff]) };
+
+export class QuietStore implements ByteStore {
+  readonly #store: BareStore;
+  /** Settles when the last requested read or write ends. Null if none is waiting or running. */
+  #last: Promise<void> | null = null;
+  #rewriting: Promise<boolean> | null = null;
+  #closed = false;
+
+  constructor(store: BareStore) {
+    this.#store = store;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    return this.#store.get(key);
+  }
+
+  async *chunks({ from, to, entriesMax }: KeyRange & { entriesMax: number }): AsyncIterable<readonly Entry[]> {
+    let left = entriesMax;
+    const read = (start: Uint8Array): Promise<readonly Entry[]> => {
+      const limits = { ...PIECE, entries: Math.min(PIECE.entries, left) };
+      const piece = this.#inTurn(() => this.#store.read({ from: start, to }, limits));
+      // If the reader stops early, nobody awaits this piece. This line prevents an unhandled rejection if the read fails.
+      piece.catch(() => undefined);
+      return piece;
+    };
+    if (left <= 0) return;
+    // The next piece is read while the caller uses this one.
+    for (let next = read(from); ; ) {
+      const piece = await next;
+      const last = piece.at(-1);
+      if (!last) return;
+      left -= piece.length;
+      if (left > 0) next = read(Buffer.concat([last[0], ZERO]));
+      yield piece;
+      if (left <= 0) return;
+    }
+  }
+
+  snapshot(): Promise<ByteSnapshot> {
+    return this.#inTurn(() => this.#store.snapshot());
+  }
+
+  write(changes: Iterable<Change>): Promise<void> {
+    return this.#inTurn(() => this.#store.write(changes));
+  }
+
+  compact(range: KeyRange): Promise<void> {
+    return this.#store.compact(range);
+  }
+
+  async shrink(): Promise<void> {
+    while (!this.#closed) {
+      this.#rewriting = this.#inTurn(() => this.#store.rewriteSparse());
+      if (!(await this.#rewriting)) break;
+    }
+    if (!this.#closed) await this.#store.compact(EVERYTHING);
+  }
+
+  sizeBytes(): Promise<number> {
+    return this.#store.sizeBytes();
+  }
+
+  present(): Promise<boolean> {
+    return this.#store.present();
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    if (this.#rewriting) await this.#rewriting.catch(() => undefined);
+    return this.#store.close();
+  }
+
+  /** Runs `work` after all reads and writes that were requested before it, or immediately if there are none. */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#last ? this.#last.then(work) : work();
+    const ended: Promise<void> = done.then(
+      () => this.#over(ended),
+      () => this.#over(ended),
+    );
+    this.#last = ended;
+    return done;
+  }
+
+  #over(turn: Promise<void>): void {
+    if (this.#last === turn) this.#last = null;
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * Reads the entries of a set of tables. If a key has several versions, it returns the newest one, whichever table contains it. LevelDB
+ * itself divides its tables into *levels* and searches one level after the other. So it can find an older version first
+ * (docs/decisions/050).
+ */
+import type { Entry, KeyRange } from "../base/byte-store.ts";
+import { type Table, TableRun } from "./table-run.ts";
+
+/** Lists of tables, called runs. Within a run, keys are in ascending order. Different runs may have the same keys. */
+export type Runs = readonly (readonly Table[])[];
+
+const NO_KEY: Buffer = Buffer.alloc(0);
+/** The largest size of one chunk. The replica can serve requests between two chunks. */
+export const CHUNK = { entries: 512, bytes: 256 * 1024 } as const;
+
+/**
+ * Reads LevelDB's tables and returns the entries with from <= key < to in key order, each with its newest value.
+ * @throws RangeError if a file is not a valid table; errors of the file system
+ */
+export async function* merged(tables: Runs, { from, to }: KeyRange): AsyncIterable<readonly Entry[]> {
+  const versions = new Versions(tables, { from, to });
+  try {
+    await versions.begin();
+    let chunk: Entry[] = [];
+    let bytes = 0;
+    let last = NO_KEY;
+    for (let run = versions.next; run && Buffer.compare(run.key, to) < 0; run = versions.next) {
+      const { key, value, deleted } = run;
+      const older = last.equals(key);
+      last = key;
+      if (!older && !deleted) {
+        chunk.push([key, value]);
+        bytes += key.length + value.length;
+      }
+      if (chunk.length >= CHUNK.entries || bytes >= CHUNK.bytes) {
+        yield chunk;
+        chunk = [];
+        bytes = 0;
+      }
+      if (!versions.step()) await versions.read();
+    }
+    if (chunk.length > 0) yield chunk;
+  } finally {
+    await versions.close();
+  }
+}
+
+/** Reads all versions of the keys in a range, sorted by key. For each key, the newest version comes first. */
+export class Versions {
+  readonly #all: readonly TableRun[];
+  readonly #from: Uint8Array;
+  /** The runs that are not at their end. The first of them has the next entry. */
+  readonly #runs: TableRun[] = [];
+
+  constructor(tables: Runs, { from, to }: { readonly from: Uint8Array; readonly to: Uint8Array | null }) {
+    this.#all = tables.map((run, place) => new TableRun(run, { from, to, place }));
+    this.#from = from;
+  }
+
+  async begin(): Promise<void> {
+    const begun = this.#all.map(async (run) => {
+      let more = await advance(run);
+      while (more && Buffer.compare(run.key, this.#from) < 0) more = await advance(run);
+      return more;
+    });
+    for (const [place, more] of (await Promise.all(begun)).entries())
+      if (more) this.#insert(this.#all[place] as TableRun);
+  }
+
+  /** Returns the run that has the next version of a key. Returns undefined at the end. */
+  get next(): TableRun | undefined {
+    return this.#runs[0];
+  }
+
+  /**
+   * Goes to the next version of a key. Returns false if blocks must be read first. Then the caller must call `read`, which also goes to the
+   * next version.
+   */
+  step(): boolean {
+    const [run, second] = this.#runs;
+    if (!run?.step()) return false;
+    if (second && !precedes(run, second)) this.#insert(this.#runs.shift() as TableRun);
+    return true;
+  }
+
+  async read(): Promise<void> {
+    const run = this.#runs.shift();
+    if (run && (await advance(run))) this.#insert(run);
+  }
+
+  async close(): Promise<void> {
+    for (const run of this.#all) await run.close();
+  }
+
+  #insert(run: TableRun): void {
+    let at = 0;
+    while (at < this.#runs.length && precedes(this.#runs[at] as TableRun, run)) at++;
+    this.#runs.splice(at, 0, run);
+  }
+}
+
+/** Goes to the next entry of a run. Returns false at the end of the run. */
+async function advance(run: TableRun): Promise<boolean> {
+  while (!run.step()) if (!(await run.read())) return false;
+  return true;
+}
+
+function precedes(a: TableRun, b: TableRun): boolean {
+  const order = Buffer.compare(a.key, b.key);
+  return order < 0 || (order === 0 && a.sequence > b.sequence);
+}

@@ -1,0 +1,278 @@
+/**
+ * The files with the large values of one store (docs/data-format.md, "Value files"). A file contains nothing but values, one after the
+ * other. New values are appended to the newest file, and bytes that were written never change. `SplitStore` knows which of them are in use.
+ */
+import { join } from "node:path";
+import type { QuorateError } from "../../protocol/base/errors.ts";
+import { damaged, failed, type LargeValue, type StoreName } from "../base/byte-store.ts";
+import { isMissing, textOf } from "../base/files.ts";
+import type { ReadableFile, ValueSystem, WritableFile } from "./value-system.ts";
+
+const NAME = /^(\d{6,15})\.values$/;
+/** A file is rewritten only while the disk has this much free space. So no rewrite makes the disk count as full (level-errors.ts). */
+const REWRITE_ROOM_BYTES = 128 * 1024 * 1024;
+
+/** A directory with value files, and the store that they belong to. */
+export interface ValueDirectory {
+  readonly store: StoreName;
+  readonly path: string;
+  readonly system: ValueSystem;
+}
+
+/** The place of a value: the number of its file, and its first byte and length in this file. */
+export interface Pointer {
+  readonly file: number;
+  readonly offset: number;
+  readonly length: number;
+}
+
+export function valueFileName(file: number): string {
+  return `${String(file).padStart(6, "0")}.values`;
+}
+
+/** Reads values from the files in one directory. It keeps no file open, so the number of files does not matter. */
+export class ValueReader {
+  readonly #store: StoreName;
+  readonly #path: string;
+  readonly #system: ValueSystem;
+  readonly #closed: () => boolean;
+
+  /** When `closed` returns true, the files may be gone. Then a read fails, but does not report damage. */
+  constructor({ store, path, system }: ValueDirectory, closed: () => boolean) {
+    this.#system = system;
+    this.#closed = closed;
+    this.#store = store;
+    this.#path = path;
+  }
+
+  /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+  readSync({ file, offset, length }: Pointer): Buffer {
+    const value = Buffer.allocUnsafeSlow(length);
+    const opened = this.#open(file);
+    try {
+      for (let at = 0; at < length; ) at += advance(opened.readSync(value.subarray(at), offset + at));
+      return value;
+    } catch (cause) {
+      throw this.#error(file, cause);
+    } finally {
+      opened.close();
+    }
+  }
+
+  /** Reads several values at the same time. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+  async read(pointers: readonly Pointer[]): Promise<Buffer[]> {
+    const files = new Map<number, ReadableFile>();
+    const values = pointers.map(async (pointer) => {
+      const opened = files.get(pointer.file) ?? this.#open(pointer.file);
+      files.set(pointer.file, opened);
+      return this.#readFrom(opened, pointer);
+    });
+    // A file may be closed only when no read uses it, even if another read has failed.
+    await Promise.allSettled(values);
+    for (const opened of files.values()) opened.close();
+    return Promise.all(values);
+  }
+
+  async #readFrom(opened: ReadableFile, { file, offset, length }: Pointer): Promise<Buffer> {
+    const value = Buffer.allocUnsafeSlow(length);
+    try {
+      for (let at = 0; at < length; ) at += advance(await opened.read(value.subarray(at), offset + at));
+      return value;
+    } catch (cause) {
+      throw this.#error(file, cause);
+    }
+  }
+
+  #open(file: number): ReadableFile {
+    if (this.#closed()) throw failed(this.#store, "is closed");
+    try {
+      return this.#system.open(join(this.#path, valueFileName(file)));
+    } catch (cause) {
+      throw this.#error(file, cause);
+    }
+  }
+
+  #error(file: number, cause: unknown): QuorateError {
+    const what = `its file ${valueFileName(file)}`;
+    if (isMissing(cause)) return damaged(this.#store, `${what} is missing`, {}, cause);
+    if (cause instanceof EndOfFile) return damaged(this.#store, `${what} is too short`);
+    if (this.#system.isUnreadable(cause, this.#path)) return damaged(this.#store, `${what} cannot be read`, {}, cause);
+    return failed(this.#store, `could not be read (${textOf(cause)})`, cause);
+  }
+}
+
+class EndOfFile extends Error {}
+
+function advance(bytesRead: number): number {
+  if (bytesRead === 0) throw new EndOfFile();
+  return bytesRead;
+}
+
+export class ValueFiles {
+  readonly #store: StoreName;
+  readonly #path: string;
+  readonly #system: ValueSystem;
+  readonly #fileBytes: number;
+  readonly #sizes: Map<number, number>;
+  #newest = 0;
+  /** The newest file, while values are appended to it. Files of an earlier open are never continued. */
+  #handle: WritableFile | null = null;
+  /** Resolves when all files that were given to `remove` are deleted. */
+  #removed: Promise<void> = Promise.resolve();
+
+  private constructor({ store, path, system }: ValueDirectory, fileBytes: number, sizes: Map<number, number>) {
+    this.#system = system;
+    this.#store = store;
+    this.#path = path;
+    this.#fileBytes = fileBytes;
+    this.#sizes = sizes;
+    for (const file of sizes.keys()) this.#newest = Math.max(this.#newest, file);
+  }
+
+  /** Finds the files in the directory of a store. A file gets no further values when it has `fileBytes` bytes. */
+  static async open(directory: ValueDirectory, fileBytes: number): Promise<ValueFiles> {
+    const { store, path, system } = directory;
+    const sizes = new Map<number, number>();
+    try {
+      for (const name of await system.names(path)) {
+        const file = NAME.exec(name)?.[1];
+        if (file) sizes.set(Number(file), await system.size(join(path, name)));
+      }
+    } catch (cause) {
+      throw failed(store, "could not be looked at", cause);
+    }
+    return new ValueFiles(directory, fileBytes, sizes);
+  }
+
+  /** The size of each file, by its number. */
+  get sizes(): ReadonlyMap<number, number> {
+    return this.#sizes;
+  }
+
+  /** The number of the file to which values are appended, or null. */
+  get growing(): number | null {
+    return this.#handle ? this.#newest : null;
+  }
+
+  /**
+   * Appends values, and returns their places in the same order. When the promise resolves, the values and the names of their files are on
+   * disk.
+   * @throws QuorateError STORAGE_FULL, STORAGE_FAILED, STORAGE_DAMAGED if the directory is gone
+   */
+  async append(values: readonly LargeValue[]): Promise<Pointer[]> {
+    const pointers: Pointer[] = [];
+    try {
+      while (pointers.length < values.length) {
+        const handle = this.#handle ?? (await this.#begin());
+        const file = this.#newest;
+        const begin = this.#sizes.get(file) ?? 0;
+        const parts: Uint8Array[] = [];
+        let end = begin;
+        for (const value of values.slice(pointers.length)) {
+          const length = value.head.length + value.body.length;
+          pointers.push({ file, offset: end, length });
+          parts.push(value.head, value.body);
+          end += length;
+          if (end >= this.#fileBytes) break;
+        }
+        this.#sizes.set(file, end);
+        await writeAll(handle, parts, { begin, end });
+        await handle.sync();
+        if (end >= this.#fileBytes) await this.end();
+      }
+      return pointers;
+    } catch (cause) {
+      await this.end().catch(() => undefined);
+      throw this.#error("could not be written", cause);
+    }
+  }
+
+  /** Returns true if the disk has room for a rewrite, or if the system does not report the free space. */
+  async hasRoom(): Promise<boolean> {
+    const free = await this.#system.freeBytes(this.#path).catch(() => null);
+    return free === null || free >= REWRITE_ROOM_BYTES;
+  }
+
+  /** Deletes a file in the background, because this can take long. If it fails, the next open finds the file again. */
+  remove(file: number): void {
+    const ended = file === this.growing ? this.end().catch(() => undefined) : null;
+    this.#sizes.delete(file);
+    this.#removed = Promise.all([this.#removed, ended])
+      .then(() => this.#system.remove(join(this.#path, valueFileName(file))))
+      .catch(() => undefined);
+  }
+
+  /** Resolves when the files that were given to `remove` are deleted. */
+  removed(): Promise<void> {
+    return this.#removed;
+  }
+
+  /** Makes hard links to these files in a new directory. @throws QuorateError */
+  async link(files: Iterable<number>, to: string): Promise<void> {
+    let name = "";
+    try {
+      await this.#system.makeDirectory(to);
+      for (const file of files) {
+        name = valueFileName(file);
+        await this.#system.link(join(this.#path, name), join(to, name));
+      }
+    } catch (cause) {
+      if (name && isMissing(cause)) throw damaged(this.#store, `its file ${name} is missing`, {}, cause);
+      throw this.#error("could not be copied", cause);
+    }
+  }
+
+  /** Returns false if somebody has deleted the file to which values are appended. Writes to it would succeed, but be lost. */
+  async present(): Promise<boolean> {
+    const file = this.growing;
+    if (file === null) return true;
+    return (
+      (await this.#system.exists(join(this.#path, valueFileName(file))).catch(() => true)) || !this.#sizes.has(file)
+    );
+  }
+
+  async close(): Promise<void> {
+    await this.end();
+    await this.#removed;
+  }
+
+  async #begin(): Promise<WritableFile> {
+    const file = ++this.#newest;
+    const handle = await this.#system.create(join(this.#path, valueFileName(file)));
+    this.#handle = handle;
+    this.#sizes.set(file, 0);
+    await this.#system.syncDirectory(this.#path);
+    return handle;
+  }
+
+  /** Later values go into a new file. */
+  async end(): Promise<void> {
+    const handle = this.#handle;
+    this.#handle = null;
+    await handle?.close();
+  }
+
+  #error(what: string, cause: unknown): QuorateError {
+    if (!this.#system.existsSync(join(this.#path, "CURRENT")))
+      return damaged(this.#store, "its files are gone", {}, cause);
+    return this.#system.systemError({ store: this.#store, path: this.#path, what }, cause);
+  }
+}
+
+/** Writes the parts to this range of a file. If the disk gets full, the system first writes only some bytes, and then reports the error. */
+async function writeAll(
+  handle: WritableFile,
+  parts: Uint8Array[],
+  range: { begin: number; end: number },
+): Promise<void> {
+  let left = parts;
+  for (let at = range.begin; at < range.end; ) {
+    let { bytesWritten } = await handle.writev(left, at);
+    at += bytesWritten;
+    left = left.flatMap((part) => {
+      const written = Math.min(part.length, bytesWritten);
+      bytesWritten -= written;
+      return written === part.length ? [] : [part.subarray(written)];
+    });
+  }
+}

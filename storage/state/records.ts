@@ -1,0 +1,282 @@
+/**
+ * Encodes and decodes the records of the state store (docs/data-format.md, "State store"). Every value is stored with a digest over key and
+ * value, or with a CRC-32 of them. The staged state has the same kinds of records.
+ */
+import { crc32 } from "node:zlib";
+import { bufferOver, latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
+import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
+import { Reader, readU32, Writer } from "../../protocol/base/layout.ts";
+import { LEVEL_ENTRY, SPEED_LEVEL } from "../../protocol/base/levels.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Certificate } from "../../protocol/ordering/messages.ts";
+import {
+  type ByteStore,
+  damaged,
+  type KeyRange,
+  type LargeValue,
+  numberedKey,
+  type StoreName,
+} from "../base/byte-store.ts";
+import { CERTIFICATE_BYTES_MAX, decodeCertificate, encodeCertificate } from "../journal/records.ts";
+
+/** The number of the state store's format. If you change the format, use the next free number: `STATE_FORMAT_FILES` + 1. */
+export const STATE_FORMAT = 1;
+/**
+ * The number for a state store at level 1 or higher. The format is the same as that of `STATE_FORMAT`, but releases without levels would
+ * execute by the rules of level 0. The other number prevents them from opening the store.
+ */
+export const STATE_FORMAT_LEVELS = 2;
+/** The number for a state store at level 5 or higher. Only such a store has entries with a CRC-32, and entries in value files. */
+export const STATE_FORMAT_FILES = 3;
+
+/** An entry of at least this size is kept in a value file (docs/decisions/073). */
+export const FILED_ENTRY_BYTES_MIN = 16 * 1024;
+
+const KIND = { group: 0, entry: 1, note: 2, install: 3 } as const;
+const DIGEST_BYTES = 8;
+/** These four bytes and a CRC-32 can take the place of the digest of an entry. */
+const CRC_MARK = 0x4352_4331; // "CRC1"
+
+/** The key ranges of the kinds of records that can occur more than once. */
+export const RANGE = {
+  groups: rangeOf(KIND.group),
+  notes: rangeOf(KIND.note),
+  entries: rangeOf(KIND.entry),
+  /** All records except the group records. A group record contains the last instance of the state. */
+  contents: { from: Buffer.from([KIND.entry]), to: Buffer.from([0xff, 0xff]) },
+} as const;
+
+export const INSTALL_KEY: Uint8Array = Buffer.from([KIND.install]);
+
+function rangeOf(kind: number): KeyRange {
+  return { from: Buffer.from([kind]), to: Buffer.from([kind + 1]) };
+}
+
+function namedKey(kind: number, name: string): Uint8Array {
+  const bytes = Buffer.allocUnsafe(1 + name.length);
+  bytes[0] = kind;
+  writeLatin1(bytes, 1, name);
+  return bytes;
+}
+
+export function entryKey(key: string): Uint8Array {
+  return namedKey(KIND.entry, key);
+}
+
+/** One buffer for each short length of a key. */
+const keyBuffers: readonly Buffer[] = Array.from({ length: 64 }, (_, length) => Buffer.alloc(1 + length, KIND.entry));
+
+/** Like `entryKey`, but faster. The result is valid only until the next call. */
+export function reusedEntryKey(key: string): Uint8Array {
+  if (key.length >= keyBuffers.length) return entryKey(key);
+  const bytes = keyBuffers[key.length] as Buffer;
+  writeLatin1(bytes, 1, key);
+  return bytes;
+}
+
+export function noteKey(name: string): Uint8Array {
+  return namedKey(KIND.note, name);
+}
+
+export function groupKey(group: number): Uint8Array {
+  return numberedKey(KIND.group, group);
+}
+
+/** Returns the name in the key of an entry or a note, which is the part after the byte for the kind. */
+export function nameIn(key: Uint8Array): string {
+  return latin1Slice(bufferOver(key), 1, key.length);
+}
+
+/**
+ * A buffer for the bytes of one record, from which the digest of the record is computed. All records use the same buffer, because a new
+ * buffer for each record would take longer. The buffer has space for the largest entry of the key-value service. This wastes no memory,
+ * because the operating system provides only the part that is used.
+ */
+const scratch = Buffer.allocUnsafeSlow(VALUE_BYTES_MAX + 4 * KEY_BYTES_MAX);
+const scratchNumbers = new DataView(scratch.buffer, scratch.byteOffset, scratch.length);
+
+/** Gives parts of `scratch`. Most records are as long as the previous one. Then the same object is used again, because a new one takes time. */
+class ScratchPart {
+  #from = 0;
+  #part = scratch.subarray(0, 0);
+
+  of(from: number, to: number): Buffer {
+    if (from !== this.#from || to - from !== this.#part.length) {
+      this.#from = from;
+      this.#part = scratch.subarray(from, to);
+    }
+    return this.#part;
+  }
+}
+
+const checked = new ScratchPart();
+const result = new ScratchPart();
+
+/** Returns a buffer with space for a digest and everything from which it is computed. */
+function scratchFor(key: Uint8Array, value: Uint8Array): Buffer {
+  const length = DIGEST_BYTES + 4 + key.length + value.length;
+  return length <= scratch.length ? scratch : Buffer.allocUnsafeSlow(length);
+}
+
+/**
+ * Writes the length of the key, the key and the value into a buffer of `scratchFor`, behind the place for the digest. Returns their digest:
+ * the first 8 bytes of SHA-256(u32 key length, key, value).
+ */
+function digestIn(bytes: Buffer, crypto: Crypto, key: Uint8Array, value: Uint8Array): string {
+  const end = DIGEST_BYTES + 4 + key.length + value.length;
+  bytes.writeUInt32BE(key.length, DIGEST_BYTES);
+  bytes.set(key, DIGEST_BYTES + 4);
+  bytes.set(value, end - value.length);
+  const hashed = bytes === scratch ? checked.of(DIGEST_BYTES, end) : bytes.subarray(DIGEST_BYTES, end);
+  return crypto.sha256(hashed).slice(0, DIGEST_BYTES);
+}
+
+/** Returns the digest followed by the value. */
+export function seal(crypto: Crypto, key: Uint8Array, value: Uint8Array): Uint8Array {
+  return Uint8Array.from(sealed(crypto, key, value));
+}
+
+/**
+ * Returns the digest followed by the value, as `seal` does, but without a copy: the result is valid only until the next call of `seal`,
+ * `sealed` or `unseal`.
+ */
+export function sealed(crypto: Crypto, key: Uint8Array, value: Uint8Array): Uint8Array {
+  const bytes = scratchFor(key, value);
+  const digest = digestIn(bytes, crypto, key, value);
+  const from = 4 + key.length;
+  writeLatin1(bytes, from, digest);
+  return bytes.subarray(from, from + DIGEST_BYTES + value.length);
+}
+
+function crcOf(key: Uint8Array, value: Uint8Array): number {
+  // For some empty buffers, zlib returns 0 instead of the CRC so far.
+  return value.length === 0 ? crc32(key) : crc32(value, crc32(key));
+}
+
+/**
+ * Returns an entry as a store of `STATE_FORMAT_FILES` keeps it: the mark, the CRC-32 of key and value, and the value. A large value is not
+ * copied. For any other value, the result is valid as long as that of `sealed`.
+ */
+export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | LargeValue {
+  const end = DIGEST_BYTES + key.length + value.length;
+  if (value.length >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
+    return { head: new Writer(DIGEST_BYTES).u32(CRC_MARK).u32(crcOf(key, value)).view(), body: value };
+  }
+  // One call of zlib for key and value together is faster than two. The mark and the CRC then replace the bytes before the value.
+  scratch.set(key, DIGEST_BYTES);
+  scratch.set(value, DIGEST_BYTES + key.length);
+  scratchNumbers.setUint32(key.length + 4, crc32(checked.of(DIGEST_BYTES, end)));
+  scratchNumbers.setUint32(key.length, CRC_MARK);
+  return result.of(key.length, end);
+}
+
+/** Checks the digest or the CRC, and returns the value that follows it, without copying it. @throws Malformed if both are wrong */
+export function unseal(crypto: Crypto, key: Uint8Array, stored: Uint8Array): Uint8Array {
+  if (stored.length < DIGEST_BYTES) throw new Malformed("TRUNCATED");
+  const value = stored.subarray(DIGEST_BYTES);
+  // A digest can begin like the mark by chance. So if the CRC is wrong, the eight bytes may still be the right digest.
+  if (readU32(stored, 0) === CRC_MARK && readU32(stored, 4) === crcOf(key, value)) return value;
+  const digest = digestIn(scratchFor(key, value), crypto, key, value);
+  for (let at = 0; at < DIGEST_BYTES; at++) if (stored[at] !== digest.charCodeAt(at)) throw new Malformed("CHECKSUM");
+  return value;
+}
+
+/** Runs a decoder on bytes from a state store. If the bytes are malformed, it throws STORAGE_DAMAGED. */
+export function orDamagedState<T>(store: StoreName, what: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch (cause) {
+    if (!(cause instanceof Malformed)) throw cause;
+    throw damaged(store, `${what} does not match its digest`, {}, cause);
+  }
+}
+
+/**
+ * Reads all records of a range into a map from name to content. Use it only for kinds with few records.
+ * @throws QuorateError STORAGE_DAMAGED
+ */
+export async function readNamed(
+  options: { store: ByteStore; name: StoreName; crypto: Crypto },
+  range: KeyRange,
+): Promise<Map<string, Uint8Array>> {
+  const { store, name, crypto } = options;
+  const found = new Map<string, Uint8Array>();
+  for await (const chunk of store.chunks({ ...range, entriesMax: Number.POSITIVE_INFINITY })) {
+    for (const [key, stored] of chunk) {
+      const value = orDamagedState(name, "a note", () => unseal(crypto, key, stored));
+      found.set(nameIn(key), Uint8Array.from(value));
+    }
+  }
+  return found;
+}
+
+/** Returns the format of a state whose entry `mlevel` has this value. */
+export function formatAt(level: Uint8Array): number {
+  return level.length === 4 && readU32(level, 0) >= SPEED_LEVEL ? STATE_FORMAT_FILES : STATE_FORMAT_LEVELS;
+}
+
+/** Returns the format of the state in a store. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+export function formatOf(store: ByteStore, crypto: Crypto, name: StoreName): number {
+  const key = entryKey(LEVEL_ENTRY);
+  const stored = store.get(key);
+  return stored ? formatAt(orDamagedState(name, "the level", () => unseal(crypto, key, stored))) : STATE_FORMAT;
+}
+
+export function encodeApplied(applied: Position, format: number): Uint8Array {
+  const writer = new Writer(64).u32(format).u53(applied.instance).rawLatin1(applied.digest);
+  return writer.u53(applied.timestampMs).finish();
+}
+
+/** Decodes a group record, which has the last instance of the state. @throws Malformed; QuorateError STORAGE_FORMAT */
+export function decodeApplied(bytes: Uint8Array): Position {
+  const reader = new Reader(bytes);
+  const applied = readApplied(reader);
+  reader.end();
+  return applied;
+}
+
+function readApplied(reader: Reader): Position {
+  const format = reader.u32();
+  if (format < STATE_FORMAT || format > STATE_FORMAT_FILES) {
+    throw new QuorateError(
+      "STORAGE_FORMAT",
+      `the state store has format ${format}, this version reads up to ${STATE_FORMAT_FILES}; run the version that wrote it`,
+      { store: "state", found: format, expected: STATE_FORMAT_FILES },
+    );
+  }
+  return { instance: reader.u53(), digest: reader.rawLatin1(32), timestampMs: reader.u53() };
+}
+
+/**
+ * The install note: a state gets this note just before it replaces the current state, and keeps it until the next open. `applied` is the
+ * last instance of the new state at that time.
+ */
+export interface InstallNote {
+  readonly applied: Position;
+  readonly certificate: Certificate | null;
+}
+
+export function encodeInstallNote({ applied, certificate }: InstallNote, format: number): Uint8Array {
+  return new Writer(256).raw(encodeApplied(applied, format)).bytes(encodeCertificate(certificate)).finish();
+}
+
+/** Decodes the install note (see `InstallNote`). @throws Malformed; QuorateError STORAGE_FORMAT */
+export function decodeInstallNote(bytes: Uint8Array): InstallNote {
+  const reader = new Reader(bytes);
+  const applied = readApplied(reader);
+  const certificate = decodeCertificate(reader.bytes(CERTIFICATE_BYTES_MAX));
+  reader.end();
+  return { applied, certificate };
+}
+
+/**
+ * Returns the install note of a state, or null if it has none. With this note, a new state begins to replace the current one. @throws
+ * QuorateError STORAGE_DAMAGED, STORAGE_FAILED
+ */
+export function readInstallNote(store: ByteStore, crypto: Crypto, name: StoreName): InstallNote | null {
+  const stored = store.get(INSTALL_KEY);
+  if (!stored) return null;
+  return orDamagedState(name, "the install note", () => decodeInstallNote(unseal(crypto, INSTALL_KEY, stored)));
+}

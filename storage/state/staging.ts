@@ -1,0 +1,214 @@
+/**
+ * The staged state, which a transfer builds (docs/protocol.md section 6, "Large gap or empty disk"). It consists of verified chunks of an
+ * image. All entries of a chunk are written in one synced write, so a chunk is never incomplete. After `complete`, the staged state is a
+ * state store like the current one. The key ranges of its chunks never overlap, even if a manifest is wrong. Otherwise, deleting one chunk
+ * would delete entries of another.
+ *
+ * The entries are written in key order, so that LevelDB only moves its tables and does not rewrite them. No list of the chunks is written.
+ * Instead, the entries are divided into chunks again after a restart, to find out which chunks are on disk. This gives the same chunks,
+ * because the end of a chunk depends only on its entries (protocol/ordering/image.ts).
+ */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { ChunkBuilder } from "../../protocol/ordering/image.ts";
+import type { ByteStore, Change } from "../base/byte-store.ts";
+import type { StagedChunk, StagedState } from "../base/contract.ts";
+import { WriteQueue } from "../base/write-queue.ts";
+import { entryKey, nameIn, orDamagedState, RANGE, readInstallNote, sealed, unseal } from "./records.ts";
+import { StoredState, standing } from "./state.ts";
+
+/** `retain` deletes chunks in several writes, each with about this many changes. Each write deletes whole chunks. */
+const DROP_CHANGES = 4_096;
+
+/** The size and key range of a chunk. `span` is null if the chunk has no entries. */
+interface ChunkNote {
+  readonly bytes: number;
+  readonly span: { readonly first: string; readonly last: string } | null;
+}
+
+export class StoredStaging implements StagedState {
+  readonly #store: ByteStore;
+  readonly #crypto: Crypto;
+  readonly #notes: Map<Digest, ChunkNote>;
+  readonly #held: Map<Digest, number>;
+  /** The key ranges of the chunks on disk. */
+  #spans: Spans;
+  readonly #queue: WriteQueue<() => Promise<void>>;
+  #state: StoredState | null = null;
+  #closed = false;
+
+  private constructor(store: ByteStore, crypto: Crypto, notes: Map<Digest, ChunkNote>) {
+    this.#store = store;
+    this.#crypto = crypto;
+    this.#notes = notes;
+    this.#held = new Map([...notes].map(([digest, { bytes }]) => [digest, bytes]));
+    this.#spans = new Spans(notes.values());
+    this.#queue = new WriteQueue({
+      store: "staging",
+      bytesMax: 0,
+      bytesOf: () => 1,
+      write: async ([job]) => job?.(),
+    });
+  }
+
+  /**
+   * Opens the staged state. Returns null if the staged state was already completed, because its entries may have changed after that, and no
+   * record says which entries.
+   * @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED
+   */
+  static async open(store: ByteStore, crypto: Crypto): Promise<StoredStaging | null> {
+    if (readInstallNote(store, crypto, "staging") || (await standing(store, crypto, "staging"))) return null;
+    return new StoredStaging(store, crypto, await chunksIn(store, crypto));
+  }
+
+  get held(): ReadonlyMap<Digest, number> {
+    return this.#held;
+  }
+
+  /** Returns the state store that `complete` made, or null if it was not called. */
+  get completed(): StoredState | null {
+    return this.#state;
+  }
+
+  retain(digests: ReadonlySet<Digest>): Promise<void> {
+    return this.#queue.push(() => this.#retain(digests));
+  }
+
+  async add(chunks: readonly StagedChunk[]): Promise<boolean> {
+    let fit = true;
+    await this.#queue.push(async () => {
+      const added = chunks.filter(({ digest }) => !this.#notes.has(digest));
+      const notes = added.map((chunk) => [chunk.digest, noteOf(chunk)] as const);
+      fit = notes.every(([, note]) => this.#spans.add(note));
+      if (!fit) {
+        this.#spans = new Spans(this.#notes.values());
+        return;
+      }
+      if (notes.length > 0) await this.#store.write(this.#added(added));
+      for (const [digest, note] of notes) {
+        this.#notes.set(digest, note);
+        this.#held.set(digest, note.bytes);
+      }
+    });
+    return fit;
+  }
+
+  async complete(applied: Position): Promise<StoredState> {
+    assert(this.#state === null, "a state is completed once");
+    await this.#queue.push(async () => {
+      const parts = { store: this.#store, crypto: this.#crypto, name: "staging" } as const;
+      this.#state = await StoredState.begin(parts, { applied, changes: [] });
+    });
+    await this.#queue.close();
+    return this.#state as unknown as StoredState;
+  }
+
+  /** True after `close`. Then another staged state may be opened. */
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  async close(): Promise<void> {
+    await this.#queue.close();
+    if (this.#state) await this.#state.close();
+    else await this.#store.close();
+    this.#closed = true;
+  }
+
+  async #retain(digests: ReadonlySet<Digest>): Promise<void> {
+    let changes: Change[] = [];
+    let dropped: Digest[] = [];
+    const flush = async () => {
+      if (changes.length > 0) await this.#store.write(changes);
+      for (const digest of dropped) {
+        this.#notes.delete(digest);
+        this.#held.delete(digest);
+      }
+      changes = [];
+      dropped = [];
+    };
+    for (const [digest, note] of [...this.#notes]) {
+      if (digests.has(digest)) continue;
+      for await (const key of this.#keysOf(note)) changes.push([key, null]);
+      dropped.push(digest);
+      if (changes.length >= DROP_CHANGES) await flush();
+    }
+    await flush();
+    this.#spans = new Spans(this.#notes.values());
+  }
+
+  async *#keysOf({ span }: ChunkNote): AsyncIterable<Uint8Array> {
+    if (!span) return;
+    const range = { from: entryKey(span.first), to: entryKey(`${span.last}\0`) };
+    for await (const chunk of this.#store.chunks({ ...range, entriesMax: Number.POSITIVE_INFINITY })) {
+      for (const [key] of chunk) yield key;
+    }
+  }
+
+  *#added(chunks: readonly StagedChunk[]): Iterable<Change> {
+    for (const chunk of chunks) {
+      for (const [name, value] of chunk.entries) {
+        const key = entryKey(name);
+        yield [key, sealed(this.#crypto, key, value)];
+      }
+    }
+  }
+}
+
+/**
+ * Divides the stored entries into chunks. Entries that do not form a complete chunk of an image become chunks that no image contains. The
+ * transfer deletes such chunks with `retain`.
+ */
+async function chunksIn(store: ByteStore, crypto: Crypto): Promise<Map<Digest, ChunkNote>> {
+  const notes = new Map<Digest, ChunkNote>();
+  const builder = new ChunkBuilder();
+  let last = "";
+  const end = (): void => {
+    const { firstKey } = builder;
+    const chunk = builder.take();
+    if (chunk) notes.set(crypto.sha256(chunk), { bytes: chunk.length, span: { first: firstKey, last } });
+  };
+  for await (const entries of store.chunks({ ...RANGE.entries, entriesMax: Number.POSITIVE_INFINITY })) {
+    for (const [key, stored] of entries) {
+      const value = orDamagedState("staging", "an entry", () => unseal(crypto, key, stored));
+      last = nameIn(key);
+      if (builder.add(last, value)) end();
+    }
+  }
+  end();
+  return notes;
+}
+
+/** Returns the size and key range of a chunk. Its entries are in key order. */
+function noteOf({ bytes, entries }: StagedChunk): ChunkNote {
+  const first = entries[0];
+  const last = entries.at(-1);
+  return { bytes, span: first && last ? { first: first[0], last: last[0] } : null };
+}
+
+/** A sorted list of key ranges that do not overlap. */
+class Spans {
+  readonly #spans: { readonly first: string; readonly last: string }[];
+
+  constructor(notes: Iterable<ChunkNote>) {
+    this.#spans = [...notes].flatMap(({ span }) => span ?? []).sort((a, b) => (a.first < b.first ? -1 : 1));
+  }
+
+  /** Adds the key range of a chunk. If it overlaps a range in the list, it adds nothing and returns false. */
+  add({ span }: ChunkNote): boolean {
+    if (!span) return true;
+    let at = 0;
+    for (let end = this.#spans.length; at < end; ) {
+      const middle = (at + end) >> 1;
+      if ((this.#spans[middle]?.first ?? "") <= span.first) at = middle + 1;
+      else end = middle;
+    }
+    const before = this.#spans[at - 1];
+    const after = this.#spans[at];
+    if ((before && before.last >= span.first) || (after && after.first <= span.last)) return false;
+    this.#spans.splice(at, 0, span);
+    return true;
+  }
+}

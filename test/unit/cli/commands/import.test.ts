@@ -1,0 +1,223 @@
+/** `kv import` with the files of other programs and with a stand-in for etcd, on fake replicas with the real service. */
+import { writeFileSync } from "node:fs";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { openKv } from "../../../../cli/cluster/session.ts";
+import type { EtcdEntry } from "../../../../cli/etcd/client.ts";
+import { ALL_KEYS } from "../../../../cli/etcd/key-range.ts";
+import { Arrival, type ArrivalOptions } from "../../../../cli/import/arrival.ts";
+import { clientOptionsOf } from "../../../../cli/import/etcd-options.ts";
+import { readerOf } from "../../../../cli/import/files.ts";
+import { copyEtcd, type EtcdSource } from "../../../../cli/import/from-etcd.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { KvService } from "../../../../server/service/kv-service.ts";
+import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
+import { kv as run, temporaryFolder, testIo } from "../streams.ts";
+
+const base64 = (text: string): string => Buffer.from(text).toString("base64");
+
+function newCluster(level: number = HARDENING_LEVEL) {
+  const folder = temporaryFolder();
+  onTestFinished(folder.remove);
+  const transport = new FakeCluster({
+    clock: systemClock(),
+    n: 4,
+    service: (state) => new KvService(state, () => level),
+  });
+  const cluster = folder.in("cluster.json");
+  writeFileSync(cluster, clusterFileText(transport.file));
+  writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
+  const network = { transport, fetch };
+  const kv = (line: string, stdin: string | Uint8Array = "") =>
+    run(["--cluster", cluster, "--timeout", "20s", ...line.split(" ")], { stdin, network });
+  return { kv, cluster, network, listed: async () => (await kv("range")).out };
+}
+
+test("kv export | kv import makes no key permanent by itself", async () => {
+  const [from, to] = [newCluster(), newCluster()];
+  const { id } = JSON.parse((await from.kv("lease grant 600 -o json")).out);
+  await from.kv(`put leased 1 --lease ${id}`);
+  const { out } = await from.kv("export");
+  expect(JSON.parse(out)).toMatchObject({ key: "leased", lease: id });
+  expect(await to.kv("import - -o json", `${out}{"key":"plain","value":"2","lease":0}`)).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/"imported":1,.*"leftOut":1/),
+    err: expect.stringMatching(/left out 1 key \(leased\) with a lease; --leased-keys permanent/),
+  });
+  expect(await to.listed()).toBe("plain\t2\n");
+  expect(await to.kv("import - --leased-keys permanent", out)).toMatchObject({ code: 0, err: "" });
+  expect((await to.kv("export")).out).toBe('{"key":"leased","value":"1"}\n{"key":"plain","value":"2"}\n');
+});
+
+describe("files of other programs", () => {
+  const kvs = [
+    { key: base64("a"), value: base64('"}]'), version: 1 },
+    { key: base64("empty") },
+    { key: base64("lock"), lease: 7e18 },
+  ];
+  const etcdctl = { header: { cluster_id: 1e19, revision: 700_000_000 }, kvs, count: 3 };
+  const consul = [
+    { key: "a", flags: 0, value: base64('"}]') },
+    { key: "empty", flags: 42, value: "" },
+    { key: "lock", flags: Number(0x2ddc_cbc0_58a5_0c18n), value: "" },
+  ];
+
+  test.for([
+    ["etcdctl", JSON.stringify(etcdctl), "2000000001"],
+    [
+      "etcdctl, through jq and PowerShell",
+      Buffer.from(`\ufeff${JSON.stringify(etcdctl, null, 2)}\r\n`, "utf16le"),
+      "2000000001",
+    ],
+    ["two runs of etcdctl", `{"header":{"revision":5}}\n${JSON.stringify(etcdctl)}\n`, "2000000001"],
+    ["consul", JSON.stringify(consul, null, "\t"), "1"],
+  ] as const)("%s", async ([, file, revision]) => {
+    const { kv, listed } = newCluster();
+    expect(await kv("import -", file)).toMatchObject({
+      code: 0,
+      err: expect.stringContaining("left out 1 key (lock)"),
+    });
+    expect(await listed()).toBe('a\t"}]\nempty\t\n');
+    expect(JSON.parse((await kv("get a -o json")).out).modRevision).toBe(revision);
+  });
+
+  test("a file may arrive byte by byte", async () => {
+    async function* stream() {
+      for (const byte of utf8(JSON.stringify(etcdctl))) yield Uint8Array.of(byte);
+    }
+    const seen: (number | string)[] = [];
+    const read = await readerOf({ stream: stream(), bytesTotal: null });
+    for await (const { records } of read({ onEtcdRevision: async (each) => void seen.push(each), note: () => {} })) {
+      seen.push(...records.map(({ key }) => Buffer.from(key).toString()));
+    }
+    expect(seen.slice(0, 4)).toEqual([700_000_000, "a", "empty", "lock"]);
+  });
+
+  test.for([
+    [JSON.stringify(etcdctl).slice(0, -20), 2, "the file is cut off"],
+    [JSON.stringify(etcdctl).slice(0, -1), 2, "the file is cut off"],
+    [JSON.stringify({ ...etcdctl, kvs: [kvs[0], { key: "?" }] }), 2, "record 2: key is not base64"],
+    [JSON.stringify({ ...etcdctl, count: 9 }), 0, "only 3 of the 9 keys"],
+    [JSON.stringify({ ...etcdctl, kvs: kvs.slice(1) }), 0, "--keys-only"],
+    [JSON.stringify(consul), 0, "the flags of 1 of the keys were not copied"],
+    [JSON.stringify([{ ...consul[0], namespace: "team" }]), 2, "record 1: namespace"],
+    ['[{"key":"a","value":"text"}]', 2, "not from consul kv export"],
+    [Buffer.from(`${"00".repeat(16)}edda0ced02000000`, "hex"), 2, "etcdutl snapshot restore"],
+    ["QSNAP1", 2, "kv init --from-snapshot"],
+    [Buffer.from("1f8b08", "hex"), 2, "gunzip"],
+  ] as const)("case %#: the user learns what is wrong with a file", async ([file, code, text]) => {
+    expect(await newCluster().kv("import -", file)).toMatchObject({ code, err: expect.stringContaining(text) });
+  });
+
+  test("a cluster that cannot begin above etcd's revision gets no keys, unless the user accepts this", async () => {
+    const { kv, listed } = newCluster(ETCD_LEVEL);
+    expect(await kv("import -", JSON.stringify(etcdctl))).toMatchObject({
+      code: 4,
+      err: expect.stringContaining("--keep-revision"),
+    });
+    expect(await listed()).toBe("");
+    expect(await kv("import - --keep-revision", JSON.stringify(etcdctl))).toMatchObject({ code: 0 });
+  });
+});
+
+describe("--from-etcd", () => {
+  const [HOLDER, WAITER, ENDED, RESERVED] = [
+    "00000000000000f2",
+    "00000000000000f1",
+    "00000000000000f3",
+    "7175600000000001",
+  ];
+  const entry = (key: string, createRevision: number, lease?: string): EtcdEntry => ({
+    key: utf8(key),
+    value: utf8("v"),
+    createRevision,
+    lease,
+  });
+  const entries = [
+    entry("a", 2),
+    entry("gone", 3, ENDED),
+    entry("job/f1", 5, WAITER),
+    entry("job/f2", 4, HOLDER),
+    entry("other", 6, RESERVED),
+  ];
+
+  async function moving(leasedKeys: ArrivalOptions["leasedKeys"], readAgain = entries) {
+    const target = newCluster();
+    const io = testIo({ network: target.network });
+    const kv = await openKv({ cluster: target.cluster, timeout: 20_000, output: "simple" }, io);
+    onTestFinished(() => kv.close());
+    let readings = 0;
+    const etcd: EtcdSource = {
+      count: async () => ({ count: entries.length, revision: 6 + readings, cluster: "0123456789abcdef" }),
+      leaseSeconds: async (id) => (id === ENDED ? null : 600),
+      async *pages() {
+        for (const each of ++readings === 2 ? readAgain : entries) yield [each];
+      },
+    };
+    const arrival = new Arrival(kv, io, { leasedKeys, keepRevision: false });
+    return { ...target, io, copy: () => copyEtcd({ kv, etcd, bounds: ALL_KEYS, arrival, io }) };
+  }
+
+  test("keys keep their leases, a lock keeps its holder, and the copy can be repeated", async () => {
+    const { kv, io, copy } = await moving("lease");
+    await kv("put own 1");
+    for (const _ of ["first", "again"]) {
+      expect(await copy()).toMatchObject({ imported: 4, leases: 3, equal: 4 });
+      const copied = (await kv("range -o json")).out
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line));
+      const exported = (await kv("export")).out
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line));
+      const leaseOf = (key: string): unknown => exported.find((record) => record.key === key).lease;
+      expect(copied.sort((a, b) => a.createRevision - b.createRevision).map(({ key }) => [key, leaseOf(key)])).toEqual([
+        ["own", undefined],
+        ["a", undefined],
+        ["other", expect.stringMatching(/^71756/)],
+        ["job/f2", HOLDER],
+        ["job/f1", WAITER],
+      ]);
+    }
+    for (const text of ["also has 1 key (own)", "1 of them got another id", "these changes were not copied"]) {
+      expect(io.err()).toContain(text);
+    }
+  });
+
+  test.for([
+    ["skip", 1],
+    ["permanent", 5],
+  ] as const)("--leased-keys %s", async ([leasedKeys, count]) => {
+    const { kv, copy } = await moving(leasedKeys);
+    expect(await copy()).toMatchObject({ imported: count, leases: 0, equal: count });
+    expect((await kv("export")).out).not.toContain("lease");
+  });
+
+  test.for([
+    ["another value", { ...entry("a", 2), value: utf8("w") }],
+    ["another lease", entry("a", 2, HOLDER)],
+    ["a missing key", entry("b", 2)],
+  ] as const)("the comparison finds %s", async ([, first]) => {
+    const { copy } = await moving("lease", [first, ...entries.slice(1)]);
+    await expect(copy()).rejects.toThrow(`differs from etcd in 1 key (${Buffer.from(first.key)})`);
+  });
+
+  test("endpoints and users are written as for etcdctl", () => {
+    const urls = ["etcd", "[::1]:2479", "https://a:1/,https://b:1"].map((text) => clientOptionsOf(text, {}, {}).url);
+    expect(urls).toEqual(["http://etcd:2379", "http://[::1]:2479", "https://a:1"]);
+    expect(clientOptionsOf("a", {}, { ETCDCTL_USER: "root:p:w" }).user).toEqual({ name: "root", password: "p:w" });
+    for (const text of ["unix:///etcd", "a:99999", ""])
+      expect(() => clientOptionsOf(text, {}, {})).toThrow("needs an address");
+  });
+});
+
+test("an import of what kv range prints says that it knows no leases", async () => {
+  const { kv } = newCluster();
+  await kv("put a 1");
+  const { out } = await kv("range -o json");
+  expect(await kv("import -", out)).toMatchObject({ code: 0, err: expect.stringContaining("do not name leases") });
+});

@@ -1,0 +1,110 @@
+/** Administrators who sign together, each on a machine of its own: `--sign-only` and `kv sign`, on fake replicas that order. */
+import { existsSync, writeFileSync } from "node:fs";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { knownMembers } from "../../../../cli/cluster/session.ts";
+import type { Network } from "../../../../cli/terminal/io.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { FOUNDING_LEVEL, STORE_LEVEL } from "../../../../protocol/base/levels.ts";
+import { joinFileText } from "../../../../protocol/config/member-file.ts";
+import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
+import { kv as run, temporaryFolder } from "../streams.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+let cluster: FakeCluster;
+let path: string;
+let order: string;
+
+beforeEach(() => {
+  folder = temporaryFolder();
+  path = folder.in("cluster.json");
+  order = folder.in("order.json");
+  found(FOUNDING_LEVEL);
+});
+afterEach(() => folder.remove());
+
+/** Founds a cluster of three administrators, two of whom must sign. */
+function found(level: number): void {
+  cluster = new FakeCluster({ clock: systemClock(), administrators: 3, threshold: 2, level });
+  writeFileSync(path, clusterFileText(cluster.file));
+  const people: readonly Identity[] = [...cluster.world.administrators, newIdentity(crypto)];
+  ["alice", "bob", "carol", "mallory"].forEach((name, index) => {
+    writeFileSync(folder.in(`${name}.key`), keyFileText("admin", people[index] as Identity), { mode: 0o600 });
+  });
+}
+
+const network: Network = { transport: { open: (member, events) => cluster.open(member, events) }, fetch };
+const as = (name: string, ...argv: string[]) =>
+  run(["--cluster", path, "--timeout", "20s", ...argv, "--admin-key", folder.in(`${name}.key`)], { network });
+
+test("a change takes effect when the second one signs it, and not before", async () => {
+  const signed = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
+  expect(signed).toMatchObject({ code: 0, out: expect.stringContaining("has 1 of the 2 signatures that it needs") });
+  expect((await as("alice", "sign", order, "--yes")).out).toContain("has 1 of the 2 signatures");
+  const shown = await as("bob", "sign", order, "--dry-run");
+  expect(shown).toMatchObject({ code: 0, out: expect.stringMatching(/^set f from 1 to 0: view 0 -> 1\n/) });
+  const stranger = await as("mallory", "sign", order, "--yes");
+  expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
+  expect(cluster.view.id).toBe(0);
+  expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
+  expect([cluster.view.id, cluster.view.f]).toEqual([1, 0]);
+  const late = await as("carol", "sign", order, "--yes");
+  expect(late).toMatchObject({ code: 4, err: expect.stringContaining("signed for another view") });
+}, 30_000);
+
+test("clients' rights, too; whoever signs sees what", async () => {
+  const keys = hex(publicKeysBytes(newIdentity(crypto)));
+  const granted = await as("alice", "client", "grant", "--keys", keys, "--read", "a/", "--sign-only", order);
+  expect(granted.code).toBe(0);
+  const again = await as("alice", "sign", order, "--yes", "-o", "json");
+  expect(JSON.parse(again.out)).toEqual({ file: order, signatures: 1, needed: 2 });
+  const shown = (await as("carol", "sign", order, "--dry-run")).out;
+  expect(shown).toMatch(/^grant [0-9a-f]{64}, forever\nread: a\/\nwrite: nothing\n$/);
+  const id = shown.slice(6, 70);
+  expect((await as("alice", "client", "revoke", id, "--sign-only", order)).code).toBe(0);
+  expect((await as("carol", "sign", order, "--dry-run")).out).toBe(`revoke ${id}\n`);
+  const stranger = await as("mallory", "client", "revoke", id, "--sign-only", order);
+  expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
+}, 30_000);
+
+test("how much history is kept, too", async () => {
+  found(STORE_LEVEL);
+  const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
+  expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
+  const text = "keep at most 86400 seconds of history, 5000000 changes, 4294967296 bytes\n";
+  expect((await as("bob", "sign", order, "--dry-run")).out).toBe(text);
+  expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
+  const both = ["--admin-key", folder.in("alice.key")];
+  expect(await as("bob", "retention", "set", ...limits, ...both)).toEqual({ code: 0, out: text, err: "" });
+  const json = await as("bob", "retention", "set", ...limits, ...both, "-o", "json");
+  expect(json.out).toBe('{"seconds":86400,"changes":5000000,"bytes":4294967296}\n');
+  const missing = await as("bob", "retention", "set");
+  expect(missing).toMatchObject({ code: 2, err: expect.stringContaining("--seconds") });
+}, 30_000);
+
+test("a list of addresses is written once enough have signed it, without a quorum", async () => {
+  for (const replica of cluster.replicas) replica.down = true;
+  expect((await as("alice", "view", "set-addresses", "0=10.1.0.1")).code).toBe(4);
+  expect((await as("alice", "view", "set-addresses", "0=10.1.0.1", "--sign-only", order)).code).toBe(0);
+  expect(existsSync(`${path}.addresses`)).toBe(false);
+  expect((await as("mallory", "sign", order, "--yes")).code).toBe(4);
+  const written = await as("bob", "sign", order, "--yes");
+  expect(written).toMatchObject({ code: 0, out: expect.stringContaining(`wrote ${path}.addresses\n`) });
+  expect((await knownMembers({ path, file: cluster.file }))[0]?.host).toBe("10.1.0.1");
+}, 30_000);
+
+test("a replica that joins takes all keys in one place; files that are none are refused", async () => {
+  const join = folder.in("join.json");
+  writeFileSync(join, joinFileText({ cluster: cluster.cluster.id, member: cluster.world.newMember(4) }));
+  const joining = await as("alice", "view", "add", join, "--yes", "--sign-only", order);
+  expect(joining).toMatchObject({ code: 2, err: expect.stringContaining("must sign its invitation now") });
+  writeFileSync(order, "{}");
+  expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("--sign-only") });
+  expect(await as("bob", "sign", folder.in("missing"))).toMatchObject({ code: 2 });
+  const other = new FakeCluster({ clock: systemClock() });
+  await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
+  writeFileSync(path, clusterFileText(other.file));
+  expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("another cluster") });
+}, 30_000);

@@ -1,0 +1,279 @@
+/** `kv txn`: both forms of its input mean the same, errors name their place, and results are printed in every form. */
+import { readFileSync } from "node:fs";
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { readTxn } from "../../../../cli/commands/txn.ts";
+import { type Committed, committedText } from "../../../../cli/txn/results.ts";
+import { compare, op } from "../../../../client/kv/operations.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { kv } from "../streams.ts";
+
+const read = (text: string) => readTxn(utf8(text));
+const LEASE = "00000000075bcd15";
+
+describe("the text form", () => {
+  test("has conditions, operations, and others after else", () => {
+    const txn = read(`# books a seat
+      if seat/12 missing
+      if price value < 100
+      if --prefix old/ modRevision <  12
+      if seat/11 lease != none
+
+      put seat/12 'Ada L.' --lease ${LEASE.toUpperCase()}
+      get price --revision 7
+      else\r
+      range --prefix seat/ --limit 10 --keys-only --reverse
+      count --from a --to b
+      delete seat/1
+      delete --prefix seat/2`);
+    expect(txn).toEqual({
+      type: "txn",
+      conditions: [
+        compare(utf8("seat/12")).missing(),
+        compare(utf8("price")).value("<", utf8("100")),
+        compare({ prefix: utf8("old/") }).modRevision("<", 12n),
+        compare(utf8("seat/11")).lease("!=", null),
+      ],
+      success: [op.put(utf8("seat/12"), utf8("Ada L."), { lease: LEASE }), op.get(utf8("price"), { revision: 7n })],
+      failure: [
+        op.page({ prefix: utf8("seat/"), limit: 10, keysOnly: true, reverse: true, revision: undefined }),
+        op.count({ from: utf8("a"), to: utf8("b"), revision: undefined }),
+        op.delete(utf8("seat/1")),
+        op.deleteRange({ prefix: utf8("seat/2") }),
+      ],
+    });
+  });
+
+  test("takes any text in quotes, and nothing in quotes is an option or a file", () => {
+    fc.assert(
+      fc.property(fc.string({ minLength: 1, unit: "grapheme" }), fc.string({ unit: "grapheme" }), (key, value) => {
+        const { success } = read(`put ${JSON.stringify(key)} ${JSON.stringify(value)}`);
+        expect(success).toEqual([op.put(utf8(key), utf8(value), { lease: undefined })]);
+      }),
+    );
+    expect(read(`put '--prefix' "@file"`).success).toEqual([
+      op.put(utf8("--prefix"), utf8("@file"), { lease: undefined }),
+    ]);
+    expect(read("put it's 'C:\\x'").success).toEqual([op.put(utf8("it's"), utf8("C:\\x"), { lease: undefined })]);
+  });
+
+  test.each([
+    ['mod("key") > "0"', /^line 1: .* is no operation; write for example: if KEY missing/],
+    ["get a\nput b", /^line 2: value is missing/],
+    ["put a b c", /^line 1: too many words; put quotes around a value with spaces/],
+    ["put a 'b", /^line 1: a quote is not closed/],
+    ['put a "b"c', /^line 1: a quote is not closed, or text follows it/],
+    ['put a "\\x41"', /^line 1: a string in double quotes is not as in JSON/],
+    ["put a @file", /^line 1: @file does not stand for a file here/],
+    ["get a --revision", /^line 1: --revision needs a value/],
+    ["get a --revision x", /^line 1: "revision" must be an integer/],
+    ["get a --limit 3", /^line 1: "limit" does not belong here/],
+    ["get a --revision 1 --revision 2", /^line 1: --revision is given twice/],
+    ["put a b --lease 12", /^line 1: a lease is its id of 16 hexadecimal digits/],
+    ["delete --prefix ''", /^line 1: an empty prefix would delete every key/],
+    ["delete a --prefix b", /^line 1: give either a key, or a range/],
+    ["delete", /^line 1: key is missing/],
+    ["get ''", /^line 1: the key is empty/],
+    ["if a", /^line 1: a condition is KEY missing/],
+    ["if a value ~ b", /^line 1: "relation" must be one of =, !=, <, >/],
+    ["if a size = 3", /^line 1: "target" must be one of value/],
+    ["if a version = many", /^line 1: "operand" must be an integer/],
+    ["if a lease < none", /^line 1: leases can only be compared with = and !=/],
+    ["get a\nif b missing", /^line 2: conditions stand before all operations/],
+    ["if a missing\nelse\nif b exists\ndelete c", /^line 3: a condition cannot follow else/],
+    ["put a \u201cb\u201d", /^line 1: \u201c is a typographic quote/],
+    ["if \u2018a\u2019 missing", /^line 1: \u2018 is a typographic quote/],
+    ["delete --prefix \u00aba\u00bb", /^line 1: \u00ab is a typographic quote/],
+    ["delete a\u200b", /^line 1: there is an invisible character \(U\+200B\)/],
+    ["# note\u2028if a missing\nput a b", /^line 1: there is an invisible character \(U\+2028\)/],
+    ["put a\fb", /^line 1: there is an invisible character/],
+    ["get a --type delete", /^line 1: --type does not belong here/],
+    ["delete --key a b", /^line 1: --key does not belong here/],
+    ["range --prefix --reverse", /^line 1: --prefix needs a value/],
+    ["if a missing --operand 3", /^line 1: "missing" has no relation or operand/],
+    ['{"if":[{"key":"a","prefix":"b","missing":true}]}', /^if\[0\]: give either a key, or a range/],
+    ["get a\nelse\nelse", /^line 3: there is a second else/],
+    ["else get a", /^line 1: else stands on a line of its own/],
+    ["__proto__ a", /^line 1: "__proto__" is no operation/],
+    ["get a --__proto__ b", /^line 1: "__proto__" does not belong here/],
+    ["# nothing\n", /^the transaction is empty/],
+  ])("%j is refused, with its line", (text, message) => {
+    expect(() => read(text)).toThrow(message);
+  });
+});
+
+test.each([
+  "# a note\nif a missing\nput a '\u201c\u00e4\u201d'\nelse\nput b it\u2019s\n",
+  '{\n"do":[{"type":"put","key":"a","value":"\u00e4"}]\n}\n',
+])("%j means the same with all line ends and encodings", (text) => {
+  for (const end of ["\n", "\r\n", "\r"]) {
+    for (const mark of ["", "\ufeff"]) {
+      const saved = mark + text.replaceAll("\n", end);
+      for (const bytes of [utf8(saved), Buffer.from(saved, "utf16le"), Buffer.from(saved, "utf16le").swap16()]) {
+        expect(readTxn(bytes)).toEqual(read(text));
+      }
+    }
+  }
+});
+
+test("keys and values have the limits of the store", () => {
+  expect(() => read(`get ${"k".repeat(4_097)}`)).toThrow(/^line 1: the key has 4097 bytes/);
+  expect(() => read(`put k ${"v".repeat(1536 * 1024 + 1)}`)).toThrow(/^line 1: the value has 1572865 bytes/);
+});
+
+describe("the JSON form", () => {
+  test("means the same, and can contain transactions", () => {
+    const text = read(`if a value = 1\nif b exists\nput a 2 --lease ${LEASE}\nelse\nget a`);
+    const json = {
+      if: [
+        { key: "a", target: "value", relation: "=", operand: "1" },
+        { key: "b", exists: true },
+      ],
+      do: [{ type: "put", key: "a", value: "2", lease: LEASE }],
+      else: [{ type: "get", key: "a" }],
+    };
+    expect(read(JSON.stringify(json))).toEqual(text);
+    expect(read(`\n ${JSON.stringify({ do: [{ type: "txn", ...json }] })}`).success).toEqual([text]);
+  });
+
+  test("takes every byte as base64", () => {
+    const key = Uint8Array.of(0xff, 0);
+    const json = {
+      if: [{ keyBase64: "/wA=", target: "value", relation: "!=", operandBase64: "/wA=" }],
+      do: [{ type: "put", keyBase64: "/wA=", valueBase64: "/wA=" }],
+    };
+    const { conditions, success } = read(JSON.stringify(json));
+    expect(conditions).toEqual([expect.objectContaining({ of: Buffer.from(key), operand: Buffer.from(key) })]);
+    expect(success).toEqual([op.put(Buffer.from(key), Buffer.from(key), { lease: undefined })]);
+  });
+
+  test.each([
+    ["{", /^not JSON: line 1/],
+    ['{"do":[],"do":[]}', /"do" is given twice/],
+    ['{"then":[]}', /^the transaction: "then" does not belong here; possible are if, do, else/],
+    ['{"do":{}}', /^do: it must be a list/],
+    ['{"do":[1]}', /^do\[0\]: it must be an object/],
+    ['{"do":[{"type":"get"}]}', /^do\[0\]: key is missing/],
+    ['{"do":[{"type":"toString"}]}', /^do\[0\]: "type" must be one of/],
+    ['{"do":[{"type":"get","key":"a","keyBase64":"YQ=="}]}', /^do\[0\]: both key and keyBase64/],
+    [
+      '{"do":[{"type":"txn","else":[{"type":"get","key":"a"},{"type":"put","key":"a"}]}]}',
+      /^do\[0\]\.else\[1\]: value/,
+    ],
+    ['{"if":[{"key":"a","missing":true,"exists":true}]}', /^if\[0\]: a condition has one of/],
+    ['{"if":[{"key":"a","missing":false}]}', /^if\[0\]: "missing" must be true/],
+    ['{"if":[{"missing":true}]}', /^if\[0\]: a condition needs a key or a range/],
+    ["{}", /^the transaction is empty/],
+  ])("%s is refused, with its place", (text, message) => {
+    expect(() => read(text)).toThrow(message);
+  });
+});
+
+test("both examples in the documentation mean the same", () => {
+  const text = readFileSync(new URL("../../../../docs/command-line.md", import.meta.url), "utf8");
+  const [, lines = ""] = /<<'END'\n([^`]*)END\n/.exec(text) ?? [];
+  const [, json = ""] = /```json\n(\{\n {2}"if"[^`]*)```/.exec(text) ?? [];
+  expect(read(json)).toEqual(read(lines));
+});
+
+test("input of any bytes is a transaction or a usage error", async () => {
+  expect(() => readTxn(Uint8Array.of(0xff))).toThrow(
+    /not UTF-8 or UTF-16; in JSON, other bytes can be written as base64/,
+  );
+  const word = fc.constantFrom("if", "else", "put", "get", "--prefix", "a", "''", '"', "=", "missing", "\n", "{", "}");
+  await fc.assert(
+    fc.asyncProperty(fc.array(word), async (words) => {
+      const { code, err } = await kv(["txn", "--cluster", "/nowhere"], { stdin: words.join(" ") });
+      expect(code).toBe(2);
+      expect(err).toMatch(/^kv: [^\n]+\n$/);
+    }),
+  );
+});
+
+describe("the result", () => {
+  const revisions = { createRevision: 3n, modRevision: 7n, version: 2n };
+  const entry = { key: "k", keyBytes: utf8("k"), value: utf8("v\u001b"), ...revisions };
+  const txn = read(
+    JSON.stringify({
+      if: [{ key: "a", missing: true }],
+      do: [
+        { type: "put", key: "a\n", value: "1" },
+        { type: "get", key: "k" },
+        { type: "get", key: "none" },
+        { type: "delete", key: "k" },
+        { type: "delete", key: "none" },
+        { type: "delete", prefix: "p/" },
+        { type: "range", prefix: "k" },
+        { type: "range", prefix: "k", keysOnly: true },
+        { type: "count" },
+        { type: "txn", else: [{ type: "get", key: "k" }] },
+      ],
+    }),
+  );
+  const committed: Committed = {
+    succeeded: true,
+    revision: 12n,
+    results: [
+      { revision: 12n, createRevision: 12n, version: 1n },
+      entry,
+      null,
+      { deleted: true, revision: 12n },
+      { deleted: false, revision: 11n },
+      { deleted: 3, revision: 12n },
+      { entries: [entry], revision: 12n, continuation: "6b" },
+      { entries: [{ key: "k", keyBytes: utf8("k"), ...revisions }], revision: 12n, continuation: null },
+      { count: 5, more: false },
+      { succeeded: false, revision: 12n, results: [entry] },
+    ],
+  };
+
+  test("as text: a line for each result, which cannot control a terminal", () => {
+    expect(committedText("simple", txn, committed)).toBe(
+      [
+        "succeeded revision 12",
+        "put\ta\\n\t12",
+        "get\tk\t7\tv\\x1b",
+        "get\tnone\t\tnot found",
+        "delete\tk\t12",
+        "delete\tnone\t\tnot found",
+        "delete\t\t12\t3 deleted",
+        "range\tk\t7\tv\\x1b",
+        "range\t\t\tthere are more entries",
+        "range\tk\t7",
+        "count\t\t\t5",
+        "txn\t\t12\tnot succeeded",
+        "get\tk\t7\tv\\x1b",
+        "",
+      ].join("\n"),
+    );
+    const [header, first] = committedText("table", txn, committed).split("\n");
+    expect([header, first]).toEqual(["OPERATION  KEY   REVISION  VALUE", "txn              12        succeeded"]);
+  });
+
+  test("in JSON: each result as the command of its name prints it", () => {
+    const shown = { key: "k", value: "v\u001b", createRevision: "3", modRevision: "7", version: 2 };
+    const { value: _, ...withoutValue } = shown;
+    expect(JSON.parse(committedText("json", txn, committed))).toEqual({
+      succeeded: true,
+      revision: "12",
+      results: [
+        { key: "a\n", revision: "12", createRevision: "12", version: 1 },
+        shown,
+        null,
+        { key: "k", deleted: true, revision: "12" },
+        { key: "none", deleted: false, revision: "11" },
+        { deleted: 3, revision: "12" },
+        { entries: [shown], more: true },
+        { entries: [withoutValue], more: false },
+        { count: 5, more: false },
+        { succeeded: false, revision: "12", results: [shown] },
+      ],
+    });
+  });
+
+  test("that is not known any more", () => {
+    const unknown = { succeeded: true, revision: 12n, results: null };
+    expect(committedText("simple", txn, unknown)).toBe("succeeded revision 12\n");
+    expect(committedText("json", txn, unknown)).toBe('{"succeeded":true,"revision":"12","results":null}\n');
+  });
+});

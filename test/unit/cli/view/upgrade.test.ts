@@ -1,0 +1,97 @@
+/** `kv view upgrade`, and what `kv status` and `kv view add` say of levels, on fake replicas and fake admin ports. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import type { Network } from "../../../../cli/terminal/io.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
+import { kv as run, temporaryFolder } from "../streams.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+let cluster: FakeCluster;
+/** The newest level that the replica behind an admin port knows: null, it says nothing of levels. Missing: nobody answers. */
+let newest: Map<number, number | null>;
+let path: string;
+
+beforeEach(() => {
+  folder = temporaryFolder();
+  cluster = new FakeCluster({ clock: systemClock(), n: 4 });
+  newest = new Map([7002, 7012, 7022, 7032].map((port) => [port, LEVEL_NEWEST]));
+  path = folder.in("cluster.json");
+  writeFileSync(path, clusterFileText(cluster.file));
+  const [administrator] = cluster.world.administrators;
+  if (!administrator) throw new Error("no administrator");
+  writeFileSync(folder.in("admin.key"), keyFileText("admin", administrator), { mode: 0o600 });
+  writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
+});
+afterEach(() => folder.remove());
+
+const network: Network = {
+  transport: { open: (member, events) => cluster.open(member, events) },
+  fetch: async (input) => {
+    const { port, pathname } = new URL(String(input));
+    const levelNewest = newest.get(Number(port));
+    if (levelNewest === undefined) throw new TypeError("fetch failed");
+    if (pathname !== "/status") return new Response("", { status: 404 });
+    const known = levelNewest === null ? {} : { level: cluster.level, levelNewest };
+    const at = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0", historyDigest: "" };
+    const replica = (Number(port) - 7002) / 10;
+    return new Response(JSON.stringify({ replica, cluster: cluster.file.clusterId, ...at, ...known }));
+  },
+};
+
+const upgrade = (...argv: string[]) =>
+  run(["--cluster", path, "--timeout", "5s", "view", "upgrade", ...argv], { network });
+
+test("raises the level when every member knows the next one; again there is nothing to do", async () => {
+  expect(await upgrade("--dry-run")).toEqual({
+    code: 0,
+    out: `level 0 -> ${LEVEL_NEWEST}\nnote: afterwards no replica can go back to an earlier release, and kv snapshot needs this release\n`,
+    err: "",
+  });
+  expect(cluster.level).toBe(0);
+  expect(await upgrade("--yes", "-o", "json")).toMatchObject({
+    code: 0,
+    out: `{"change":"raise the level","applied":true,"before":{"level":0},"after":{"level":${LEVEL_NEWEST}}}\n`,
+  });
+  expect(cluster.level).toBe(LEVEL_NEWEST);
+  expect((await upgrade("--yes")).out).toBe(`level ${LEVEL_NEWEST} is in force: nothing to do\n`);
+});
+
+test("names the members that run an earlier release, and does nothing", async () => {
+  newest.set(7012, null).set(7032, 1);
+  const { code, err } = await upgrade("--yes");
+  expect({ code, err }).toEqual({
+    code: 2,
+    err: `kv: replicas 1, 3 run a release that does not know level ${LEVEL_NEWEST}; install the new one there first [LEVEL_UNKNOWN]\n`,
+  });
+  expect(cluster.level).toBe(0);
+});
+
+test("one that is down is named, or left out with --without; never more than f", async () => {
+  newest.delete(7032);
+  expect(await upgrade("--yes")).toMatchObject({ code: 3, err: expect.stringContaining("replica 3 does not answer") });
+  expect((await upgrade("--yes", "--without", "2", "--without", "3")).err).toContain("at most 1 may be missing (f)");
+  expect((await upgrade("--yes", "--without", "7")).err).toContain("is not a member");
+  expect(cluster.level).toBe(0);
+  const { code, err } = await upgrade("--yes", "--without", "3");
+  expect({ code, level: cluster.level }).toEqual({ code: 0, level: LEVEL_NEWEST });
+  expect(err).toContain("note: replica 3 must start again with this release\n");
+});
+
+test("kv view add refuses a replica whose release does not know the level", async () => {
+  await upgrade("--yes");
+  const directory = folder.in("joiner");
+  const init = ["init", "--join", "--dir", directory, "--base-port", "7040"];
+  expect((await run(["--cluster", path, ...init], { network })).code).toBe(0);
+  newest.set(7042, null);
+  const add = ["view", "add", join(directory, "join.json"), "--yes"];
+  const { code, err } = await run(["--cluster", path, "--timeout", "5s", ...add], { network });
+  expect(code).toBe(2);
+  expect(err).toContain(
+    `replica 4 runs a release that knows levels up to 0, and this cluster is at level ${LEVEL_NEWEST}`,
+  );
+});

@@ -1,0 +1,82 @@
+/** Clients whose clock is wrong (docs/protocol.md section 3, "Clocks of clients"), against fake replicas in fake time. */
+import { describe, expect, test } from "vitest";
+import type { UnknownOutcomeError } from "../../../../client/base/errors.ts";
+import type { Call } from "../../../../client/requests/call.ts";
+import { refusedBy } from "../../../../client/requests/failures.ts";
+import { nonceAt, timeIn } from "../../../../protocol/gateway/hello-time.ts";
+import { crypto, type FakeCluster } from "../fake-replicas.ts";
+import { answerOf, connected, errorOf } from "../fixture.ts";
+
+const HOUR_MS = 3_600_000;
+const YEAR_MS = 365 * 24 * HOUR_MS;
+
+/** The client's clock is ahead of the cluster's time by so much. */
+function clientAhead(ms: number, tellsTime = true) {
+  return (cluster: FakeCluster): void => {
+    cluster.aheadMs = -ms;
+    cluster.tellsTime = tellsTime;
+  };
+}
+
+describe("a client whose clock is wrong", () => {
+  test.each([2 * HOUR_MS, 5 * YEAR_MS, -2 * HOUR_MS, -30 * YEAR_MS])(
+    "by %d ms: writes and deadlines work",
+    async (ms) => {
+      const { clock, cluster, kv } = await connected({ prepare: clientAhead(ms) });
+      // In another session than the one that its own clock gave.
+      await answerOf(clock, kv.put("a", "1"), 500);
+      await answerOf(clock, kv.put("a", "2", { deadlineMs: clock.wallMs() + 1_000 }));
+      const late = kv.put("a", "3", { deadlineMs: clock.wallMs() - 10_000 });
+      expect(await errorOf(clock, late)).toMatchObject({ code: "DEADLINE" });
+      expect((await answerOf(clock, kv.get("a")))?.value).toBe("2");
+      const session = cluster.replica(0).sessions.at(-1) ?? 0;
+      expect(Math.abs(session / 1_000 - (clock.wallMs() - ms))).toBeLessThan(HOUR_MS);
+    },
+  );
+
+  test("is told the time anew when a deadline passes too early", async () => {
+    const { clock, cluster, kv } = await connected({ prepare: clientAhead(0) });
+    await answerOf(clock, kv.put("a", "1"));
+    // The clocks of all replicas jump: the cluster's time is ahead from now on.
+    cluster.aheadMs = HOUR_MS;
+    const put = () => kv.put("a", "2", { deadlineMs: clock.wallMs() + 60_000 });
+    expect(await errorOf(clock, put())).toMatchObject({ code: "DEADLINE", detail: { outcome: "not-executed" } });
+    await answerOf(clock, put(), 500);
+  });
+
+  test("and whose replicas tell no time is told that its clock is ahead", async () => {
+    const { clock, kv } = await connected({ prepare: clientAhead(2 * HOUR_MS, false) });
+    const error = await errorOf(clock, kv.put("a", "1"));
+    expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "SESSION_AHEAD" } });
+    expect(String(error)).toMatch(/clock is more than an hour ahead/);
+  });
+
+  test("asks for the outcome of a write that was sent while all clocks were ahead", async () => {
+    const { clock, cluster, kv } = await connected({ prepare: clientAhead(-6 * HOUR_MS) });
+    cluster.paused = true;
+    const { requestId } = (await errorOf(clock, kv.put("a", "1", { timeoutMs: 1_000 }), 1_500)) as UnknownOutcomeError;
+    cluster.aheadMs = 0;
+    cluster.forgetWaiting();
+    cluster.resume();
+    expect(await answerOf(clock, kv.outcome(requestId), 500)).toEqual({ type: "unknown" });
+    // A process that did not send it hears why.
+    expect(refusedBy({ lane: "resolve" } as Call, "SESSION_AHEAD").message).toMatch(/not executed yet/);
+  });
+
+  test("opens one session only when its clock is right", async () => {
+    const { clock, cluster, kv } = await connected({ prepare: clientAhead(1_000) });
+    await answerOf(clock, kv.put("a", "1"));
+    expect(new Set(cluster.replica(0).sessions).size).toBe(1);
+  });
+});
+
+describe("the time in a nonce", () => {
+  test("is read back, and no other nonce tells one", () => {
+    const cluster = "c".repeat(32);
+    expect(timeIn(crypto, cluster, nonceAt(crypto, cluster, { timeMs: 1_790_000_000_123.4, encrypts: true }))).toBe(
+      1_790_000_000_123,
+    );
+    expect(timeIn(crypto, cluster, nonceAt(crypto, "d".repeat(32), { timeMs: 1, encrypts: true }))).toBeNull();
+    expect(timeIn(crypto, cluster, crypto.random(32))).toBeNull();
+  });
+});

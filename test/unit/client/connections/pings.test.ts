@@ -1,0 +1,218 @@
+/** The SDK and the rules of a real gateway on a line that may be dead or slow, in fake time (docs/protocol.md section 2, "Pings"). */
+import { describe, expect, test } from "vitest";
+import type { Channel, ChannelEvents, Transport } from "../../../../client/base/ports.ts";
+import { isRejection } from "../../../../protocol/base/errors.ts";
+import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX, LINK_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { decodeClientFrame, encodeLinks } from "../../../../protocol/gateway/client-frames.ts";
+import { LARGE_ANSWERS_ACCEPTED } from "../../../../protocol/gateway/large-answers.ts";
+import { BLIND_PING, PING } from "../../../../protocol/gateway/pings.ts";
+import {
+  type ClientSession,
+  ClientSessions,
+  GATEWAY_LIMITS,
+} from "../../../../server/network/gateway/client-session.ts";
+import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
+import { answerOf, connectedToStore, opened } from "../fixture.ts";
+
+const STEP_MS = 50;
+
+/** One direction of a connection. */
+class Pipe {
+  readonly frames: Uint8Array[] = [];
+  /** Of the first frame. */
+  passedBytes = 0;
+  dead = false;
+
+  flow(bytes: number, arrive: (frame: Uint8Array) => void): void {
+    if (this.dead) return;
+    this.passedBytes += bytes;
+    for (let [frame] = this.frames; frame && frame.length <= this.passedBytes; [frame] = this.frames) {
+      this.passedBytes -= frame.length;
+      arrive(this.frames.shift() as Uint8Array);
+    }
+    if (this.frames.length === 0) this.passedBytes = 0;
+  }
+}
+
+class Line implements Transport {
+  bytesPerSecond = 1e9;
+  /** The replica's process stands still. */
+  busy = false;
+  logins = 0;
+  readonly requestBytes: number[] = [];
+  readonly wires: { up: Pipe; down: Pipe; session: ClientSession | null; events: ChannelEvents; heardAt: number }[] =
+    [];
+  readonly #gateway: ClientSessions;
+  readonly #kind: { blind?: boolean; older?: boolean };
+  readonly #clock: FakeClock;
+
+  constructor(clock: FakeClock, { cluster }: FakeCluster, kind: { blind?: boolean; older?: boolean }) {
+    this.#kind = kind;
+    this.#clock = clock;
+    const every = (ms: number, run: () => void): (() => void) => {
+      clock.after(ms, () => {
+        if (!this.busy) run();
+        every(ms, run);
+      });
+      return () => undefined;
+    };
+    this.#gateway = new ClientSessions({
+      crypto,
+      cluster: cluster.id,
+      replica: 0,
+      view: 0,
+      limits: GATEWAY_LIMITS,
+      time: { nowMs: () => clock.now, every },
+      authenticate: () => ({ client: cluster.id }),
+      events: {
+        onAuthenticated: () => void this.logins++,
+        onRequest: (_, __, request) => void this.requestBytes.push(request.length),
+        onClosed: () => undefined,
+        onFault: () => undefined,
+      },
+    });
+    every(STEP_MS, () => this.#flow());
+  }
+
+  open(_: unknown, events: ChannelEvents): Channel {
+    const wire = { up: new Pipe(), down: new Pipe(), session: null, events, heardAt: 0 };
+    this.wires.push(wire);
+    const { blind } = this.#kind;
+    return {
+      encrypted: true,
+      queuedBytes: 0,
+      get arrivingBytes() {
+        return blind ? undefined : wire.down.passedBytes;
+      },
+      send: (frame) => void wire.up.frames.push(frame),
+      close() {
+        wire.up.dead = wire.down.dead = true;
+      },
+    };
+  }
+
+  #flow(): void {
+    const bytes = (this.bytesPerSecond * STEP_MS) / 1_000;
+    for (const wire of this.wires) {
+      const send = (frame: Uint8Array) => wire.down.frames.push(frame) > 0;
+      wire.session ??= this.#gateway.open({ remote: "", queuedBytes: 0, together: null, send, end: () => undefined });
+      wire.up.flow(bytes, (frame) => {
+        wire.heardAt = this.#clock.now;
+        const read = decodeClientFrame(frame);
+        const asked = !isRejection(read) && read.type === "FETCH_LINKS" ? read.fromView : 0;
+        if (this.#kind.older && (asked === PING || asked === BLIND_PING)) send(encodeLinks(asked, []));
+        else wire.session?.received(frame, true);
+      });
+      wire.down.flow(bytes, wire.events.onFrame);
+    }
+  }
+}
+
+async function onLine(kind: { blind?: boolean; older?: boolean } = {}) {
+  const clock = new FakeClock();
+  const cluster = new FakeCluster({ n: 1, clock });
+  const line = new Line(clock, cluster, kind);
+  const kv = await answerOf(clock, opened(cluster, clock, { transport: line }), 1_000);
+  await clock.advance(10_000);
+  const [wire] = line.wires as [Line["wires"][number]];
+  return { clock, kv, line, wire };
+}
+
+const KINDS = [{}, { blind: true }, { older: true }];
+const LARGE_FRAME = encodeLinks(LARGE_ANSWERS_ACCEPTED, Array(16).fill(new Uint8Array(LINK_BYTES_MAX)));
+
+describe("a dead connection", () => {
+  test.each(KINDS)("is replaced within 5 s although the client is idle: %j", async (kind) => {
+    for (const directions of [["up", "down"], ["up"], ["down"]] as const) {
+      const { clock, line, wire } = await onLine(kind);
+      for (const direction of directions) wire[direction].dead = true;
+      await clock.advance(5_000);
+      expect(line.logins).toBe(2);
+    }
+  });
+
+  test("is replaced within 8 s if it swallows a large request", async () => {
+    const { clock, kv, line, wire } = await onLine();
+    wire.up.dead = wire.down.dead = true;
+    kv.put("a", "x".repeat(1_000_000), { timeoutMs: 60_000 }).catch(() => undefined);
+    await clock.advance(8_000);
+    expect(line.requestBytes[0]).toBeGreaterThan(1_000_000);
+  });
+
+  test("between a browser and an older gateway is replaced within 20 s", async () => {
+    const { clock, line, wire } = await onLine({ blind: true, older: true });
+    wire.up.dead = wire.down.dead = true;
+    await clock.advance(20_000);
+    expect(line.logins).toBe(2);
+  });
+
+  test.each([5, 10, 30])("does not cost a lease of %i s, whenever it dies", async (seconds) => {
+    for (let phase = 0; phase < 10; phase++) {
+      const { clock, cluster } = await connectedToStore();
+      let epoch = 0;
+      const transport: Transport = {
+        open(member, events) {
+          const born = epoch;
+          const onFrame = (frame: Uint8Array) => born === epoch && events.onFrame(frame);
+          const channel = cluster.open(member, { ...events, onFrame });
+          return { ...channel, send: (frame) => born === epoch && channel.send(frame), arrivingBytes: 0 };
+        },
+      };
+      cluster.regency = 0;
+      const kv = await answerOf(clock, opened(cluster, clock, { transport }));
+      const lease = await answerOf(clock, kv.lease(seconds));
+      await clock.advance(1_000 * seconds * (1 + phase / 30) - 1);
+      epoch++;
+      await clock.advance(1_000 * seconds);
+      expect(lease.signal.reason).toBeUndefined();
+    }
+  });
+});
+
+describe("a connection is not dead", () => {
+  test.each(KINDS)("while it is idle, and the gateway hears of it in time: %j", async (kind) => {
+    const { clock, line, wire } = await onLine(kind);
+    await clock.advance(120_000);
+    expect(line.wires).toHaveLength(1);
+    expect(clock.now - wire.heardAt).toBeLessThan(3_000);
+  });
+
+  test("while the client's event loop is blocked", async () => {
+    const { clock, line } = await onLine();
+    for (let round = 0; round < 8; round++) {
+      clock.now += 60_000;
+      await clock.advance(700);
+    }
+    expect(line.logins).toBe(1);
+  });
+
+  test("while the replica is busy, although it counts as absent meanwhile", async () => {
+    const { clock, kv, line } = await onLine();
+    line.busy = true;
+    await clock.advance(12_000);
+    expect(kv.replicas()).toMatchObject([{ connected: false, fault: { message: "does not answer" } }]);
+    line.busy = false;
+    await clock.advance(CLIENT_SILENCE_MS_MAX);
+    expect(kv.replicas()).toMatchObject([{ connected: true, fault: null }]);
+    expect(line.logins).toBe(1);
+  });
+
+  test.each(KINDS)("while a large frame arrives on a slow line: %j", async (kind) => {
+    const { clock, kv, line, wire } = await onLine(kind);
+    line.bytesPerSecond = 5_000;
+    wire.session?.send(LARGE_FRAME);
+    await clock.advance(45_000);
+    expect([wire.down.passedBytes > 0, kv.replicas()[0]?.connected]).toEqual([true, true]);
+    expect(clock.now - wire.heardAt).toBeLessThan(IDLE_CONNECTION_MS_MAX / 2);
+    await clock.advance(20_000);
+    expect(line.wires).toHaveLength(1);
+  });
+
+  test.each([{}, { blind: true }])("while a large frame leaves on a slow line: %j", async (kind) => {
+    const { clock, kv, line } = await onLine(kind);
+    line.bytesPerSecond = 5_000;
+    kv.put("a", "x".repeat(250_000), { timeoutMs: 60_000 }).catch(() => undefined);
+    await clock.advance(55_000);
+    expect([line.wires.length, line.requestBytes.length]).toEqual([1, 1]);
+  });
+});

@@ -1,0 +1,199 @@
+/** Locks and elections: turns in order, a holder that is frozen, fencing, and clients that give up (docs/store.md, "Clients"). */
+import { describe, expect, test } from "vitest";
+import type { Kv } from "../../../../client/kv/kv.ts";
+import { compare, op } from "../../../../client/kv/operations.ts";
+import type { Lock, LockOptions } from "../../../../client/locking/lock.ts";
+import { behaviours } from "../fake-replicas.ts";
+import { answerOf, connectedToStore, errorOf, type Fixture, opened } from "../fixture.ts";
+
+/** Asks for the lock, and notes when it is this client's turn. */
+function wanted(kv: Kv<string>, turns: string[], { name, ...options }: LockOptions & { name: string }): Promise<Lock> {
+  const lock = kv.lock("l", options);
+  lock.then(
+    () => turns.push(name),
+    () => turns.push(`not ${name}`),
+  );
+  return lock;
+}
+
+async function clients({ cluster, clock }: Fixture, count: number): Promise<Kv<string>[]> {
+  const all: Kv<string>[] = [];
+  for (let index = 0; index < count; index++) all.push(await answerOf(clock, opened(cluster, clock)));
+  return all;
+}
+
+const write = (kv: Kv<string>, lock: Lock, value: string) => kv.txn().if(lock.held).do(op.put("data", value)).commit();
+
+describe("a lock", () => {
+  test("goes from client to client in the order in which they asked, each with a higher fencing number", async () => {
+    const fixture = await connectedToStore();
+    const { clock, store } = fixture;
+    const turns: string[] = [];
+    const locks: Promise<Lock>[] = [];
+    for (const [index, kv] of (await clients(fixture, 4)).entries()) {
+      locks.push(wanted(kv, turns, { name: `${index}` }));
+      await clock.advance(5);
+    }
+    const numbers: bigint[] = [];
+    for (const [index, lock] of locks.entries()) {
+      const held = await answerOf(clock, lock, 3_000);
+      expect(turns).toEqual(Array.from({ length: index + 1 }, (_, turn) => `${turn}`));
+      numbers.push(held.fencingNumber);
+      await answerOf(clock, held.release());
+    }
+    expect(numbers).toEqual([...numbers].sort((a, b) => Number(a - b)));
+    expect(new Set(numbers).size).toBe(4);
+    expect([store.leases.size, [...store.store.scan({ from: "", to: null, reverse: false })]]).toEqual([0, []]);
+  });
+
+  test("does not wait for other keys below its name", async () => {
+    const { clock, kv } = await connectedToStore();
+    for (const key of ["l/last", "l/last-1", "l/42", "l/0/1", "l/"]) await answerOf(clock, kv.put(key, ""));
+    const lock = await answerOf(clock, kv.lock("l"), 1_000);
+    expect(lock.fencingNumber).toBe(6n);
+  });
+
+  test("waits for a client of etcd's libraries, whose key has only the id of its lease", async () => {
+    const fixture = await connectedToStore();
+    const { clock } = fixture;
+    const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
+    const lease = await answerOf(clock, first.lease(3_600));
+    await answerOf(clock, first.put(`l/${BigInt(`0x${lease.id}`).toString(16)}`, "", { lease }));
+    const turns: string[] = [];
+    const waiting = wanted(second, turns, { name: "second" });
+    await clock.advance(10_000);
+    expect(turns).toEqual([]);
+    await answerOf(clock, lease.release());
+    await answerOf(clock, waiting, 3_000);
+  });
+
+  test("becomes free after the cluster was out of reach at its release, although its lease is renewed", async () => {
+    const fixture = await connectedToStore();
+    const { clock, cluster } = fixture;
+    const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
+    const lease = await answerOf(clock, first.lease(3_600));
+    const held = await answerOf(clock, first.lock("l", { lease }));
+    for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+    expect(await errorOf(clock, held.release(), 30_000)).toMatchObject({ code: expect.any(String) });
+    for (const replica of cluster.replicas) replica.behaviour = (honest) => honest;
+    expect((await answerOf(clock, second.lock("l"), 60_000)).fencingNumber).toBeGreaterThan(held.fencingNumber);
+    expect(lease.signal.aborted).toBe(false);
+  });
+
+  test("goes on when its holder is frozen, and never lets that holder write again", async () => {
+    const fixture = await connectedToStore();
+    const { clock, cluster, store } = fixture;
+    const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
+    const frozen = await answerOf(clock, first.lock("l"));
+    expect(await answerOf(clock, write(first, frozen, "first"))).toMatchObject({ succeeded: true });
+    const turns: string[] = [];
+    const waiting = wanted(second, turns, { name: "second" });
+    await clock.advance(25_000);
+    expect(turns).toEqual([]);
+
+    // The frozen holder renews nothing. It believes that it has the lock, because nothing has told it otherwise.
+    const holder = [...store.leases.keys()][0];
+    store.crowdedOut = (command) =>
+      command.type === "keepLeases" && command.ids.some((id) => Buffer.from(id).toString("latin1") === holder);
+    expect(frozen.signal.aborted).toBe(false);
+    const held = await answerOf(clock, waiting, 40_000);
+    expect(held.fencingNumber).toBeGreaterThan(frozen.fencingNumber);
+    expect(await answerOf(clock, write(second, held, "second"))).toMatchObject({ succeeded: true });
+    expect(await answerOf(clock, write(first, frozen, "late"))).toMatchObject({ succeeded: false });
+    expect(await answerOf(clock, second.get("data"))).toMatchObject({ value: "second" });
+    expect(frozen.signal.aborted).toBe(true);
+    expect(cluster.faults).toEqual([]);
+  });
+
+  test("is not kept from others by a client that gave up waiting", async () => {
+    const fixture = await connectedToStore();
+    const { clock, store } = fixture;
+    const [first, second, third] = (await clients(fixture, 3)) as [Kv<string>, Kv<string>, Kv<string>];
+    const turns: string[] = [];
+    const lease = await answerOf(clock, second.lease(60));
+    const held = await answerOf(clock, wanted(first, turns, { name: "1" }));
+    const controller = new AbortController();
+    const impatient = wanted(second, turns, { name: "2", signal: controller.signal, lease });
+    await clock.advance(100);
+    const last = wanted(third, turns, { name: "3" });
+    await clock.advance(100);
+    controller.abort(new Error("enough"));
+    expect(await errorOf(clock, impatient)).toMatchObject({ code: "ABORTED", cause: { message: "enough" } });
+    await clock.advance(5_000);
+    expect(turns).toEqual(["1", "not 2"]);
+    await answerOf(clock, held.release());
+    await answerOf(clock, last, 3_000);
+    expect(turns).toEqual(["1", "not 2", "3"]);
+    // The lease of the second client is its own affair.
+    expect(lease.signal.aborted).toBe(false);
+    expect([...store.store.scan({ from: "l/", to: "l0", reverse: false })]).toHaveLength(1);
+  });
+
+  test("leaves no key behind when the caller gives up while the key is being written", async () => {
+    const fixture = await connectedToStore();
+    const { clock, cluster, kv, store } = fixture;
+    const lease = await answerOf(clock, kv.lease(60));
+    cluster.paused = true;
+    const controller = new AbortController();
+    const locking = kv.lock("l", { lease, signal: controller.signal });
+    await clock.advance(100);
+    controller.abort();
+    expect(await errorOf(clock, locking)).toMatchObject({ code: "ABORTED" });
+    cluster.resume();
+    await clock.advance(3_000);
+    expect([...store.store.scan({ from: "", to: null, reverse: false })]).toEqual([]);
+    // The write of the key could also be ordered after the deletion, unless its outcome is settled first.
+    const kinds = cluster.replica(0).received.map(({ request }) => request.kind);
+    expect(kinds.slice(-3)).toEqual(["ordered", "resolve", "ordered"]);
+    expect(await answerOf(clock, kv.lock("l", { lease }))).toMatchObject({ signal: lease.signal });
+  });
+
+  test("is exclusive also between two callers with the same lease", async () => {
+    const { clock, kv } = await connectedToStore();
+    const lease = await answerOf(clock, kv.lease(60));
+    const turns: string[] = [];
+    const held = await answerOf(clock, wanted(kv, turns, { name: "a", lease }));
+    const next = wanted(kv, turns, { name: "b", lease });
+    await clock.advance(3_000);
+    expect(turns).toEqual(["a"]);
+    await answerOf(clock, held.release());
+    await answerOf(clock, next, 3_000);
+    expect(turns).toEqual(["a", "b"]);
+  });
+
+  test("has a name of its own, also if another lock has a longer one or it lies in a namespace", async () => {
+    const { clock, kv } = await connectedToStore();
+    const app = kv.namespace("app/");
+    for (const [client, name] of [
+      [kv, "a/b"],
+      [kv, "a"],
+      [app, "a"],
+      [kv, "ab"],
+    ] as const) {
+      const lock = await answerOf(clock, client.lock(name));
+      const txn = client.txn().if(lock.held).do(op.put("data", name));
+      expect(await answerOf(clock, txn.commit())).toMatchObject({ succeeded: true });
+    }
+    expect(await errorOf(clock, kv.lock(""))).toMatchObject({ code: "KEY_EMPTY" });
+  });
+});
+
+describe("an election", () => {
+  test("has one leader at a time, whose value all can read", async () => {
+    const fixture = await connectedToStore();
+    const { clock, kv } = fixture;
+    const [one, two] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
+    expect(await answerOf(clock, kv.leader("e"))).toBeNull();
+    const first = await answerOf(clock, one.elect("e", "one"));
+    const candidate = two.elect("e", "two");
+    await clock.advance(2_000);
+    const leader = await answerOf(clock, kv.leader("e"));
+    expect(leader).toMatchObject({ value: "one", createRevision: first.fencingNumber });
+    await answerOf(clock, first.resign());
+    const second = await answerOf(clock, candidate, 3_000);
+    expect(await answerOf(clock, kv.leader("e"))).toMatchObject({ value: "two" });
+    const announced = kv.txn().if(first.held, compare("e").missing()).do(op.put("data", "one"));
+    expect(await answerOf(clock, announced.commit())).toMatchObject({ succeeded: false });
+    expect(second.fencingNumber).toBeGreaterThan(first.fencingNumber);
+  });
+});

@@ -1,0 +1,117 @@
+/** Unordered reads that go only to a quorum (docs/protocol.md section 3, "Unordered requests"), against fake replicas in fake time. */
+import { describe, expect, test } from "vitest";
+import { behaviours, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
+import { answerOf, connected, type Fixture } from "../fixture.ts";
+import { LARGE, ordered } from "../received.ts";
+
+const frames = (cluster: FakeCluster): number[] => cluster.replicas.map(({ received }) => received.length);
+
+function forget(cluster: FakeCluster): void {
+  for (const { received } of cluster.replicas) received.length = 0;
+}
+
+/** Reads the key `count` times, one after the other, and returns the time that this took. */
+async function reads({ clock, kv }: Fixture, count: number, value = "1"): Promise<number> {
+  let totalMs = 0;
+  for (let at = 0; at < count; at++) {
+    const startMs = clock.now;
+    let entry: { value: string } | null | undefined;
+    void kv.get("a").then((found) => {
+      entry = found;
+      totalMs += clock.now - startMs;
+    });
+    await clock.settle();
+    while (entry === undefined) await clock.advance(1);
+    expect(entry?.value).toBe(value);
+  }
+  return totalMs;
+}
+
+/** A client that has read often. Replica 1 is slower than the others. */
+async function reading(value = "1"): Promise<Fixture> {
+  const fixture = await connected();
+  const { clock, cluster, kv } = fixture;
+  await answerOf(clock, kv.put("a", value));
+  cluster.replica(1).behaviour = (honest) => ({ ...honest, delayMs: value === LARGE ? 0 : 1 });
+  forget(cluster);
+  await reads(fixture, 16, value);
+  expect(frames(cluster), "the first reads go to all").toEqual([16, 16, 16, 16]);
+  forget(cluster);
+  return fixture;
+}
+
+test("if all replicas are slow, only the first reads are ordered; if they are quick again, the client waits 100 ms again", async () => {
+  const fixture = await reading();
+  const { clock, cluster, kv } = fixture;
+  for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(400);
+  for (let at = 0; at < 20; at++) await answerOf(clock, kv.get("a"), 2_000);
+  expect(ordered(cluster).length).toBeLessThanOrEqual(2);
+  for (const replica of cluster.replicas) replica.behaviour = null;
+  await reads(fixture, 400);
+  for (const replica of cluster.replicas) {
+    replica.behaviour = (honest, { kind }) => (kind === "unordered" ? null : honest);
+  }
+  expect(await reads(fixture, 1)).toBe(50 + 100);
+});
+
+describe("a client that reads often", () => {
+  test("asks only the quorum that answered first, and all replicas once in 32 reads or after two seconds", async () => {
+    const fixture = await reading();
+    await reads(fixture, 64);
+    expect(frames(fixture.cluster)).toEqual([64, 2, 64, 64]);
+    await fixture.clock.advance(2_000);
+    await reads(fixture, 2);
+    expect(frames(fixture.cluster)).toEqual([66, 3, 66, 66]);
+  });
+
+  test("gets large results from a replica that it asks", async () => {
+    const fixture = await reading(LARGE);
+    expect(await reads(fixture, 64, LARGE)).toBe(0);
+    expect(ordered(fixture.cluster)).toEqual([]);
+  });
+
+  test("asks all if the caller has little time, or if a replica is not connected", async () => {
+    const fixture = await reading();
+    const { clock, cluster, kv } = fixture;
+    await answerOf(clock, kv.get("a", { timeoutMs: 500 }));
+    expect(frames(cluster)).toEqual([1, 1, 1, 1]);
+    cluster.replica(2).down = true;
+    cluster.disconnect(cluster.replica(2));
+    await clock.settle();
+    expect(await reads(fixture, 1)).toBe(1);
+  });
+
+  test.each<[string, number, FakeReplica["behaviour"]]>([
+    ["lies", 1, behaviours.wrongResult],
+    ["is not ready", 1, behaviours.says("NOT_READY")],
+    ["is busy", 1, behaviours.says("BUSY")],
+    ["is silent", 51, behaviours.silent],
+  ])("asks the others if a chosen replica %s, and then chooses again", async (_, delayMs, behaviour) => {
+    const fixture = await reading();
+    const { cluster } = fixture;
+    cluster.replica(2).behaviour = behaviour;
+    expect(await reads(fixture, 1)).toBe(delayMs);
+    expect(frames(cluster)).toEqual([1, 1, 1, 1]);
+    expect(await reads(fixture, 40)).toBe(40);
+    expect(ordered(cluster)).toEqual([]);
+  });
+
+  test.each([20, 45, 1_000])(
+    "loses at most half of the usual time if a replica waits %i ms whenever it is needed",
+    async (delayMs) => {
+      const fixture = await reading();
+      const { cluster } = fixture;
+      const usualMs = 2;
+      for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(usualMs);
+      // The fake replicas get a request in the order of their ids. So the last one can see whether another replica was left out.
+      cluster.replica(1).behaviour = behaviours.delayed(usualMs + 1);
+      cluster.replica(3).behaviour = (honest, { digest }) => {
+        const needed = cluster.replica(1).received.at(-1)?.request.digest !== digest;
+        return { ...honest, delayMs: needed ? delayMs : usualMs };
+      };
+      const totalMs = await reads(fixture, 300);
+      expect(totalMs).toBeGreaterThan(300 * usualMs + 100);
+      expect(totalMs).toBeLessThanOrEqual(1.5 * 300 * usualMs + 60);
+    },
+  );
+});

@@ -1,0 +1,20 @@
+import { expect, test } from "vitest";
+import { SessionNumbers } from "../../../../client/requests/session-numbers.ts";
+import { FakeClock } from "../fake-replicas.ts";
+
+const MINUTE_US = 60_000_000;
+
+test("numbers rise, also when the clock is set back by some minutes", () => {
+  const clock = new FakeClock();
+  const numbers = new SessionNumbers();
+  const first = numbers.next(clock, 0, 16 * 60_000);
+  expect(numbers.next(clock)).toBe(first + 1);
+});
+
+test("after a number that replicas refuse as too far ahead, the next one follows the clock", () => {
+  const clock = new FakeClock();
+  const numbers = new SessionNumbers();
+  numbers.next(clock, 0, 16 * 60_000);
+  numbers.refusedAsAhead();
+  expect(Math.abs(numbers.next(clock) - clock.wallMs() * 1_000)).toBeLessThan(MINUTE_US);
+});

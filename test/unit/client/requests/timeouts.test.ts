@@ -1,0 +1,82 @@
+/** Bursts of more than the cluster serves within a time-out (client/requests/timeouts.ts). */
+import { describe, expect, test } from "vitest";
+import type { Kv } from "../../../../client/kv/kv.ts";
+import { type Answer, behaviours, type FakeClock, type FakeCluster } from "../fake-replicas.ts";
+import { answerOf, connected } from "../fixture.ts";
+
+const PUTS = 10_000;
+const REQUEST_MS = 2_000;
+
+/** Every replica takes so long for each request, one after the other, and answers no more than the first `answered`. */
+function slow(cluster: FakeCluster, clock: FakeClock, answered = Number.POSITIVE_INFINITY): void {
+  for (const replica of cluster.replicas) {
+    const ends = new Map<number, number>();
+    let last = 0;
+    replica.behaviour = (honest: Answer, { sequence }) => {
+      if (sequence > answered) return null;
+      const end = ends.get(sequence) ?? Math.max(last, clock.now) + REQUEST_MS;
+      ends.set(sequence, end);
+      last = Math.max(last, end);
+      return { ...honest, delayMs: Math.max(0, end - clock.now) };
+    };
+  }
+}
+
+const burst = (kv: Kv<string>, options: object = {}): Promise<PromiseSettledResult<unknown>[]> =>
+  Promise.allSettled(Array.from({ length: PUTS }, (_, index) => kv.put(`key-${index}`, "value", options)));
+
+const codesOf = (results: readonly PromiseSettledResult<unknown>[]): Set<string> =>
+  new Set(results.map((result) => (result.status === "fulfilled" ? "written" : result.reason.code)));
+
+describe("a burst that takes four times the connection's time-out", () => {
+  test("is written whole: time behind earlier calls does not count", async () => {
+    const { clock, cluster, kv } = await connected();
+    slow(cluster, clock);
+    const begun = clock.now;
+    expect(codesOf(await answerOf(clock, burst(kv), 60_000))).toEqual(new Set(["written"]));
+    expect(clock.now - begun).toBeGreaterThan(15_000);
+  });
+
+  test("ends on time where calls have a time-out of their own", async () => {
+    const { clock, cluster, kv } = await connected();
+    slow(cluster, clock);
+    const begun = clock.now;
+    const codes = codesOf(await answerOf(clock, burst(kv, { timeoutMs: 5_000 }), 60_000));
+    expect(clock.now - begun).toBeLessThan(5_200);
+    expect(codes).toContain("written");
+    expect(codes).toContain("UNKNOWN_OUTCOME");
+  });
+
+  test("ends when nothing has been answered for that long", async () => {
+    const { clock, cluster, kv } = await connected();
+    slow(cluster, clock, 3);
+    const begun = clock.now;
+    expect(codesOf(await answerOf(clock, burst(kv), 60_000))).toEqual(new Set(["written", "UNKNOWN_OUTCOME"]));
+    expect(clock.now - begun).toBeGreaterThan(3 * REQUEST_MS + 4_900);
+    expect(clock.now - begun).toBeLessThan(3 * REQUEST_MS + 5_300);
+  });
+});
+
+describe("a burst on busy machines is written whole", () => {
+  test("when the replicas have no room for its first request while they answer the later ones", async () => {
+    const { clock, cluster, kv } = await connected();
+    slow(cluster, clock);
+    const begun = clock.now;
+    for (const replica of cluster.replicas) {
+      const { behaviour } = replica;
+      replica.behaviour = (honest, request, ...rest) =>
+        request.sequence === 1 && clock.now < begun + 17_000
+          ? behaviours.says("BUSY")()
+          : (behaviour?.(honest, request, ...rest) ?? null);
+    }
+    expect(codesOf(await answerOf(clock, burst(kv), 60_000))).toEqual(new Set(["written"]));
+  });
+
+  test("when it takes the caller longer than the time-out to issue it", async () => {
+    const { clock, cluster, kv } = await connected();
+    slow(cluster, clock);
+    const puts = burst(kv);
+    clock.now += 6_000;
+    expect(codesOf(await answerOf(clock, puts, 60_000))).toEqual(new Set(["written"]));
+  });
+});

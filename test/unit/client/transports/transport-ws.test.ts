@@ -1,0 +1,239 @@
+/** The client's WebSockets on Node (client/transports/transport-ws.ts), against servers of `ws` and uWebSockets.js and against broken servers. */
+import { hash, randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import https from "node:https";
+import net, { type AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import tls from "node:tls";
+import { afterEach, describe, expect, test, vi } from "vitest";
+import { type WebSocket, WebSocketServer } from "ws";
+import type { ChannelClosed } from "../../../../client/base/ports.ts";
+import { webSockets } from "../../../../client/transports/transport-ws.ts";
+import { OPCODES } from "../../../../client/transports/websocket-frames.ts";
+import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import type { Member } from "../../../../protocol/ordering/view.ts";
+import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
+import { madeCertificate } from "../../network/certificates.ts";
+import { serverFrame } from "./server-frame.ts";
+
+const PATIENT = { timeout: 60_000 };
+const GREETING = Buffer.from("hello");
+
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+function dial(clientPort: number, scheme: "ws" | "wss" = "ws", host = "127.0.0.1") {
+  const frames: Uint8Array[] = [];
+  const ends: ChannelClosed[] = [];
+  const channel = webSockets(scheme).open({ host, clientPort } as Member, {
+    onFrame: (bytes) => frames.push(bytes),
+    onClosed: (closed) => ends.push(closed),
+  });
+  cleanups.push(() => channel.close());
+  const received = (count: number) => expect.poll(() => frames.length, PATIENT).toBe(count);
+  const ended = async (): Promise<ChannelClosed | undefined> => {
+    await expect.poll(() => ends.length, PATIENT).toBe(1);
+    return ends[0];
+  };
+  return { channel, frames, received, ended };
+}
+
+async function listen(server: net.Server): Promise<number> {
+  server.on("connection", (socket) => cleanups.push(() => socket.destroy()));
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  cleanups.push(() => server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+/** Greets, and returns each message. An empty message makes it close the connection. */
+function echo(socket: WebSocket): void {
+  socket.send(GREETING);
+  socket.on("message", (data: Buffer) => (data.length > 0 ? socket.send(data) : socket.close(4403, "schön")));
+}
+
+async function wsServer(onConnection: (socket: WebSocket) => void): Promise<number> {
+  const server = new WebSocketServer({ host: "127.0.0.1", port: 0 }).on("connection", onConnection);
+  await new Promise((resolve) => server.once("listening", resolve));
+  cleanups.push(() => server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+async function wssServer({ trusted, host = "127.0.0.1" }: { trusted: boolean; host?: string }): Promise<number> {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-wss-"));
+  const { cert, key } = madeCertificate(folder, "replica", { host });
+  rmSync(folder, { recursive: true });
+  if (trusted) {
+    const { connect } = tls;
+    const trusting = (options: unknown) => connect({ ...(options as tls.ConnectionOptions), ca: cert });
+    const spy = vi.spyOn(tls, "connect").mockImplementation(trusting);
+    cleanups.push(() => spy.mockRestore());
+  }
+  const server = https.createServer({ cert, key });
+  new WebSocketServer({ server }).on("connection", echo);
+  return listen(server);
+}
+
+async function uwsServer(): Promise<number> {
+  const uws = (await import("uWebSockets.js")).default;
+  const app = uws.App().ws("/", {
+    maxPayloadLength: FRAME_BYTES_MAX,
+    maxBackpressure: 0,
+    open: (socket) => void socket.send(GREETING, true),
+    message: (socket, data) => void (data.byteLength > 0 ? socket.send(data, true) : socket.end(4403, "schön")),
+  });
+  cleanups.push(() => app.close());
+  return new Promise((resolve) => app.listen("127.0.0.1", 0, (socket) => resolve(uws.us_socket_local_port(socket))));
+}
+
+/** A server that calls `answer` with the correct HTTP response when it has the client's request. */
+function rawServer(answer: (socket: net.Socket, accepting: string) => void): Promise<number> {
+  const server = net.createServer((socket) => {
+    socket.on("error", () => undefined);
+    socket.once("data", (request) => {
+      const key = /^Sec-WebSocket-Key: (\S+)/m.exec(request.toString())?.[1];
+      const proof = hash("sha1", `${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, "base64");
+      answer(
+        socket,
+        `HTTP/1.1 101 OK\r\nupgrade: WebSocket\r\nconnection: upgrade\r\nsec-websocket-accept:${proof}\r\n\r\n`,
+      );
+    });
+  });
+  return listen(server);
+}
+
+const noUws = await whyNoUws();
+
+test.for([
+  ["ws", "ws", () => wsServer(echo)],
+  ["ws with TLS", "wss", () => wssServer({ trusted: true })],
+  ["uWebSockets.js", "ws", uwsServer],
+] as const)(
+  "%s: frames of all sizes on two channels, and the reason for closing",
+  async ([, scheme, start], { skip }) => {
+    if (start === uwsServer && noUws !== null) skip(noUws);
+    const port = await start();
+    const sizes = [1, 125, 126, 2_048, 2_049, 65_535, 65_536, 1_000_000, FRAME_BYTES_MAX, 3];
+    const exchange = async (): Promise<void> => {
+      const { channel, frames, received, ended } = dial(port, scheme);
+      channel.send(Uint8Array.of(1));
+      await received(1);
+      const sent = sizes.map((size) => randomBytes(size));
+      for (const frame of sent) channel.send(frame);
+      await received(1 + sent.length);
+      expect([GREETING, ...sent].every((frame, at) => frame.equals(frames[at] as Uint8Array))).toBe(true);
+      channel.send(new Uint8Array(0));
+      expect(await ended()).toEqual({ code: 4403, reason: "schön" });
+    };
+    await Promise.all([exchange(), exchange()]);
+  },
+);
+
+describe("an open channel", () => {
+  test("joins fragments, ignores text, and answers pings", async () => {
+    const port = await wsServer((socket) => {
+      socket.send("text");
+      socket.send(Uint8Array.of(1), { fin: false });
+      socket.ping("ping");
+      socket.once("pong", (data) => socket.send(data));
+    });
+    const { frames, received } = dial(port);
+    await received(1);
+    expect(Buffer.from(frames[0] ?? []).toString()).toBe("\x01ping");
+  });
+
+  test("counts the bytes that a server does not read, and keeps only one answer to its pings", async () => {
+    let server: net.Socket | undefined;
+    const port = await rawServer((socket, accepting) => {
+      server = socket.pause();
+      socket.write(Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)]));
+    });
+    const { channel, received } = dial(port);
+    await received(1);
+    for (let count = 0; count < 8; count++) channel.send(new Uint8Array(FRAME_BYTES_MAX));
+    const queued = channel.queuedBytes;
+    expect(queued).toBeGreaterThan(FRAME_BYTES_MAX);
+    const pings = Array.from({ length: 1_000 }, () => serverFrame(OPCODES.PING, new Uint8Array(100)));
+    server?.write(Buffer.concat([...pings, serverFrame(OPCODES.BINARY, GREETING)]));
+    await received(2);
+    expect(channel.queuedBytes).toBeLessThan(queued + 200);
+  });
+
+  test("reports no frame after it was closed", async () => {
+    const frame = serverFrame(OPCODES.BINARY, GREETING);
+    const port = await rawServer((socket, accepting) =>
+      socket.write(Buffer.concat([Buffer.from(accepting), frame, frame])),
+    );
+    let count = 0;
+    await new Promise((onClosed) => {
+      const onFrame = () => {
+        count++;
+        channel.close();
+      };
+      const channel = webSockets("ws").open({ host: "127.0.0.1", clientPort: port } as Member, { onFrame, onClosed });
+    });
+    expect(count).toBe(1);
+  });
+
+  test.each<[number, string, Uint8Array]>([
+    [1006, "", new Uint8Array(0)],
+    [1006, "", serverFrame(OPCODES.BINARY, GREETING).subarray(0, 4)],
+    [1005, "", serverFrame(OPCODES.CLOSE, new Uint8Array(0))],
+    [1006, "Invalid WebSocket frame: invalid status code 0", serverFrame(OPCODES.CLOSE, new Uint8Array(2))],
+    [1006, "Invalid WebSocket frame: invalid opcode 3", serverFrame(3, GREETING)],
+    [1006, "Max payload size exceeded", Uint8Array.of(0x82, 127, 0, 0, 0, 1, 0, 0, 0, 0)],
+  ])("ends with %i '%s'", async (code, reason, bytes) => {
+    const port = await rawServer((socket, accepting) => socket.end(Buffer.concat([Buffer.from(accepting), bytes])));
+    const { frames, ended } = dial(port);
+    expect(await ended()).toEqual({ code, reason });
+    expect(frames).toEqual([]);
+  });
+});
+
+describe("opening", () => {
+  test("the response may come byte by byte", async () => {
+    const port = await rawServer(async (socket, accepting) => {
+      socket.setNoDelay(true);
+      for (const byte of Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)])) {
+        await new Promise((resolve) => socket.write(Uint8Array.of(byte), () => setTimeout(resolve, 1)));
+      }
+    });
+    await dial(port).received(1);
+  });
+
+  test.each<[string, (socket: net.Socket, accepting: string) => void]>([
+    ["closed the connection at once", (socket) => socket.end()],
+    ["closed the connection at once", (socket) => socket.resetAndDestroy()],
+    ["Unexpected server response: 404", (socket) => socket.write("HTTP/1.1 404 Not Found\r\n\r\n")],
+    ["Expected HTTP/", (socket) => socket.write("SSH-2.0\r\n")],
+    ["Invalid response status", (socket) => socket.write("HTTP/1.1 fine\r\n\r\n")],
+    ["Header overflow", (socket) => socket.write(`HTTP/1.1 101 ${"x".repeat(20_000)}`)],
+    ["Invalid Upgrade header", (socket, accepting) => socket.write(accepting.replace("WebSocket", "h2c"))],
+    [
+      "Invalid Sec-WebSocket-Accept header",
+      (socket, accepting) => socket.write(accepting.replace("accept:", "accept:x")),
+    ],
+  ])("fails: %s", async (text, answer) => {
+    expect(await dial(await rawServer(answer)).ended()).toEqual({ code: 0, reason: expect.stringContaining(text) });
+  });
+
+  test("fails if nobody listens, and ends if it is closed at once", async () => {
+    const server = net.createServer();
+    const port = await listen(server);
+    const closed = dial(port);
+    closed.channel.close();
+    expect(await closed.ended()).toMatchObject({ code: 0 });
+    await new Promise((resolve) => server.close(resolve));
+    expect(await dial(port).ended()).toEqual({ code: 0, reason: expect.stringContaining("ECONNREFUSED") });
+  });
+
+  test("with TLS, the certificate must be trusted and must name the host", async () => {
+    const unknown = dial(await wssServer({ trusted: false }), "wss");
+    expect(await unknown.ended()).toEqual({ code: 0, reason: expect.stringMatching(/self.signed certificate/) });
+    const port = await wssServer({ trusted: true, host: "localhost" });
+    expect(await dial(port, "wss").ended()).toEqual({ code: 0, reason: expect.stringContaining("does not match") });
+    await dial(port, "wss", "localhost").received(1);
+  });
+});

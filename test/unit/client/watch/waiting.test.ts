@@ -1,0 +1,164 @@
+/** A watch never waits silently for what cannot come, and can always be cancelled (docs/store.md, "Waiting"). */
+import { getEventListeners } from "node:events";
+import { Readable } from "node:stream";
+import { describe, expect, test } from "vitest";
+import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
+import { crypto, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
+import { answerOf, connected, connectedToStore, errorOf } from "../fixture.ts";
+import { WatchedStore } from "./watched-store.ts";
+
+async function waiting(options: { signal?: AbortSignal; onQuorum?: (reached: boolean, why: string) => void } = {}) {
+  const fixture = await connected();
+  const store = new WatchedStore(fixture.cluster);
+  const told: string[] = [];
+  const watch = fixture.kv.watch({
+    onQuorum: (reached: boolean, why: string) => told.push(`${reached} ${why}`),
+    ...options,
+  });
+  const next = watch.next();
+  next.catch(() => undefined);
+  await fixture.clock.advance(100);
+  expect(store.cursors).toHaveLength(4);
+  return { ...fixture, store, told, watch, next };
+}
+
+const OTHER = { hello: { cluster: crypto.sha256(Uint8Array.of(1)) } };
+const REFUSING = { closeCode: CLOSE_CODES.NOT_A_CLIENT };
+
+function restart(cluster: FakeCluster, ids: readonly number[], as: Partial<FakeReplica>): void {
+  for (const id of ids) cluster.disconnect(Object.assign(cluster.replica(id), as));
+}
+
+describe("a cluster that was replaced", () => {
+  test("ends watches, and calls without a time-out, and refuses new calls at once", async () => {
+    const { clock, cluster, kv, next } = await waiting();
+    cluster.paused = true;
+    const put = kv.put("a", "1", { timeoutMs: Number.POSITIVE_INFINITY });
+    const get = kv.get("a", { timeoutMs: Number.POSITIVE_INFINITY, ordered: true });
+    for (const call of [put, get]) call.catch(() => undefined);
+    await clock.advance(100);
+    restart(cluster, [0, 1, 2, 3], OTHER);
+    const replaced = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("another cluster") };
+    expect(await errorOf(clock, next, 1_000)).toMatchObject(replaced);
+    expect(await errorOf(clock, get, 1_000)).toMatchObject(replaced);
+    expect(await errorOf(clock, put, 1_000)).toMatchObject({ ...replaced, outcome: "unknown" });
+    expect(await errorOf(clock, kv.get("a"))).toMatchObject(replaced);
+    expect(await errorOf(clock, kv.watch({ fromRevision: 1n }).next())).toMatchObject(replaced);
+  });
+
+  test("by older copies of its own disks ends a watch, which a mere restart does not", async () => {
+    const { clock, cluster, kv, store, watch, next } = await waiting();
+    for (const value of ["1", "2"]) store.write({ a: value });
+    await answerOf(clock, Promise.all([next, watch.next()]));
+    const blind = watch.next();
+    blind.catch(() => undefined);
+    kv.watch({ fromRevision: 5_000n })
+      .next()
+      .catch(() => undefined);
+    await clock.advance(100);
+    restart(cluster, [0, 1, 2, 3], {});
+    await expect(errorOf(clock, blind, 2_000)).rejects.toThrow("still pending");
+    store.revision = 1;
+    restart(cluster, [0, 1, 2, 3], {});
+    const older = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("from revision 2 to 1") };
+    expect(await errorOf(clock, blind, 2_000)).toMatchObject(older);
+  });
+
+  test.each([OTHER, REFUSING])("cannot be feigned by one liar, not even beside a late replica", async (lie) => {
+    const { clock, cluster, store, next } = await waiting();
+    restart(cluster, [0], lie);
+    restart(cluster, [1], REFUSING);
+    await clock.advance(20_000);
+    cluster.replica(1).closeCode = null;
+    await clock.advance(6_000);
+    store.write({ a: "1" });
+    expect(await answerOf(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
+  });
+});
+
+describe("the reader of a watch", () => {
+  test("learns once that the quorum is lost, and that it is back", async () => {
+    const { clock, cluster, kv, store, told, next } = await waiting();
+    restart(cluster, [0], { down: true });
+    restart(cluster, [1, 2], {});
+    await clock.advance(10_000);
+    expect(told).toEqual([]);
+    restart(cluster, [1], { down: true });
+    await clock.advance(3_000);
+    expect(told).toEqual([expect.stringMatching(/^false 2 of the 3 replicas .* replica 0 .* replica 1 /)]);
+    await clock.advance(60_000);
+    const late: boolean[] = [];
+    kv.service.onQuorum((reached) => late.push(reached));
+    expect(late).toEqual([false]);
+    cluster.replica(1).down = false;
+    await clock.advance(2_000);
+    expect([told.slice(1), late]).toEqual([["true "], [false, true]]);
+    store.write({ a: "1" });
+    expect(await answerOf(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
+  });
+
+  test("learns that connected replicas cannot serve, but not from one of them", async () => {
+    const { clock, cluster, told } = await waiting();
+    cluster.replica(0).serves = false;
+    await clock.advance(20_000);
+    expect(told).toEqual([]);
+    cluster.replica(2).serves = false;
+    await clock.advance(5_000);
+    expect(told).toEqual([expect.stringMatching(/^false too few replicas can serve: replica 0, 2 /)]);
+  });
+
+  test("can end it when the quorum is lost", async () => {
+    const onQuorum = (): never => {
+      throw new Error("elsewhere");
+    };
+    const { clock, cluster, next } = await waiting({ onQuorum });
+    restart(cluster, [0, 1], { down: true });
+    expect(await errorOf(clock, next, 3_000)).toMatchObject({ message: "elsewhere" });
+  });
+});
+
+describe("a waiting watch leaves nothing at the replicas after", () => {
+  type Watch = Awaited<ReturnType<typeof waiting>>["watch"];
+  test.each<[string, (watch: Watch) => Promise<unknown>]>([
+    ["return()", (watch) => watch.return()],
+    ["throw()", (watch) => expect(watch.throw(new Error("enough"))).rejects.toThrow("enough")],
+    ["await using", async (watch) => watch[Symbol.asyncDispose]()],
+    ["the end of a stream around it", (watch) => new Promise((end) => Readable.from(watch).on("close", end).destroy())],
+  ])("%s", async (_, cancel) => {
+    const { clock, store, watch, next } = await waiting();
+    await cancel(watch);
+    expect(await answerOf(clock, next)).toEqual({ done: true, value: undefined });
+    expect(store.cursors).toEqual([]);
+  });
+
+  test("its signal, even if nobody asks for the next change", async () => {
+    const stop = new AbortController();
+    const { clock, store, watch, next } = await waiting({ signal: stop.signal });
+    store.write({ a: "1" });
+    await answerOf(clock, next);
+    stop.abort();
+    await clock.settle();
+    expect(store.cursors).toEqual([]);
+    expect(await errorOf(clock, watch.next())).toMatchObject({ code: "ABORTED" });
+  });
+});
+
+test("return() ends every iterator that waits for an absent cluster", async () => {
+  const { clock, cluster, kv } = await connectedToStore();
+  restart(cluster, [0, 1], { down: true });
+  for (const items of [kv.watch(), kv.range(), kv.history("a"), kv.leases()]) {
+    const next: Promise<unknown> = items.next();
+    await clock.advance(100);
+    await answerOf<unknown>(clock, items.return());
+    expect(await next).toEqual({ done: true, value: undefined });
+  }
+});
+
+test("many waits share one listener on their signal, which is removed after the last", async () => {
+  const { clock, kv } = await connectedToStore();
+  const { signal } = new AbortController();
+  const calls = Promise.all(Array.from({ length: 50 }, (_, key) => kv.put(`${key}`, "", { signal })));
+  expect(getEventListeners(signal, "abort")).toHaveLength(1);
+  await answerOf(clock, calls);
+  expect(getEventListeners(signal, "abort")).toEqual([]);
+});

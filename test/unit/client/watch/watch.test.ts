@@ -1,0 +1,427 @@
+/** `Kv.watch` against fake replicas in fake time (docs/store.md, "Watches"). */
+import { describe, expect, expectTypeOf, test } from "vitest";
+import type { Deletion, KeyPut, Progress, Put } from "../../../../client/commands/watch-types.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
+import { decodeResults, encodeResults } from "../../../../protocol/store/commands.ts";
+import { decodeStoreResult, encodeStoreResult, type StoreResult } from "../../../../protocol/store/store-commands.ts";
+import { type Answer, type Behaviour, behaviours, crypto } from "../fake-replicas.ts";
+import { answerOf, connected, errorOf, type Fixture } from "../fixture.ts";
+import { WatchedStore } from "./watched-store.ts";
+
+async function watched(options: Parameters<typeof connected>[0] = {}): Promise<Fixture & { store: WatchedStore }> {
+  const fixture = await connected(options);
+  return { ...fixture, store: new WatchedStore(fixture.cluster) };
+}
+
+/** Reads everything in the background. */
+function reader<T>(changes: AsyncIterable<T>) {
+  const seen: T[] = [];
+  const ended = (async () => {
+    for await (const change of changes) seen.push(change);
+  })();
+  ended.catch(() => undefined);
+  return { seen, ended };
+}
+
+const told = (change: { type: string; key?: string; value?: string; revision: bigint }): string =>
+  `${change.revision} ${change.type} ${change.key ?? ""}${change.value === undefined ? "" : `=${change.value}`}`;
+
+describe("what a watch tells", () => {
+  test("every change of the range from now on, once and in order", async () => {
+    const { clock, kv, store } = await watched();
+    store.write({ "u/old": "0" });
+    const { seen } = reader(kv.watch({ prefix: "u/" }));
+    await clock.settle();
+    store.write({ "u/a": "1" });
+    store.write({ other: "2" });
+    store.write({ "u/a": "3", "u/b": "4" });
+    store.write({ "u/a": null });
+    await clock.settle();
+    expect(seen.map(told)).toEqual(["2 put u/a=1", "4 put u/a=3", "4 put u/b=4", "5 delete u/a"]);
+    expect(seen[1]).toMatchObject({ createRevision: 2n, modRevision: 4n, version: 2n, keyBytes: utf8("u/a") });
+    expect(JSON.parse(JSON.stringify(seen[3]))).toEqual({ type: "delete", key: "u/a", revision: "5" });
+  });
+
+  test("a key, a range, everything; from a revision on; puts or deletions only", async () => {
+    const { clock, kv, store } = await watched();
+    store.write({ a: "1" });
+    store.write({ a: "2", ab: "2", b: "2" });
+    store.write({ a: null, c: "3" });
+    const read = async (options: Parameters<typeof kv.watch>[0]) => {
+      const { seen } = reader(kv.watch(options));
+      await clock.settle();
+      return seen.map((change) => `${change.revision}${"key" in change ? change.key : ""}`);
+    };
+    expect(await read({ key: "a", fromRevision: 1n })).toEqual(["1a", "2a", "3a"]);
+    expect(await read({ from: "ab", to: "c", fromRevision: 1n })).toEqual(["2ab", "2b"]);
+    expect(await read({ fromRevision: 2n, deletes: false })).toEqual(["2a", "2ab", "2b", "3c"]);
+    expect(await read({ fromRevision: 2n, puts: false })).toEqual(["3a"]);
+  });
+
+  test("types follow from the options", async () => {
+    const { clock, kv, store } = await watched();
+    store.write({ a: "1" });
+    store.write({ a: "2" });
+    store.write({ a: null });
+    const plain = kv.watch({ fromRevision: 1n });
+    expectTypeOf(plain).toEqualTypeOf<AsyncGenerator<Put<string> | Deletion, void, undefined>>();
+    const keys = kv.watch({ fromRevision: 1n, keysOnly: true, deletes: false, progress: true });
+    const progress = await answerOf(clock, keys.next());
+    expectTypeOf(keys).toEqualTypeOf<AsyncGenerator<KeyPut | Progress, void, undefined>>();
+    expect(progress.value).toEqual({ type: "progress", revision: 0n });
+    expect(Object.keys((await answerOf(clock, keys.next())).value ?? {})).not.toContain("value");
+    const previous = reader(kv.watch({ fromRevision: 1n, previous: true }));
+    await clock.settle();
+    expectTypeOf(previous.seen[0]?.previous?.value).toEqualTypeOf<string | undefined>();
+    expect(previous.seen.map((change) => change.previous?.value ?? null)).toEqual([null, "1", "2"]);
+    expect(JSON.parse(JSON.stringify(previous.seen[1]))).toMatchObject({ value: "2", previous: { value: "1" } });
+  });
+
+  test("the entry before a deletion, if the same transaction has put the key", async () => {
+    const { clock, kv, store } = await watched();
+    store.write({ old: "1" });
+    store.write({ old: "2", new: "3" }, ["old", "new"]);
+    store.write({ new: "4" });
+    const read = async (options: { puts?: boolean }) => {
+      const { seen } = reader(kv.watch({ fromRevision: 2n, previous: true, ...options }));
+      await clock.settle();
+      return seen.map((change) => `${change.type} ${change.key} ${change.previous?.value}`);
+    };
+    const first = ["put old 1", "put new undefined", "delete old 2", "delete new 3"];
+    expect(await read({})).toEqual([...first, "put new undefined"]);
+    expect(await read({ puts: false })).toEqual(["delete old 1"]);
+  });
+
+  test("progress while nothing changes", async () => {
+    const { clock, kv, store } = await watched();
+    const { seen } = reader(kv.watch({ key: "a", progress: true }));
+    await clock.settle();
+    store.write({ b: "1" });
+    store.write({ b: "2" });
+    store.tell({ progress: true });
+    await clock.settle();
+    expect(seen.at(-1)).toEqual({ type: "progress", revision: 2n });
+  });
+
+  test("progress beyond the last change, if nothing follows", async () => {
+    const { clock, kv, store } = await watched();
+    store.write({ a: "1" });
+    store.write({ b: "1" });
+    const { seen } = reader(kv.watch({ key: "a", fromRevision: 1n, progress: true }));
+    await clock.settle();
+    expect(seen).toMatchObject([
+      { type: "progress", revision: 0n },
+      { type: "put" },
+      { type: "progress", revision: 2n },
+    ]);
+  });
+
+  test("wrong options are refused before anything is sent", async () => {
+    const { clock, kv, store } = await watched();
+    const wrong = [
+      { key: "a", prefix: "b" },
+      { prefix: "a", to: "b" },
+      { fromRevision: 0n },
+      { fromRevision: -1n },
+      { puts: false, deletes: false },
+    ];
+    for (const options of wrong) {
+      expect(await errorOf(clock, kv.watch(options).next())).toMatchObject({ code: "INVALID_ARGUMENT" });
+    }
+    expect(await errorOf(clock, kv.watch({ key: "" }).next())).toMatchObject({ code: "KEY_EMPTY" });
+    expect(store.counts.watch).toBe(0);
+  });
+});
+
+describe("how a watch ends", () => {
+  test("with the loop: the replicas are told", async () => {
+    const { clock, kv, store } = await watched();
+    const loop = (async () => {
+      for await (const change of kv.watch()) if (change.revision === 1n) break;
+    })();
+    await clock.settle();
+    expect(store.cursors).toHaveLength(4);
+    store.write({ a: "1" });
+    await answerOf(clock, loop);
+    await clock.advance(100);
+    expect(store.cursors).toHaveLength(0);
+    // That of the pings.
+    expect(clock.timers).toBe(1);
+  });
+
+  test("with the signal, with the connection", async () => {
+    const { clock, kv, store } = await watched();
+    const controller = new AbortController();
+    const first = reader(kv.watch({ signal: controller.signal }));
+    const second = reader(kv.watch());
+    await clock.settle();
+    controller.abort(new Error("enough"));
+    expect(await errorOf(clock, first.ended)).toMatchObject({ code: "ABORTED", cause: { message: "enough" } });
+    await clock.settle();
+    expect(store.cursors).toHaveLength(4);
+    const closing = kv.close();
+    expect(await errorOf(clock, second.ended)).toMatchObject({ code: "CLOSED" });
+    await answerOf(clock, closing);
+    expect(await errorOf(clock, kv.watch({ fromRevision: 1n }).next())).toMatchObject({ code: "CLOSED" });
+  });
+
+  test("COMPACTED: what comes next is not kept any more", async () => {
+    const { clock, kv, store } = await watched();
+    for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
+    store.compacted = 5;
+    expect(await errorOf(clock, kv.watch({ fromRevision: 3n }).next())).toMatchObject({
+      code: "COMPACTED",
+      detail: { oldest: 5n },
+      message: expect.stringContaining("from revision 6 on"),
+    });
+    const changes = kv.watch({ fromRevision: 6n });
+    expect((await answerOf(clock, changes.next())).value).toMatchObject({ revision: 6n });
+  });
+
+  test("COMPACTED also if no quorum can name the oldest revision", async () => {
+    const { clock, cluster, kv, store } = await watched();
+    for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
+    store.compacted = 5;
+    for (const id of [2, 3]) cluster.replica(id).behaviour = behaviours.silent;
+    expect(await errorOf(clock, kv.watch({ fromRevision: 3n }).next(), 60_000)).toMatchObject({ code: "COMPACTED" });
+  });
+
+  describe.each([0, 1, 2, 3])(
+    "COMPACTED: two replicas have sent what comes next, and one has not, while replica %i",
+    (down) => {
+      test.each(["is down", "stands still"])("%s", async (how) => {
+        const { clock, cluster, kv, store } = await watched();
+        const late = (down + 1) % 4;
+        const { ended } = reader(kv.watch({ key: "b" }));
+        await clock.settle();
+        if (how === "is down") store.mute.add(down);
+        else store.executed.set(down, 0);
+        store.mute.add(late);
+        for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
+        store.tell({ progress: true });
+        store.compacted = 5;
+        store.mute.delete(late);
+        cluster.disconnect(cluster.replica(late));
+        let over: unknown;
+        ended.catch((error) => {
+          over = error;
+        });
+        for (let seconds = 0; seconds < 60; seconds += 10) {
+          await clock.advance(10_000);
+          store.tell({ progress: true });
+        }
+        expect(over).toMatchObject({ code: "COMPACTED" });
+      });
+    },
+  );
+
+  test("NOT_PERMITTED after the rights were revoked; what came before is told", async () => {
+    const { clock, kv, store } = await watched();
+    const { seen, ended } = reader(kv.watch());
+    await clock.settle();
+    store.write({ a: "1" });
+    store.permitted = false;
+    store.write({ a: "2" });
+    expect(await errorOf(clock, ended)).toMatchObject({ code: "NOT_PERMITTED" });
+    expect(seen.map(told)).toEqual(["1 put a=1"]);
+  });
+
+  test("REFUSED when this identity may not be a client any more", async () => {
+    const { clock, cluster, kv } = await watched();
+    const { ended } = reader(kv.watch());
+    await clock.settle();
+    for (const replica of cluster.replicas) {
+      replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
+      cluster.disconnect(replica);
+    }
+    expect(await errorOf(clock, ended, 5_000)).toMatchObject({ code: "REFUSED" });
+  });
+
+  test("a replica that wants signatures gets them, and only for watches", async () => {
+    const { clock, cluster, kv } = await watched();
+    cluster.replica(0).behaviour = behaviours.says("MUST_SIGN");
+    reader(kv.watch());
+    await clock.advance(2_000);
+    const last = () => cluster.replica(0).received.at(-1);
+    expect([last()?.request.kind, last()?.envelope.authenticator.type]).toEqual(["unordered", "signature"]);
+    await answerOf(clock, kv.put("a", "1"), 1_000);
+    expect([last()?.request.kind, last()?.envelope.authenticator.type]).toEqual(["ordered", "vector"]);
+  });
+
+  test("one liar ends nothing", async () => {
+    const { clock, cluster, kv, store } = await watched();
+    cluster.replica(0).behaviour = inWatches(() => ({ type: "compacted", oldest: 99 }));
+    const { seen } = reader(kv.watch());
+    await clock.settle();
+    store.write({ a: "1" });
+    await clock.advance(2_000);
+    expect(seen.map(told)).toEqual(["1 put a=1"]);
+  });
+
+  test("LEVEL_TOO_LOW below level 2", async () => {
+    const { clock, kv } = await connected();
+    expect(await errorOf(clock, kv.watch().next(), 2_000)).toMatchObject({ code: "LEVEL_TOO_LOW" });
+  });
+});
+
+/** Changes what a replica says to watches. */
+function inWatches(lie: (truth: StoreResult) => StoreResult | null): Behaviour {
+  return (honest, request) => {
+    const truth = resultIn(honest);
+    if (request.kind !== "unordered" || truth?.type !== "changes") return honest;
+    const told = lie(truth);
+    if (told === null) return null;
+    const result = encodeResults([encodeStoreResult(told)]);
+    return { ...honest, result, resultDigest: crypto.sha256(result) };
+  };
+}
+
+function resultIn({ result }: Answer): StoreResult | null {
+  const [first, ...more] = decodeResults(result);
+  return first && more.length === 0 ? decodeStoreResult(first) : null;
+}
+
+describe("faulty replicas", () => {
+  test.each<[string, Behaviour]>([
+    ["is silent", behaviours.silent],
+    ["withholds the data", behaviours.withholding],
+    ["says that nothing happened", inWatches((truth) => ({ ...truth, changes: [] }) as StoreResult)],
+    [
+      "alters values",
+      inWatches((truth) => {
+        if (truth.type !== "changes") return truth;
+        return { ...truth, changes: truth.changes.map((change) => ({ ...change, value: utf8("lie") })) };
+      }),
+    ],
+    ["sends garbage", behaviours.wrongResult],
+    ["sends bytes that do not fit its digest", behaviours.wrongBody],
+  ])("a sender that %s is replaced, and nothing is missed", async (_, behaviour) => {
+    const large = "x".repeat(2_000);
+    for (let liar = 0; liar < 4; liar++) {
+      const { clock, cluster, kv, store } = await watched();
+      const { seen } = reader(kv.watch());
+      await clock.settle();
+      cluster.replica(liar).behaviour = behaviour;
+      for (let revision = 1; revision <= 5; revision++) {
+        store.write({ a: `${large}${revision}` });
+        await clock.advance(500);
+      }
+      expect(seen.map(({ revision }) => revision)).toEqual([1n, 2n, 3n, 4n, 5n]);
+      expect(seen.map((change) => change.type === "put" && change.value)).not.toContain("lie");
+    }
+  });
+
+  test("all members cut elsewhere, and one is late", async () => {
+    const { clock, kv, store } = await watched();
+    store.cut = ({ id }, after, newest) => Math.min(newest, after + 1 + ((after + id) % 3));
+    store.executed.set(3, 0);
+    const { seen } = reader(kv.watch());
+    await clock.settle();
+    for (let revision = 1; revision <= 20; revision++) store.write(revision % 3 ? { a: `${revision}` } : { b: "" });
+    await clock.advance(1_000);
+    expect(seen.map(({ revision }) => Number(revision))).toEqual(Array.from({ length: 20 }, (_, at) => at + 1));
+  });
+
+  test("a change is told only when a quorum has it", async () => {
+    const { clock, kv, store } = await watched();
+    const { seen } = reader(kv.watch());
+    await clock.settle();
+    for (const id of [2, 3]) store.executed.set(id, 0);
+    store.write({ a: "1" });
+    await clock.advance(3_000);
+    expect(seen).toEqual([]);
+    store.executed.set(2, 1);
+    store.tell();
+    await clock.advance(3_000);
+    expect(seen.map(told)).toEqual(["1 put a=1"]);
+  });
+});
+
+describe("going on", () => {
+  test("after lost connections, and after a restart of everybody", async () => {
+    const { clock, cluster, kv, store } = await watched();
+    const { seen } = reader(kv.watch());
+    await clock.settle();
+    for (let revision = 1; revision <= 8; revision++) {
+      store.write({ a: `${revision}` });
+      cluster.disconnect(cluster.replica(revision % 4));
+      if (revision === 4) for (const replica of cluster.replicas) cluster.disconnect(replica);
+      store.write({ b: `${revision}` });
+      await clock.advance(revision % 2 ? 30 : 1_500);
+    }
+    await clock.advance(3_000);
+    expect(seen.map(({ revision }) => Number(revision))).toEqual(Array.from({ length: 16 }, (_, at) => at + 1));
+  });
+
+  test("a replica that forgot the watch, but kept the connection, is asked again", async () => {
+    const { clock, kv, store } = await watched();
+    const { seen } = reader(kv.watch());
+    await clock.settle();
+    store.cursors = [];
+    store.write({ a: "1" });
+    await clock.advance(60_000);
+    expect(seen.map(told)).toEqual(["1 put a=1"]);
+  });
+
+  test("after a pause, also if its timer runs too early", async () => {
+    const { clock, cluster, kv, store } = await watched();
+    const after = clock.after.bind(clock);
+    clock.after = (delayMs, run) => after(delayMs > 1 ? delayMs - 0.5 : delayMs, run);
+    for (const replica of cluster.replicas) {
+      replica.behaviour = inWatches(() => ({ type: "refused", code: "BUSY", message: "" }));
+    }
+    const { seen } = reader(kv.watch());
+    await clock.advance(5_000);
+    for (const replica of cluster.replicas) replica.behaviour = (honest) => honest;
+    store.write({ a: "1" });
+    await clock.advance(5_000);
+    expect(seen.map(told)).toEqual(["1 put a=1"]);
+  });
+
+  test("in another view, whose members vouch", async () => {
+    const { clock, cluster, kv, store } = await watched();
+    const { seen } = reader(kv.watch());
+    await clock.settle();
+    store.write({ a: "1" });
+    await clock.settle();
+    cluster.reconfigure((view) => cluster.world.adding(view, 4));
+    store.write({ a: "2" });
+    await clock.advance(5_000);
+    expect(kv.view.n).toBe(5);
+    store.write({ a: "3" });
+    await clock.advance(1_000);
+    expect(seen.map(told)).toEqual(["1 put a=1", "2 put a=2", "3 put a=3"]);
+  });
+});
+
+describe("a slow reader", () => {
+  test("costs no memory: the watch ends at the replicas, and goes on when it is read", async () => {
+    const { clock, kv, store } = await watched();
+    const value = "x".repeat(900_000);
+    const changes = kv.watch({ fromRevision: 1n });
+    for (let revision = 1; revision <= 12; revision++) store.write({ a: `${revision}${value}` });
+    store.cut = (_, after) => after + 1;
+    const first = await answerOf(clock, changes.next());
+    expect(first.value?.revision).toBe(1n);
+    await clock.settle();
+    expect(store.cursors).toHaveLength(0);
+    for (let revision = 2; revision <= 12; revision++) {
+      expect((await answerOf(clock, changes.next(), 1_000)).value?.revision).toBe(BigInt(revision));
+    }
+  });
+
+  test("gets COMPACTED when the history has passed it", async () => {
+    const { clock, kv, store } = await watched();
+    const value = "x".repeat(900_000);
+    const changes = kv.watch({ fromRevision: 1n });
+    store.cut = (_, after) => after + 1;
+    for (let revision = 1; revision <= 12; revision++) store.write({ a: `${revision}${value}` });
+    await answerOf(clock, changes.next());
+    await clock.settle();
+    store.compacted = 11;
+    const rest = reader(changes);
+    expect(await errorOf(clock, rest.ended, 1_000)).toMatchObject({ code: "COMPACTED", detail: { oldest: 11n } });
+    expect(rest.seen.map(({ revision }) => Number(revision))).toEqual(rest.seen.map((_, at) => at + 2));
+  });
+});

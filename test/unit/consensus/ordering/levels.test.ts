@@ -1,0 +1,244 @@
+/** Voting on an UPGRADE (docs/protocol.md section 9). */
+
+import { describe, expect, test } from "vitest";
+import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { encodeBatch, holdsUpgrade, isOutlined } from "../../../../protocol/ordering/batch.ts";
+import type { Message } from "../../../../protocol/ordering/messages.ts";
+import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
+import { Batching } from "../../../../server/consensus/ordering/batching.ts";
+import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
+import type { ConsensusOptions } from "../../../../server/consensus/state/contract.ts";
+import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
+import { ADMINISTRATOR, upgradeTo } from "../../../simulation/upgrades.ts";
+import { Reconfigured } from "../../protocol/view-fixture.ts";
+
+const MODES = [
+  { mode: "bft", n: 4 },
+  { mode: "cft", n: 3 },
+] as const;
+
+function clusterOf(options: Partial<ClusterOptions> = {}): CoreCluster {
+  return new CoreCluster({ n: 4, seed: 1, administrators: [ADMINISTRATOR], ...options });
+}
+
+const replica = (cluster: CoreCluster, id: number): SimulatedReplica => cluster.replicas[id] as SimulatedReplica;
+
+function order(cluster: CoreCluster, request: Request): void {
+  for (const each of cluster.replicas)
+    cluster.input(each, { type: "request", request, envelope: ENVELOPE, replier: 0 });
+}
+
+/** The batches that a replica's journal holds, as which it is: with an UPGRADE, or any other. */
+function journaled({ disk }: SimulatedReplica): string {
+  return [...disk.instances.values()].map(({ batch }) => (holdsUpgrade(batch) ? "U" : ".")).join("");
+}
+
+describe.each(MODES)("in $mode mode", ({ mode, n }) => {
+  test("9.2: an UPGRADE is alone in its batch, which says so, whatever waits beside it", () => {
+    const cluster = clusterOf({ mode, n });
+    order(cluster, upgradeTo(1));
+    cluster.request();
+    cluster.request();
+    cluster.settle();
+    expect(journaled(replica(cluster, 1))).toMatch(/^\.?U\.*$/);
+    expect(replica(cluster, 1).executedKeys.size).toBe(3);
+  });
+
+  test("9.3: nobody votes on the next instance before the UPGRADE is executed", () => {
+    const said: { instance: number; type: Message["type"] }[] = [];
+    const cluster = clusterOf({
+      mode,
+      n,
+      tap: (_id, effect) => {
+        if (effect.type !== "broadcast") return;
+        const { message } = effect;
+        if (["PROPOSE", "WRITE", "ACCEPT"].includes(message.type) && "instance" in message) said.push(message);
+      },
+    });
+    const deliver = (): void => {
+      for (let pass = 0; pass < 50; pass++) {
+        cluster.tick(1_000);
+        for (const [name, queue] of cluster.links) while (queue.length > 0) cluster.deliverOne(name);
+        for (const each of cluster.replicas) {
+          while (each.journaling.length > 0) cluster.journalOne(each);
+          while (each.verifying.length > 0) cluster.verifyOne(each);
+        }
+      }
+    };
+    order(cluster, upgradeTo(1));
+    deliver();
+    cluster.request();
+    deliver();
+    expect(cluster.heights()).toEqual(cluster.replicas.map(() => 1));
+    expect(said.filter(({ instance }) => instance > 1)).toEqual([]);
+    // Its leader goes first, and the others hear of a proposal that they must not judge yet.
+    cluster.executeOne(replica(cluster, 0));
+    deliver();
+    expect(said.filter(({ instance }) => instance > 1).every(({ type }) => type !== "ACCEPT" || mode === "cft")).toBe(
+      true,
+    );
+    expect(cluster.heights()).toEqual(cluster.replicas.map(() => 1));
+    for (const each of cluster.replicas.slice(1)) cluster.executeOne(each);
+    deliver();
+    expect(cluster.heights()).toEqual(cluster.replicas.map(() => 2));
+  });
+
+  test("9.5: a replica that does not know the level never votes for it, and stops before it when it is decided", () => {
+    const votes: Message["type"][] = [];
+    const cluster = clusterOf({
+      mode,
+      n,
+      levelNewest: (id) => (id === 1 ? 1 : 2),
+      tap: (id, effect) => {
+        if (id === 1 && effect.type === "broadcast") votes.push(effect.message.type);
+      },
+    });
+    order(cluster, upgradeTo(2));
+    cluster.settle(10);
+    expect(votes.filter((type) => type === "WRITE" || type === "ACCEPT")).toEqual([]);
+    expect(cluster.beyond).toEqual([{ at: 1, level: 2 }]);
+    expect(journaled(replica(cluster, 1))).toBe("");
+    cluster.request({ to: cluster.replicas.filter(({ id }) => id !== 1).map(({ id }) => id) });
+    cluster.settle(100);
+    expect(replica(cluster, 2).executedKeys.size).toBe(2);
+  });
+
+  test("9.5: where too few know the level it is not decided, and the others go on once its time is over", () => {
+    const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
+    const wallMs = Math.floor(cluster.nowUs / 1000);
+    order(cluster, upgradeTo(1, { notAfterMs: wallMs + 3_000 }));
+    cluster.request();
+    cluster.settle(1_000);
+    expect(cluster.beyond).toEqual([]);
+    for (const each of cluster.replicas) {
+      expect(journaled(each)).not.toContain("U");
+      expect(each.executedKeys.size).toBe(1);
+    }
+  });
+
+  test("9.4: its time is over after 30 s, also while agreed time is ahead of the clocks and hardly moves", () => {
+    const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
+    const hourMs = 3_600_000;
+    for (const each of cluster.replicas) each.skewMs = hourMs;
+    cluster.request();
+    cluster.settle();
+    for (const each of cluster.replicas) each.skewMs = 0;
+    const agreedMs = Math.floor(cluster.nowUs / 1000) + hourMs;
+    order(cluster, upgradeTo(1, { notAfterMs: agreedMs + 30_000 }));
+    cluster.request();
+    cluster.settle(10_000);
+    expect(cluster.nowUs / 1000).toBeLessThan(agreedMs);
+    for (const each of cluster.replicas) expect(each.executedKeys.size).toBe(2);
+    for (const each of cluster.replicas) expect(journaled(each)).not.toContain("U");
+  });
+
+  test("9.5: one that the administrators did not sign is invalid for everybody", () => {
+    const cluster = clusterOf({ mode, n });
+    const instance = 1;
+    const timestampMs = Math.floor(cluster.nowUs / 1000);
+    const forged = upgradeTo(1, { seed: utf8("somebody else") });
+    const batch = encodeBatch({ instance, timestampMs, requests: [forged.bytes], upgrades: true });
+    const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance, batch, envelopes: [ENVELOPE] };
+    cluster.input(replica(cluster, 1), { type: "message", from: 0, message });
+    expect(cluster.suspicions).toEqual([{ at: 1, reason: "PROPOSE_UPGRADE" }]);
+  });
+
+  test.each([
+    { level: SPEED_LEVEL - 1, outlined: false },
+    { level: SPEED_LEVEL, outlined: true },
+  ])(
+    "9.9: at level $level, batches begin with QBT3: $outlined; also after a change of the leader",
+    ({ level, outlined }) => {
+      const cluster = clusterOf({ mode, n, level });
+      cluster.request();
+      cluster.settle();
+      cluster.crash(0);
+      cluster.request();
+      cluster.settle(200);
+      const { disk, executedKeys } = replica(cluster, 1);
+      expect(executedKeys.size).toBe(2);
+      expect(new Set([...disk.instances.values()].map(({ batch }) => isOutlined(batch)))).toEqual(new Set([outlined]));
+    },
+  );
+
+  test.each([
+    { level: SPEED_LEVEL - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_LEVEL" }] },
+    { level: SPEED_LEVEL, outlined: true, suspicions: [] },
+    { level: SPEED_LEVEL, outlined: false, suspicions: [] },
+  ])("9.9: only QBT3 below level 5 is invalid (level $level, QBT3: $outlined)", ({ level, outlined, suspicions }) => {
+    const cluster = clusterOf({ mode, n, level });
+    const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
+    const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
+    cluster.input(replica(cluster, 1), { type: "message", from: 0, message });
+    expect(cluster.suspicions).toEqual(suspicions);
+  });
+});
+
+describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
+  test("orders the UPGRADEs that it was founded with before anything else", () => {
+    const cluster = clusterOf({ mode, n, levelNewest: () => 2, foundingUpgrades: () => [upgradeTo(1), upgradeTo(2)] });
+    cluster.request();
+    cluster.settle();
+    for (const each of cluster.replicas) expect(journaled(each)).toMatch(/^UU\.+$/);
+    expect(cluster.installed).toEqual([]);
+  });
+
+  test("gives them up where too few know the level, and serves its clients", () => {
+    const knows = (id: number): boolean => id < (mode === "bft" ? 2 : 1);
+    const cluster = clusterOf({
+      mode,
+      n,
+      levelNewest: (id) => (knows(id) ? 1 : 0),
+      foundingUpgrades: () => [upgradeTo(1)],
+    });
+    cluster.request();
+    cluster.settle(2_000);
+    for (const each of cluster.replicas) {
+      expect(journaled(each)).toMatch(/^\.+$/);
+      expect(each.executedKeys.size).toBe(1);
+    }
+  });
+
+  test("orders none of them after anything else", () => {
+    const cluster = clusterOf({ mode, n, foundingUpgrades: (id) => (id === 0 ? [] : [upgradeTo(1)]) });
+    cluster.request();
+    cluster.settle();
+    cluster.crash(0);
+    cluster.request();
+    cluster.settle(200);
+    expect(replica(cluster, 1).executedKeys.size).toBe(2);
+    expect(journaled(replica(cluster, 1))).toMatch(/^\.+$/);
+  });
+});
+
+test("9.9: at level 5, a leader proposes a RECONFIGURE in a batch that begins with QBT1", () => {
+  const world = new Reconfigured();
+  const queue = new RequestQueue();
+  queue.add(
+    decodeRequest(nodeCrypto, world.request(world.command(world.genesis, { type: "setF", f: 0 }))),
+    ENVELOPE,
+    0,
+    0,
+  );
+  const batching = new Batching(queue, { batchRequestsMax: 10, batchBytesMax: 10_000 } as ConsensusOptions, 0);
+  const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, SPEED_LEVEL);
+  expect(requests).toHaveLength(1);
+  expect(latin1(batch.subarray(0, 4))).toBe("QBT1");
+});
+
+test("9.6: a clean stop leaves no UPGRADE to be sent again: an earlier release may be started next", () => {
+  for (const upgrades of [false, true]) {
+    const cluster = clusterOf();
+    if (upgrades) order(cluster, upgradeTo(1));
+    else cluster.request();
+    const leader = replica(cluster, 0);
+    cluster.tick(1_000);
+    while (leader.journaling.length > 0) cluster.journalOne(leader);
+    cluster.tick(1_000);
+    expect(cluster.links.get("0>1")?.some(({ type }) => type === "PROPOSE")).toBe(true);
+    cluster.stopCleanly(0);
+    expect(leader.disk.cleanStop?.length ?? null).toBe(upgrades ? null : 2);
+  }
+});

@@ -1,8 +1,0 @@
-import { describe, test } from "vitest";
-import { whyNoUws } from "../../../server/network/uws.ts";
-import { adminContract } from "./admin-contract.ts";
-
-const noUws = await whyNoUws();
-if (noUws === null) adminContract("uws");
-else describe.skip(`admin: uws, which does not run here: ${noUws}`, () => test("the contract", () => undefined));
-adminContract("ws");

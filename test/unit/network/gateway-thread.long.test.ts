@@ -1,6 +1,0 @@
-import { whyNoUws } from "../../../server/network/uws.ts";
-import { gatewayContract } from "./gateway-contract.ts";
-
-const implementation = (await whyNoUws()) === null ? "uws" : "ws";
-gatewayContract(implementation, { threaded: true });
-gatewayContract(implementation, { threaded: true, encrypted: false });

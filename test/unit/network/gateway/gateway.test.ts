@@ -1,0 +1,11 @@
+import { describe, test } from "vitest";
+import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
+import { gatewayContract } from "./gateway-contract.ts";
+
+const noUws = await whyNoUws();
+if (noUws === null) {
+  gatewayContract("uws");
+  gatewayContract("uws", { encrypted: false });
+} else describe.skip(`gateway: uws, which does not run here: ${noUws}`, () => test("the contract", () => undefined));
+gatewayContract("ws");
+gatewayContract("ws", { encrypted: false });

@@ -1,0 +1,147 @@
+/** Text files in every form in which people's programs save them give the same text; what is no JSON is told where. */
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { concat, utf8 } from "../../../../protocol/base/bytes.ts";
+import {
+  clusterFileFrom,
+  FileDecoder,
+  fileText,
+  jsonFileText,
+  keyFileFrom,
+} from "../../../../protocol/config/file-text.ts";
+import { jsonFaults } from "../../../../protocol/config/json-text.ts";
+import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+
+const text = '{\n  "name": "Zoë 世界 \u{1f600}",\n\n  "n": 1\n}\n';
+const utf16 = (of: string, order: "le" | "be"): Buffer => {
+  const little = Buffer.from(of, "utf16le");
+  return order === "le" ? little : little.swap16();
+};
+
+const forms: Record<string, (of: string) => Uint8Array> = {
+  "UTF-8": utf8,
+  "a byte-order mark": (of) => utf8(`\ufeff${of}`),
+  "UTF-16 of Windows": (of) => utf16(`\ufeff${of}`, "le"),
+  "UTF-16, the other order": (of) => utf16(`\ufeff${of}`, "be"),
+  "UTF-16 without a mark": (of) => utf16(of, "le"),
+  "the same, the other order": (of) => utf16(of, "be"),
+};
+const lineEnds = { LF: "\n", CRLF: "\r\n", CR: "\r" };
+
+describe.each(Object.entries(forms))("%s", (_, encode) => {
+  test.each(Object.entries(lineEnds))("with line ends %s", (_, end) => {
+    const bytes = encode(text.replaceAll("\n", end));
+    expect(fileText(bytes)).toBe(text);
+    fc.assert(
+      fc.property(fc.array(fc.nat(bytes.length), { maxLength: 8 }), (cuts) => {
+        const edges = [0, ...cuts.sort((a, b) => a - b), bytes.length];
+        const decoder = new FileDecoder();
+        const pieces = edges.slice(1).map((edge, at) => decoder.push(bytes.subarray(edges[at], edge)));
+        expect(Buffer.from(concat([...pieces, decoder.end()])).toString()).toBe(text);
+      }),
+    );
+  });
+});
+
+test("short files, and bytes in no known form", () => {
+  for (const short of ["", "a", "\n", "ab\n"]) expect(fileText(utf8(short))).toBe(short);
+  expect(fileText(Uint8Array.of(0x63, 0x61, 0x66, 0xe9, 0x0a))).toBe("caf\ufffd\n");
+  expect(fileText(Uint8Array.of(0xff, 0xfe, 0x00, 0xd8, 0x0a, 0x00))).toContain("\ufffd");
+});
+
+test("keys in capital letters are the same keys", () => {
+  const identity = newIdentity(nodeCrypto);
+  const file = keyFileText("client", identity);
+  const capital = file.replace(/[0-9a-f]{64}/g, (key) => key.toUpperCase());
+  const read = keyFileFrom(utf8(capital), "client.key");
+  expect(keyFileText(read.role, read.identity)).toBe(file);
+});
+
+test("bytes that are no text are named as such", () => {
+  const damaged = utf16("\ufeff{}", "le").subarray(0, -1);
+  expect(() => clusterFileFrom(damaged, "cluster.json")).toThrow(
+    "cluster.json is not text in UTF-8 or UTF-16; it must",
+  );
+  expect(() => keyFileFrom(damaged, "a.key")).toThrow("a.key is not a key file: it is not text in UTF-8 or UTF-16;");
+});
+
+test("a key file with another role or format is told which ones there are", () => {
+  const file = keyFileText("client", newIdentity(nodeCrypto));
+  const refusal = (from: string, to: string) => () => keyFileFrom(utf8(file.replace(from, to)), "a.key");
+  expect(refusal('"client"', '"Client"')).toThrow('"role" must be "replica", "client" or "admin"');
+  expect(refusal('"format"', '"Format"')).toThrow('"format" must be 1');
+});
+
+describe("what is no JSON", () => {
+  test.each([
+    ["", "it is empty"],
+    [" \n", "it is empty"],
+    ["```json\n{}\n```", 'line 1: a value belongs here, not "`"'],
+    ["// keys\n{}", 'line 1: a value belongs here, not "/"'],
+    ['{\n"a": 1,\n}', 'line 3: a name in "…" belongs here, not "}"'],
+    ["{\n  'a': 1}", 'line 2: a name in "…" belongs here, not "\'"'],
+    ['{"a":\u00a01}', 'line 1: a value belongs here, not "\\u00a0"'],
+    ["\ufeff\ufeff{}", 'line 1: a value belongs here, not "\\ufeff"'],
+    ['{"a": NaN}', "line 1: a value belongs here"],
+    ['{"a" 1}', "line 1: a colon belongs here"],
+    ['{"a": [1 2]}', "line 1: a comma belongs here, or the end of what was begun"],
+    ['{"a": [1}', 'line 1: a comma belongs here, or the end of what was begun, not "}"'],
+    ['{"a": 1} x', "line 1: nothing more belongs here"],
+    ['{"a": "secret}', "line 1: a value belongs here"],
+    ['{"a": {\n', 'line 2: a name in "…" belongs here and the text ends'],
+  ])("%j: %s", (wrong, why) => {
+    expect(() => JSON.parse(wrong)).toThrow();
+    expect(jsonFaults(wrong).syntax).toBe(why);
+    expect(() => clusterFileFrom(utf8(wrong), "cluster.json")).toThrow(`cluster.json is not JSON (${why}); it must be`);
+    expect(() => keyFileFrom(utf8(wrong), "a.key")).toThrow(why);
+  });
+
+  test("is exactly what JSON.parse refuses", () => {
+    const isJson = (of: string): boolean => {
+      try {
+        JSON.parse(of);
+        return true;
+      } catch {
+        return false;
+      }
+    };
+    const part = fc.constantFrom(
+      "{",
+      "}",
+      "[",
+      "]",
+      ":",
+      ",",
+      '"a"',
+      '"\\""',
+      '"',
+      "\\",
+      "1",
+      "-",
+      "true",
+      "nul",
+      " ",
+      "\n",
+    );
+    fc.assert(
+      fc.property(fc.array(part, { maxLength: 9 }), (parts) => {
+        const made = parts.join("");
+        expect(jsonFaults(made).syntax === null, made).toBe(isJson(made));
+      }),
+      { numRuns: 3_000 },
+    );
+    fc.assert(
+      fc.property(fc.json(), (json) => {
+        expect(jsonFaults(json)).toEqual({ syntax: null, repeated: null });
+      }),
+    );
+  });
+});
+
+test("names that stand twice in one object are found, however they are written", () => {
+  expect(jsonFaults('{"a":1,"b":{"a":2},"c":[{"a":1},{"a":1}]}').repeated).toBeNull();
+  expect(jsonFaults('{"key":"a","value":"b","k\\u0065y":"c"}').repeated).toBe("key");
+  expect(jsonFaults('[{"b":{"a":1,"a":1}}]').repeated).toBe("a");
+  expect(jsonFileText(utf8('{"a":1}'), () => new Error())).toBe('{"a":1}');
+});

@@ -1,0 +1,298 @@
+import type { JsonWebKeyInput, KeyObject } from "node:crypto";
+import { createRequire } from "node:module";
+import { dirname, join } from "node:path";
+import fc from "fast-check";
+import nacl from "tweetnacl";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { bytesOf, fromHex, hex, latin1, prefixEnd, sameBytes } from "../../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../../protocol/base/errors.ts";
+import { type Crypto, equalMacs } from "../../../../protocol/crypto/contract.ts";
+import {
+  identityFrom,
+  keyFileText,
+  newIdentity,
+  parseKeyFile,
+  sharedMacKey,
+} from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { PIECE_BYTES, piecesOf } from "../../../../protocol/crypto/pieces.ts";
+import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
+import { serverCrypto, serverCryptoWith } from "../../../../server/ports/sodium.ts";
+
+const data = fc.uint8Array({ maxLength: 300 });
+const seed = fc.uint8Array({ minLength: 32, maxLength: 32 });
+
+/** The file that the package for servers contains (build/pack-server.ts). */
+const SODIUM = join(
+  dirname(createRequire(import.meta.url).resolve("sodium-native")),
+  `prebuilds/${process.platform}-${process.arch}/sodium-native.node`,
+);
+
+/** Every implementation of the contract gives the same bytes as the other. */
+function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
+  describe(name, () => {
+    it("hashes and MACs like the oracle, for short and long messages and keys", () => {
+      fc.assert(
+        fc.property(data, (input) => {
+          expect(hex(crypto.sha256(input))).toBe(hex(oracle.sha256(input)));
+        }),
+      );
+      fc.assert(
+        fc.property(fc.uint8Array({ minLength: 1, maxLength: 100 }), data, (secret, input) => {
+          expect(hex(crypto.mac(crypto.macKey(secret), input))).toBe(hex(oracle.mac(oracle.macKey(secret), input)));
+        }),
+      );
+      for (const length of [16 * 1024 - 1, 16 * 1024, 16 * 1024 + 1, 100_000]) {
+        const input = new Uint8Array(length).fill(3);
+        expect(crypto.mac(crypto.macKey(new Uint8Array(32)), input)).toBe(
+          oracle.mac(oracle.macKey(new Uint8Array(32)), input),
+        );
+      }
+    });
+
+    it("MAC keys do not disturb each other", () => {
+      const one = crypto.macKey(new Uint8Array(32).fill(1));
+      const two = crypto.macKey(new Uint8Array(32).fill(2));
+      const first = crypto.mac(one, new Uint8Array(5));
+      crypto.mac(two, new Uint8Array(900));
+      expect(crypto.mac(one, new Uint8Array(5))).toBe(first);
+    });
+
+    it("signs like the oracle, and verifies only what was signed", () => {
+      fc.assert(
+        fc.property(seed, data, fc.nat({ max: 63 }), (secret, input, at) => {
+          const { signKey } = identityFrom(secret, secret);
+          const signature = crypto.signer(secret)(input);
+          expect(hex(signature)).toBe(hex(oracle.signer(secret)(input)));
+          expect(crypto.verify(signKey, input, signature)).toBe(true);
+          const forged = Uint8Array.from(signature);
+          forged[at] = (forged[at] as number) ^ 1;
+          expect(crypto.verify(signKey, input, forged)).toBe(false);
+          expect(crypto.verify(signKey, new Uint8Array([...input, 0]), signature)).toBe(false);
+        }),
+        { numRuns: 10 },
+      );
+      expect(crypto.verify(new Uint8Array(31), new Uint8Array(1), new Uint8Array(64))).toBe(false);
+      expect(crypto.verify(new Uint8Array(32), new Uint8Array(1), new Uint8Array(63))).toBe(false);
+    });
+
+    it("agrees on one secret from both sides, and refuses keys of small order", () => {
+      const a = newIdentity(crypto);
+      const b = newIdentity(oracle);
+      expect(hex(crypto.agree(a.boxSecret, b.boxKey))).toBe(hex(oracle.agree(b.boxSecret, a.boxKey)));
+      expect(() => crypto.agree(a.boxSecret, new Uint8Array(32))).toThrow(QuorateError);
+      expect(() => crypto.agree(a.boxSecret, new Uint8Array(0))).toThrow();
+      expect(() => crypto.agree(new Uint8Array(31), b.boxKey)).toThrow();
+    });
+
+    it("computes the same X25519 keys and secrets as the oracle, for public keys in every encoding", () => {
+      fc.assert(
+        fc.property(seed, seed, fc.boolean(), (secret, other, highBit) => {
+          const theirs = oracle.boxKeyOf(other);
+          expect(hex(crypto.boxKeyOf(other))).toBe(hex(theirs));
+          if (highBit) theirs[31] = (theirs[31] as number) | 0x80;
+          expect(hex(crypto.agree(secret, theirs))).toBe(hex(oracle.agree(secret, theirs)));
+        }),
+        { numRuns: 30 },
+      );
+      // The encodings of 1, p and p + 1: points of small order. And 2^255 - 1, which stands for 18.
+      const p = [0xed, ...new Array<number>(30).fill(0xff), 0x7f];
+      const one = new Uint8Array(32);
+      one[0] = 1;
+      for (const weak of [one, Uint8Array.from(p), Uint8Array.from([0xee, ...p.slice(1)])]) {
+        expect(() => crypto.agree(new Uint8Array(32).fill(7), weak)).toThrow(/small order/);
+      }
+      const high = new Uint8Array(32).fill(0xff);
+      expect(hex(crypto.agree(high, high))).toBe(hex(oracle.agree(high, high)));
+    });
+
+    it.each([PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES])(
+      "encrypts and decrypts %i bytes in pieces like the oracle",
+      (length) => {
+        const used = { key: new Uint8Array(32).fill(1), nonce: new Uint8Array(12), covers: new Uint8Array(0) };
+        const input = Uint8Array.from({ length }, (_, index) => index % 251);
+        const sealed = oracle.seal(used, input);
+        const before = latin1(sealed);
+        const { parts, tag } = crypto.sealParts(used, piecesOf(input));
+        expect(latin1(Buffer.concat([...parts, tag])) === before).toBe(true);
+        expect(sameBytes(crypto.unseal(used, sealed) ?? tag, input)).toBe(true);
+        expect(latin1(sealed) === before).toBe(true);
+        const overwrite = { overwrite: true };
+        expect(sameBytes(crypto.unseal(used, Buffer.concat(parts), tag, overwrite) ?? tag, input)).toBe(true);
+        const changed = Buffer.concat(parts).map((byte, index) => (index === length - 1 ? byte ^ 1 : byte));
+        expect(crypto.unseal(used, changed, tag, overwrite)).toBeNull();
+      },
+    );
+
+    it("encrypts with AES-GCM like the oracle, and decrypts only what was not changed", () => {
+      fc.assert(
+        fc.property(seed, data, data, fc.nat(), (key, covers, input, at) => {
+          const used = { key, nonce: key.subarray(0, 12), covers };
+          const sealed = crypto.seal(used, input);
+          expect(hex(sealed)).toBe(hex(oracle.seal(used, input)));
+          expect(hex(crypto.unseal(used, sealed) ?? "wrong")).toBe(hex(input));
+          const changed = Uint8Array.from(sealed);
+          changed[at % sealed.length] = (changed[at % sealed.length] as number) ^ 1;
+          for (const wrong of [changed, sealed.subarray(1), sealed.subarray(0, at % sealed.length)]) {
+            expect(crypto.unseal(used, wrong)).toBeNull();
+          }
+          expect(crypto.unseal({ ...used, covers: Uint8Array.of(...covers, 0) }, sealed)).toBeNull();
+          const cut = at % (input.length + 1);
+          const { parts, tag } = crypto.sealParts(used, [input.subarray(0, cut), input.subarray(cut)]);
+          expect(parts.map(({ length }) => length)).toEqual([cut, input.length - cut]);
+          expect(hex(Buffer.concat([...parts, tag]))).toBe(hex(sealed));
+          expect(hex(crypto.unseal(used, Buffer.concat(parts), tag) ?? "wrong")).toBe(hex(input));
+          expect(crypto.unseal(used, changed.subarray(0, -16), changed.subarray(-16))).toBeNull();
+        }),
+        { numRuns: 30 },
+      );
+    });
+
+    it("computes the public key of an identity", () => {
+      const { boxSecret, boxKey } = newIdentity(oracle);
+      expect(hex(crypto.boxKeyOf(boxSecret))).toBe(hex(boxKey));
+    });
+
+    it("derives with HKDF like the oracle", () => {
+      fc.assert(
+        fc.property(data, data, data, (secret, salt, info) => {
+          expect(hex(crypto.hkdf(secret, salt, info, 48))).toBe(hex(oracle.hkdf(secret, salt, info, 48)));
+        }),
+        { numRuns: 30 },
+      );
+    });
+  });
+}
+
+cryptoContract("node", nodeCrypto, portableCrypto);
+cryptoContract("servers", serverCrypto, portableCrypto);
+cryptoContract("the package for servers", serverCryptoWith(SODIUM), portableCrypto);
+cryptoContract("portable", portableCrypto, nodeCrypto);
+
+it.each([
+  ["sodium-native", serverCrypto],
+  ["the package for servers", serverCryptoWith(SODIUM)],
+])("libsodium from %s verifies signatures itself", (_, crypto) => {
+  const { signSeed, signKey } = newIdentity(nodeCrypto);
+  const slower = vi.spyOn(nodeCrypto, "verify");
+  onTestFinished(() => slower.mockRestore());
+  const input = new Uint8Array(5);
+  expect(crypto.verify(signKey, input, crypto.signer(signSeed)(input))).toBe(true);
+  expect(slower).not.toHaveBeenCalled();
+});
+
+it("makes secret keys with Node.js 26, which refuses a JWK without the right public key", async () => {
+  vi.stubGlobal("process", { ...process, versions: { ...process.versions, node: "26.0.0" } });
+  vi.doMock("node:crypto", async (load) => {
+    const real = await load<typeof import("node:crypto")>();
+    const createPrivateKey = (input: JsonWebKeyInput): KeyObject => {
+      if (input.format === "jwk" && input.key.x === "") throw new Error("Invalid JWK OKP key");
+      return real.createPrivateKey(input);
+    };
+    return { ...real, createPrivateKey };
+  });
+  vi.resetModules();
+  onTestFinished(() => {
+    vi.unstubAllGlobals();
+    vi.doUnmock("node:crypto");
+    vi.resetModules();
+  });
+  const { nodeCrypto: newer, signKeyOf } = await import("../../../../protocol/crypto/node.ts");
+  const { signSeed, signKey, boxSecret, boxKey } = newIdentity(portableCrypto);
+  const input = new Uint8Array(5);
+  expect(hex(newer.boxKeyOf(boxSecret))).toBe(hex(boxKey));
+  expect(hex(signKeyOf(signSeed))).toBe(hex(signKey));
+  expect(hex(newer.signer(signSeed)(input))).toBe(hex(portableCrypto.signer(signSeed)(input)));
+  expect(hex(newer.agree(boxSecret, boxKey))).toBe(hex(portableCrypto.agree(boxSecret, boxKey)));
+});
+
+describe("the verifier consensus depends on", () => {
+  it("rejects a malleated signature (S + L), which tweetnacl takes: signature bytes are no identifier", () => {
+    const identity = newIdentity(nodeCrypto);
+    const input = new Uint8Array([1, 2, 3]);
+    const signature = nodeCrypto.signer(identity.signSeed)(input);
+    const order = 2n ** 252n + 27742317777372353535851937790883648493n;
+    let scalar = 0n;
+    for (let index = 63; index >= 32; index--) scalar = scalar * 256n + BigInt(signature[index] as number);
+    const malleated = Uint8Array.from(signature);
+    let rest = scalar + order;
+    for (let index = 32; index < 64; index++) {
+      malleated[index] = Number(rest % 256n);
+      rest /= 256n;
+    }
+    expect(nacl.sign.detached.verify(input, malleated, identity.signKey)).toBe(true);
+    expect(nodeCrypto.verify(identity.signKey, input, malleated)).toBe(false);
+    // A browser that took it would follow views that no server knows.
+    expect(portableCrypto.verify(identity.signKey, input, malleated)).toBe(false);
+    const order32 = malleated.map((byte, at) => (at < 32 ? byte : Number((order >> BigInt(8 * (at - 32))) % 256n)));
+    expect(portableCrypto.verify(identity.signKey, input, order32)).toBe(false);
+  });
+});
+
+describe("identities", () => {
+  it("a shared key depends on purpose and cluster, and both sides derive the same", () => {
+    const mine = newIdentity(nodeCrypto);
+    const theirs = newIdentity(nodeCrypto);
+    const cluster = nodeCrypto.sha256(new Uint8Array(1));
+    const mac = (options: {
+      mine: typeof mine;
+      theirs: typeof mine;
+      purpose: "link" | "connect";
+      cluster: string;
+    }): string => nodeCrypto.mac(sharedMacKey(nodeCrypto, options), new Uint8Array(3));
+    const base = { mine, theirs, purpose: "link" as const, cluster };
+    expect(mac({ ...base, mine: theirs, theirs: mine })).toBe(mac(base));
+    expect(mac({ ...base, purpose: "connect" })).not.toBe(mac(base));
+    expect(mac({ ...base, cluster: nodeCrypto.sha256(new Uint8Array(2)) })).not.toBe(mac(base));
+  });
+
+  it("key files round-trip; damaged ones are refused by name", () => {
+    const identity = newIdentity(nodeCrypto);
+    const text = keyFileText("client", identity);
+    expect(parseKeyFile(text, "x")).toMatchObject({ role: "client" });
+    for (const broken of [
+      "",
+      "{}",
+      "null",
+      text.replace(hex(identity.signKey), hex(identity.boxKey)),
+      text.replace("client", "king"),
+    ]) {
+      expect(() => parseKeyFile(broken, "client.key")).toThrow(/client\.key is not a key file/);
+    }
+  });
+});
+
+describe("byte strings", () => {
+  it("latin1, hex and their inverses", () => {
+    fc.assert(
+      fc.property(data, (input) => {
+        expect([...bytesOf(latin1(input))]).toEqual([...input]);
+      }),
+    );
+    fc.assert(
+      fc.property(data, (input) => {
+        expect([...fromHex(hex(input))]).toEqual([...input]);
+      }),
+    );
+    expect(() => fromHex("0")).toThrow(RangeError);
+    expect(() => fromHex("zz")).toThrow(RangeError);
+  });
+
+  it("the end of a prefix is the smallest string above all that start with it", () => {
+    const word = fc.string({ unit: fc.nat({ max: 255 }).map((code) => String.fromCharCode(code)), maxLength: 4 });
+    fc.assert(
+      fc.property(word, word, (prefix, key) => {
+        const end = prefixEnd(prefix);
+        const inside = key >= prefix && (end === null || key < end);
+        expect(inside).toBe(key.startsWith(prefix));
+      }),
+      { numRuns: 2_000 },
+    );
+  });
+
+  it("MACs compare equal only when they are", () => {
+    expect(equalMacs("abc", "abc")).toBe(true);
+    expect(equalMacs("abc", "abd")).toBe(false);
+    expect(equalMacs("abc", "ab")).toBe(false);
+  });
+});

@@ -1,0 +1,69 @@
+/** The frames of a client's connection after its handshake (docs/protocol.md section 2, "Encryption", rule 2). */
+
+import { expect, test } from "vitest";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import type { Crypto } from "../../../../protocol/crypto/contract.ts";
+import { FrameLock } from "../../../../protocol/crypto/frame-lock.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { GCM_BYTES_MIN, GCM_MARK } from "../../../../protocol/crypto/noise.ts";
+import { PIECE_BYTES } from "../../../../protocol/crypto/pieces.ts";
+import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
+
+const SHORT = new Uint8Array(GCM_BYTES_MIN - 1).fill(1);
+const LONG = new Uint8Array(GCM_BYTES_MIN).fill(2);
+const MARK_AT = 16;
+
+function ends(crypto: Crypto = nodeCrypto) {
+  const [one, other] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+  return {
+    client: new FrameLock(crypto, { send: one, receive: other }),
+    gateway: new FrameLock(nodeCrypto, { send: other, receive: one }),
+  };
+}
+
+/** Passes the frames from one end to the other, and returns for each one whether it used AES-GCM. */
+function passed(from: FrameLock, to: FrameLock, frames: readonly Uint8Array[]): boolean[] {
+  return frames.map((frame) => {
+    const sealed = from.seal(frame);
+    expect(hex(to.open(sealed) ?? "wrong")).toBe(hex(frame));
+    return sealed[MARK_AT] === GCM_MARK;
+  });
+}
+
+test.each([
+  ["Node", nodeCrypto],
+  ["a browser", portableCrypto],
+])("long frames use AES-GCM only after the other end has shown that it can open them: %s", (_name, crypto) => {
+  const { client, gateway } = ends(crypto);
+  expect(passed(client, gateway, [LONG, SHORT])).toEqual([false, false]);
+  expect(passed(gateway, client, [LONG, SHORT])).toEqual([false, false]);
+  gateway.acceptGcm();
+  expect(passed(client, gateway, [LONG])).toEqual([false]);
+  expect(passed(gateway, client, [SHORT, SHORT, LONG, SHORT])).toEqual([true, false, true, false]);
+  expect(passed(client, gateway, [SHORT, LONG, SHORT, LONG])).toEqual([false, true, false, true]);
+});
+
+test("a frame of several pieces arrives whole", () => {
+  const { client, gateway } = ends();
+  gateway.acceptGcm();
+  const frame = Uint8Array.from({ length: 2 * PIECE_BYTES + 1 }, (_, index) => index % 251);
+  expect(passed(gateway, client, [frame, LONG])).toEqual([true, true]);
+});
+
+test("no two frames with AES-GCM use the same nonce", () => {
+  const { gateway } = ends();
+  gateway.acceptGcm();
+  const encrypted = Array.from({ length: 300 }, () => hex(gateway.seal(LONG).subarray(-16)));
+  expect(new Set(encrypted).size).toBe(300);
+});
+
+test("a frame is not opened if one of its bytes or its mark was changed", () => {
+  for (const frame of [SHORT, LONG]) {
+    for (const at of [0, 15, MARK_AT, 17, 23, 24, 1_000]) {
+      const { client, gateway } = ends();
+      gateway.acceptGcm();
+      passed(gateway, client, [SHORT]);
+      expect(gateway.open(client.seal(frame).map((byte, index) => (index === at ? byte ^ GCM_MARK : byte)))).toBeNull();
+    }
+  }
+});

@@ -1,0 +1,195 @@
+/** The handshakes of protocol/crypto/noise.ts (docs/protocol.md section 2, "Encryption"). */
+import { existsSync, readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { concat, EMPTY, fromHex, hex, sameBytes, utf8 } from "../../../../protocol/base/bytes.ts";
+import type { Crypto } from "../../../../protocol/crypto/contract.ts";
+import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import {
+  frameKeys,
+  NOISE_KK,
+  NOISE_NK,
+  NoiseHandshake,
+  type NoisePattern,
+  noiseNonce,
+} from "../../../../protocol/crypto/noise.ts";
+import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
+
+const VECTORS = fileURLToPath(new URL("../../../../../shared/data/noise/vectors.json", import.meta.url));
+const MISSING = existsSync(VECTORS) ? "" : ` (skipped: ${VECTORS} is not there)`;
+
+/** Patterns that Quorate does not use. They check more ways through the same code. */
+const NN: NoisePattern = {
+  name: "NN",
+  knownBefore: { initiator: false, responder: false },
+  messages: [["e"], ["e", "ee"]],
+};
+const KN: NoisePattern = {
+  name: "KN",
+  knownBefore: { initiator: true, responder: false },
+  messages: [["e"], ["e", "ee", "se"]],
+};
+
+interface Vector {
+  readonly protocol_name: string;
+  readonly init_prologue: string;
+  readonly init_static?: string;
+  readonly init_ephemeral: string;
+  readonly resp_static?: string;
+  readonly resp_ephemeral: string;
+  readonly messages: readonly { readonly payload: string; readonly ciphertext: string }[];
+}
+
+function vectorOf(name: string): Vector {
+  const { vectors } = JSON.parse(readFileSync(VECTORS, "utf8")) as { vectors: Vector[] };
+  const found = vectors.find((vector) => vector.protocol_name === `Noise_${name}_25519_AESGCM_SHA256`);
+  if (!found) throw new Error(`no vector of ${name}`);
+  return found;
+}
+
+describe.each<[string, Crypto]>([
+  ["node", nodeCrypto],
+  ["portable", portableCrypto],
+])("Noise with the cryptography of %s", (_name, crypto) => {
+  const keysOf = (secret?: string) => {
+    const boxSecret = secret ? fromHex(secret) : new Uint8Array(32).fill(1);
+    return { boxSecret, boxKey: crypto.boxKeyOf(boxSecret) };
+  };
+
+  test.skipIf(MISSING !== "").each([NOISE_KK, NOISE_NK, NN, KN])(`published vector $name${MISSING}`, (pattern) => {
+    const vector = vectorOf(pattern.name);
+    const prologue = fromHex(vector.init_prologue);
+    const [one, other] = [keysOf(vector.init_static), keysOf(vector.resp_static)];
+    const { initiator: oneKnown, responder: otherKnown } = pattern.knownBefore;
+    const [ephemeral, theirEphemeral] = [fromHex(vector.init_ephemeral), fromHex(vector.resp_ephemeral)];
+    const ends = [
+      { initiator: true, own: one, ephemeral, ...(otherKnown ? { theirs: other.boxKey } : {}) },
+      { initiator: false, own: other, ephemeral: theirEphemeral, ...(oneKnown ? { theirs: one.boxKey } : {}) },
+    ].map((end) => new NoiseHandshake(crypto, { pattern, prologue, ...end }));
+    const [initiator, responder] = ends as [NoiseHandshake, NoiseHandshake];
+
+    const shaken = pattern.messages.length;
+    vector.messages.slice(0, shaken).forEach(({ payload, ciphertext }, at) => {
+      const [from, to] = at % 2 === 0 ? [initiator, responder] : [responder, initiator];
+      expect(hex(from.write(fromHex(payload)))).toBe(ciphertext);
+      expect(hex(to.read(fromHex(ciphertext)) ?? EMPTY)).toBe(payload);
+    });
+    const [mine, theirs] = [initiator.keys(), responder.keys()];
+    expect([mine.send, mine.receive]).toEqual([theirs.receive, theirs.send]);
+    // The vectors go on with messages of both ends, in turn, which Noise encrypts with these keys.
+    vector.messages.slice(shaken).forEach(({ payload, ciphertext }, at) => {
+      const key = (at + shaken) % 2 === 0 ? mine.send : mine.receive;
+      const used = { key, nonce: noiseNonce(Math.floor(at / 2)), covers: EMPTY };
+      expect(hex(crypto.seal(used, fromHex(payload)))).toBe(ciphertext);
+    });
+  });
+});
+
+describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
+  const [alice, bob, eve] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
+  const { initiator: known } = pattern.knownBefore;
+  const start = (prologue = utf8("same"), theirs = bob, own = alice) =>
+    new NoiseHandshake(nodeCrypto, { pattern, initiator: true, prologue, own, theirs: theirs.boxKey });
+  const answer = (prologue = utf8("same")) =>
+    new NoiseHandshake(nodeCrypto, {
+      pattern,
+      initiator: false,
+      prologue,
+      own: bob,
+      ...(known ? { theirs: alice.boxKey } : {}),
+    });
+
+  test("both ends get the same keys, other ones each time", () => {
+    const keys = [1, 2].map(() => {
+      const [one, other] = [start(), answer()];
+      expect(other.read(one.write(utf8("hello")))).toEqual(Buffer.from("hello"));
+      expect(one.read(other.write(EMPTY))).toEqual(Buffer.alloc(0));
+      expect(one.keys().send).toEqual(other.keys().receive);
+      expect(one.keys().send).not.toEqual(one.keys().receive);
+      return hex(one.keys().send);
+    });
+    expect(keys[0]).not.toBe(keys[1]);
+  });
+
+  test("forward secrecy: the secrets that a static key can compute are not enough to read the answer", () => {
+    const isStatic = (key: Uint8Array): boolean =>
+      [alice, bob].some(({ boxSecret, boxKey }) => sameBytes(key, boxSecret) || sameBytes(key, boxKey));
+    const withStaticKeys: Crypto = {
+      ...nodeCrypto,
+      agree: (secret, key) =>
+        isStatic(secret) || isStatic(key) ? nodeCrypto.agree(secret, key) : new Uint8Array(32).fill(1),
+    };
+    const options = { pattern, initiator: true, prologue: utf8("same"), own: alice, theirs: bob.boxKey };
+    const [one, other] = [new NoiseHandshake(withStaticKeys, options), answer()];
+    expect(other.read(one.write(EMPTY))).not.toBeNull();
+    expect(one.read(other.write(EMPTY))).toBeNull();
+  });
+
+  test("another prologue, another responder or a repeated message is refused", () => {
+    const first = start().write(EMPTY);
+    expect(answer(utf8("other")).read(first)).toBeNull();
+    expect(answer().read(start(utf8("same"), eve).write(EMPTY))).toBeNull();
+    const [one, earlier] = [start(), answer()];
+    expect(earlier.read(first)).not.toBeNull();
+    one.write(EMPTY);
+    expect(one.read(earlier.write(EMPTY))).toBeNull(); // the answer to an earlier handshake
+  });
+
+  test("an initiator with another key is refused, if the pattern has one", () => {
+    const payload = answer().read(start(utf8("same"), bob, eve).write(EMPTY));
+    expect(payload === null).toBe(known);
+  });
+
+  test("changed, cut and extended messages, and random bytes, are refused and throw nothing", () => {
+    fc.assert(
+      fc.property(
+        fc.nat(),
+        fc.integer({ min: 1, max: 255 }),
+        fc.uint8Array({ maxLength: 120 }),
+        (at, change, noise) => {
+          const one = start();
+          const first = one.write(utf8("payload"));
+          const changed = Uint8Array.from(first);
+          changed[at % first.length] = (changed[at % first.length] as number) ^ change;
+          const cut = first.subarray(0, at % first.length);
+          // X25519 ignores the highest bit of a public key, but the hash covers it.
+          for (const wrong of [changed, cut, concat([first, Uint8Array.of(change)]), noise]) {
+            expect(answer().read(wrong)).toBeNull();
+          }
+          expect(one.read(noise)).toBeNull();
+        },
+      ),
+      { numRuns: 15 },
+    );
+    expect(answer().read(new Uint8Array(96))).toBeNull(); // an ephemeral key of small order
+  });
+});
+
+test("the two implementations derive the same frame keys, and the key stream continues over pieces of any length", () => {
+  fc.assert(
+    fc.property(fc.array(fc.uint8Array({ maxLength: 70 }), { maxLength: 8 }), (pieces) => {
+      const key = new Uint8Array(32).fill(5);
+      const [one, other, whole] = [nodeCrypto, portableCrypto, nodeCrypto].map((crypto) => frameKeys(crypto, key));
+      const encrypted = pieces.map((piece) => one?.cipher(piece) ?? EMPTY);
+      expect(hex(concat(encrypted))).toBe(hex(whole?.cipher(concat(pieces)) ?? EMPTY));
+      expect(encrypted.map((piece) => hex(other?.cipher(piece) ?? EMPTY))).toEqual(pieces.map(hex));
+      const macs = [one, other].map((keys, at) => keys && [nodeCrypto, portableCrypto][at]?.mac(keys.mac, EMPTY));
+      expect(macs[0]).toBe(macs[1]);
+    }),
+  );
+});
+
+test("a key stream that is taken in advance is the same stream, whatever the lengths of the frames are", () => {
+  const length = fc.oneof({ arbitrary: fc.nat(600), weight: 9 }, { arbitrary: fc.nat(5_000), weight: 1 });
+  fc.assert(
+    fc.property(fc.array(length, { minLength: 40, maxLength: 80 }), (lengths) => {
+      const key = new Uint8Array(32).fill(5);
+      const pieces = lengths.map((bytes) => nodeCrypto.random(bytes));
+      const encrypted = Buffer.concat(pieces.map(nodeCrypto.keyStream(key)));
+      expect(encrypted.equals(portableCrypto.keyStream(key)(concat(pieces)))).toBe(true);
+    }),
+    { numRuns: 30 },
+  );
+});

@@ -1,0 +1,24 @@
+/** Entries are read and written in turns, on a disk that gives older values back where they overlap (docs/decisions/050). */
+import { describe, expect, it } from "vitest";
+import { SimulatedDisk } from "../../../simulation/disk.ts";
+import { appendAll, FOUNDING, historyOf } from "../history.ts";
+import { appliedAt, stateOf } from "../state-contract.ts";
+
+describe("entries that are read while a group is written (section 6)", () => {
+  it("leave single reads right, and show the group or wait for it", async () => {
+    const disk = new SimulatedDisk({ schedule: (complete) => void setImmediate(complete) });
+    const storage = await disk.open({ founding: FOUNDING });
+    await appendAll(storage, historyOf({ count: 5 }));
+    const write = (instance: number) => {
+      const changes = new Map([["key", Buffer.from(`value ${instance}`)]]);
+      return storage.state.write({ changes, applied: appliedAt(instance) });
+    };
+    for (let instance = 1; instance <= 5; instance++) {
+      const written = write(instance);
+      expect(await stateOf(storage.state)).toEqual({ key: `value ${instance}` });
+      await written;
+      expect(Buffer.from(storage.state.get("key") ?? "").toString()).toBe(`value ${instance}`);
+    }
+    await storage.close();
+  });
+});

@@ -1,0 +1,49 @@
+/** Ranges of a copy of the tables hold exactly the entries between their ends, wherever tables and blocks end (docs/decisions/050). */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import type { ByteSnapshot } from "../../../../storage/base/byte-store.ts";
+import { LevelStore } from "../../../../storage/leveldb/store.ts";
+import { temporary } from "../directories.ts";
+
+const KEYS = 12_000;
+/** Small, so that there are many tables. */
+const MEMTABLE_BYTES = 256 * 1024;
+/** Each round writes every key, in an order of its own: the factors have no divisor in common with `KEYS`. */
+const ROUNDS = [7_919, 7_921, 7_927];
+
+let directory: string;
+beforeEach(async () => {
+  directory = await temporary();
+});
+afterEach(() => rm(directory, { recursive: true, force: true }));
+
+const keyOf = (number: number) => Buffer.from(`key/${String(number).padStart(6, "0")}`);
+
+async function entriesBetween(snapshot: ByteSnapshot, from: number, to: number): Promise<string[]> {
+  const found: string[] = [];
+  for await (const chunk of snapshot.chunks({ from: keyOf(from), to: keyOf(to) })) {
+    for (const [key, value] of chunk) found.push(`${key} ${Buffer.from(value).toString().trimEnd()}`);
+  }
+  return found;
+}
+
+it("a range has all of its entries, each in its newest version, and no others", async () => {
+  const store = await LevelStore.open("state", join(directory, "state"), MEMTABLE_BYTES);
+  for (const [round, factor] of ROUNDS.entries()) {
+    for (let from = 0; from < KEYS; from += 1_000) {
+      const numbers = Array.from({ length: 1_000 }, (_, index) => ((from + index) * factor) % KEYS);
+      await store.write(numbers.map((number) => [keyOf(number), Buffer.from(`round ${round}`.padEnd(number % 400))]));
+    }
+  }
+  const snapshot = await store.snapshot();
+  const expected = Array.from({ length: KEYS }, (_, number) => `${keyOf(number)} round ${ROUNDS.length - 1}`);
+  expect(await entriesBetween(snapshot, 0, KEYS)).toEqual(expected);
+  const parts: string[] = [];
+  for (let from = 0; from < KEYS; from += 37) {
+    parts.push(...(await entriesBetween(snapshot, from, Math.min(KEYS, from + 37))));
+  }
+  expect(parts).toEqual(expected);
+  await snapshot.close();
+  await store.close();
+});
