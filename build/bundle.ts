@@ -1,6 +1,6 @@
 /**
  * `npm run build` writes everything that package.json names into `dist`. The two libraries share their modules, so a program that imports
- * both has one `QuorateError` (docs/decisions/063). Each of the programs `kv` and `kv-server` is one script (docs/decisions/038). The
+ * both has one `QuorateError` (decision 063). Each of the programs `kv` and `kv-server` is one script (decision 038). The
  * bundles contain all packages that they use, except the native ones. contents.ts declares these packages.
  * `kv-server` begins with a shell script, which starts node with the right options (server/launch.sh).
  */

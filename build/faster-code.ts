@@ -1,5 +1,5 @@
 /**
- * Two changes that make the bundles of the programs faster without changing what they do (docs/decisions/038). The libraries do not get
+ * Two changes that make the bundles of the programs faster without changing what they do (decision 038). The libraries do not get
  * them: users bundle them again, and their programs must not see or print private members.
  */
 import ts from "@typescript/typescript6";

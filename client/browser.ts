@@ -1,6 +1,6 @@
 /**
  * `quorate/client` for browsers: the API is the same as for Node, but this module reads no files. A browser client trusts no single
- * replica. It talks to every replica, checks every MAC, and counts the quorum itself (docs/protocol.md section 3).
+ * replica. It talks to every replica, checks every MAC, and counts the quorum itself (protocol section 3).
  */
 
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";

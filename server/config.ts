@@ -1,6 +1,6 @@
 /**
  * The configuration of one replica: `node.yaml`, its key file and its cluster file. The server checks all three files before it starts
- * anything. docs/protocol.md section 2 describes the keys.
+ * anything. protocol section 2 describes the keys.
  *
  * Every problem is reported as one `QuorateError`, and its text of one line says what to do. Unknown settings are errors. A key file that
  * other users can read is refused. A setting is taken from the first of these that has it: command line, environment (`QUORATE_LOG_LEVEL`,

@@ -1,5 +1,5 @@
 /**
- * Asks the admin ports of replicas (docs/protocol.md section 2, "The admin port"). Requests are encrypted and signed with the user's key if
+ * Asks the admin ports of replicas (protocol section 2, "The admin port"). Requests are encrypted and signed with the user's key if
  * there is a key. Guarantees:
  * - Each request has a time limit, and each answer a size limit.
  * - No function here throws.

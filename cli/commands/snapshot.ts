@@ -1,4 +1,4 @@
-/** `kv snapshot save|verify`: one file that contains the state of a cluster and its proof (docs/snapshot-format.md). */
+/** `kv snapshot save|verify`: one file that contains the state of a cluster and its proof (docs/internals/snapshot-format.md). */
 import { accessSync, constants } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, resolve } from "node:path";

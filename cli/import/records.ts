@@ -2,7 +2,7 @@
  * Writes a stream of records to the cluster. Many puts are in flight at the same time: they were sent, but have no answer yet. Guarantees:
  * - A new put starts only while fewer than `RECORDS_IN_FLIGHT_MAX` records and `BYTES_IN_FLIGHT_MAX` bytes are in flight.
  * - If two records have the same key, the later one wins.
- * - If the outcome of a put is unknown, the import first asks for the outcome (docs/protocol.md section 3, RESOLVE), and repeats the put
+ * - If the outcome of a put is unknown, the import first asks for the outcome (protocol section 3, RESOLVE), and repeats the put
  *   only if it was cancelled. If the cluster cannot tell, the import ends.
  * - If a record is wrong, all records before it are imported, and none after it.
  */

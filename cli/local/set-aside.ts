@@ -1,6 +1,6 @@
 /**
  * Moves the stores of a stopped replica to another directory, so that the replica fetches everything from the others at its next start
- * (docs/protocol.md section 4, "Lost journal", and section 6). This module deletes nothing. It moves nothing while a server has the
+ * (protocol section 4, "Lost journal", and section 6). This module deletes nothing. It moves nothing while a server has the
  * directory open.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";

@@ -1,5 +1,5 @@
 /**
- * Writes the files of a new cluster (docs/protocol.md section 2): cluster.json (public), admin.key and client.key. Each replica gets
+ * Writes the files of a new cluster (protocol section 2): cluster.json (public), admin.key and client.key. Each replica gets
  * node.yaml, replica.key and a data directory for its first start, with its own copy of the snapshot if the cluster begins with one. Key
  * files have mode 0600. Existing files are never overwritten. After a failure, no files are left.
  */

@@ -1,5 +1,5 @@
 /**
- * Writes the files of a replica that will become a member, and the new keys of a member that changes its keys (docs/protocol.md section 7).
+ * Writes the files of a replica that will become a member, and the new keys of a member that changes its keys (protocol section 7).
  * Secret keys have mode 0600 in a 0700 directory and never leave it. A public file beside them contains what administrators need. Existing
  * files are never overwritten.
  */

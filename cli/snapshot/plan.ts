@@ -1,5 +1,5 @@
 /**
- * Chooses the checkpoint to save and the roots that prove it (docs/protocol.md section 6). All functions are pure. Their input is the
+ * Chooses the checkpoint to save and the roots that prove it (protocol section 6). All functions are pure. Their input is the
  * offers of the replicas: each replica lists the checkpoints, the log and the roots that it can send. A plan may fail because a replica
  * lied. Then `kv` tries the next plan, until one plan has enough roots from honest replicas.
  */

@@ -1,5 +1,5 @@
 /**
- * Saves a snapshot of a running cluster into one file (docs/snapshot-format.md). `saveSnapshot` resolves only
+ * Saves a snapshot of a running cluster into one file (docs/internals/snapshot-format.md). `saveSnapshot` resolves only
  * after it has verified the whole file, in the same way as `kv snapshot verify`. Memory use is limited, also for large snapshots.
  */
 import { dirname } from "node:path";

@@ -1,5 +1,5 @@
 /**
- * Allows a replica that will become a member to fetch the state, and waits until it is ready (docs/protocol.md section 7). Administrators
+ * Allows a replica that will become a member to fetch the state, and waits until it is ready (protocol section 7). Administrators
  * sign an invitation. `kv` sends it to every member repeatedly, because a member may be down, or may restart and forget the invitation.
  * When the replica has the state, it answers with its READY. Guarantees:
  * - A READY counts only if the cluster would accept the change with it.

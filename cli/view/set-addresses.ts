@@ -1,6 +1,6 @@
 /**
  * `kv view set-addresses`: signs a list of the replicas' new addresses. Administrators need this command if too many addresses have
- * changed. Then the replicas cannot form a quorum to order a change of the view (docs/protocol.md section 7, "Addresses without a quorum").
+ * changed. Then the replicas cannot form a quorum to order a change of the view (protocol section 7, "Addresses without a quorum").
  * The command also works if no replica answers.
  */
 

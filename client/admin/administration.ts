@@ -1,5 +1,5 @@
 /**
- * Sends the statements of administrators, for callers that have administrators' keys (docs/protocol.md section 2, "Rights"). This module
+ * Sends the statements of administrators, for callers that have administrators' keys (protocol section 2, "Rights"). This module
  * signs each statement and sends it on a connection that uses the keys of the first administrator. A quorum of replicas must give the same
  * answer. Each new statement gets a higher number than the newest statement that the cluster has executed, because replicas refuse a
  * statement with a lower number.

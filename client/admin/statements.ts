@@ -1,5 +1,5 @@
 /**
- * Handles the statements of administrators, for callers that have administrators' keys (docs/protocol.md sections 2 and 7). Every client
+ * Handles the statements of administrators, for callers that have administrators' keys (protocol sections 2 and 7). Every client
  * and command that signs a statement uses this module. It decides who must sign, sends the signed statement to the cluster, and reads the
  * result.
  */

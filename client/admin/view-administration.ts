@@ -1,5 +1,5 @@
 /**
- * Changes the membership, for callers that have administrators' keys (docs/protocol.md section 7). This module signs a change. The
+ * Changes the membership, for callers that have administrators' keys (protocol section 7). This module signs a change. The
  * signature names the current view and the new view that results from the change. The cluster orders the change like any request. The
  * change is complete when this client has verified the view link to the new view. So the client knows whether the change was made even if
  * the cluster's answer is lost.

@@ -1,4 +1,4 @@
-/** The ways in which a caller ends a wait (docs/store.md, "Waiting"). */
+/** The ways in which a caller ends a wait (docs/internals/store.md, "Waiting"). */
 import { QuorateError } from "../../protocol/base/errors.ts";
 
 export function aborted(signal: AbortSignal | undefined): QuorateError {

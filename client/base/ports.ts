@@ -1,7 +1,7 @@
 /**
  * The interfaces through which a client session reaches the outside: channels to replicas, time and randomness. `transport-ws.ts` (for
  * Node), `transport-browser.ts` and `clock.ts` implement them. A simulator has its own implementations, so it can replay every retry, every
- * time-out and every random choice of a client from a seed (docs/protocol.md section 3; ARCHITECTURE.md, "The core's ports").
+ * time-out and every random choice of a client from a seed (protocol section 3; ARCHITECTURE.md, "The core's ports").
  */
 import type { Member } from "../../protocol/ordering/view.ts";
 

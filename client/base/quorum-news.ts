@@ -1,4 +1,4 @@
-/** Tells those who wait without a time-out that the quorum is lost, and that it is back (docs/store.md, "Waiting"). */
+/** Tells those who wait without a time-out that the quorum is lost, and that it is back (docs/internals/store.md, "Waiting"). */
 
 /** Called with false and the reason when the client has had no quorum for 2 seconds, and with true when it has one again. */
 export type QuorumListener = (reached: boolean, why: string) => void;

@@ -1,5 +1,5 @@
 /**
- * `Kv.watch`: reads the options, and converts proven changes to the objects that callers get (docs/store.md, "Watches"). With the option
+ * `Kv.watch`: reads the options, and converts proven changes to the objects that callers get (docs/internals/store.md, "Watches"). With the option
  * `previous`, the client also reads from the history the entries that the keys had before the changes. It does this for several changes at
  * once.
  */

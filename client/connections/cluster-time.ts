@@ -1,5 +1,5 @@
 /**
- * Computes the cluster's time from the times that its replicas report (docs/protocol.md section 3, "Clocks of clients"). A client normally
+ * Computes the cluster's time from the times that its replicas report (protocol section 3, "Clocks of clients"). A client normally
  * uses its own clock. If that clock differs much from the time that the replicas report, the client uses the replicas' time. So the
  * client's deadlines, session numbers and statements have the right times even if its clock is wrong.
  *

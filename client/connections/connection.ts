@@ -1,5 +1,5 @@
 /**
- * Manages one connection to one replica (docs/protocol.md section 2). It does the handshake (HELLO, AUTH, WELCOME), connects again after a
+ * Manages one connection to one replica (protocol section 2). It does the handshake (HELLO, AUTH, WELCOME), connects again after a
  * failure, and records faults. A connection belongs to one session at a time. It uses one *channel* after the other: a channel is one
  * WebSocket, which can break. Requests are sent only after the gateway has sent WELCOME. When a replica names a newer view, the connection
  * immediately asks the replica for the view links (section 7). The replica need not prove its identity before that, because each view link

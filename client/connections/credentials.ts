@@ -1,5 +1,5 @@
 /**
- * Does everything that needs the client's secret keys (docs/protocol.md section 2): this module authenticates connections and requests for
+ * Does everything that needs the client's secret keys (protocol section 2): this module authenticates connections and requests for
  * every member, and checks replies. The client shares secret keys with each member. These keys never change, so the client derives them
  * only once per member.
  */

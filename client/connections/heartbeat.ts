@@ -1,5 +1,5 @@
 /**
- * Finds out whether a channel is dead (docs/protocol.md section 2, "Pings"). A quiet channel gets a ping. Without an answer, the replica may
+ * Finds out whether a channel is dead (protocol section 2, "Pings"). A quiet channel gets a ping. Without an answer, the replica may
  * only be busy, so a second channel is opened as a test. The first one is dead if it stays silent although the second one gets an answer.
  *
  * Time is counted in looks, not by a clock. So the time in which this program was blocked does not count.

@@ -1,6 +1,6 @@
 /**
  * If a gateway seems unable to encrypt, an attacker on the way may have changed its HELLO, in order to read the client's requests. So the
- * client first sends a request without content, and waits for a reply with a valid MAC (docs/protocol.md section 2, "Encryption"). A
+ * client first sends a request without content, and waits for a reply with a valid MAC (protocol section 2, "Encryption"). A
  * replica answers requests only on connections that this client authenticated, and the AUTH covers the HELLO. So the reply proves that the
  * HELLO was real.
  */

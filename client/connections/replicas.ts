@@ -1,6 +1,6 @@
 /**
  * Keeps all connections of one session, and chooses the replica that sends the full result. The connected replicas take turns. A replica
- * that recently failed to send a full result is skipped (docs/protocol.md section 3).
+ * that recently failed to send a full result is skipped (protocol section 3).
  */
 
 import { sameBytes } from "../../protocol/base/bytes.ts";

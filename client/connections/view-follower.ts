@@ -1,5 +1,5 @@
 /**
- * Follows the views of the cluster (docs/protocol.md section 7). Invariants:
+ * Follows the views of the cluster (protocol section 7). Invariants:
  * 1. The client adopts a view only if a view link proves this view. The number of a view without a view link is only a hint, even if many
  *    replicas name this number.
  * 2. The client never returns to an older view.

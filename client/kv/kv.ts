@@ -1,5 +1,5 @@
 /**
- * `Kv`: the key-value store for callers (docs/protocol.md sections 3 and 8). Reads and writes are linearizable: a quorum of replicas gives
+ * `Kv`: the key-value store for callers (protocol sections 3 and 8). Reads and writes are linearizable: a quorum of replicas gives
  * each answer, unless a read asks for `consistency: "local"`. For a missing key, a read returns `null`. Every failure is a `QuorateError`
  * with a code.
  */

@@ -1,6 +1,6 @@
 /**
  * `Txn`: builds a transaction, sends it as one command, and reads the result of each operation. Replicas execute it as a whole or not at
- * all (docs/store.md, "Transactions").
+ * all (docs/internals/store.md, "Transactions").
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";

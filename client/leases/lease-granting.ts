@@ -1,5 +1,5 @@
 /**
- * Asks for leases whose ids the program does not choose (docs/store.md, "Ids of leases"). Below level 6, replicas count their ids from 1, so
+ * Asks for leases whose ids the program does not choose (docs/internals/store.md, "Ids of leases"). Below level 6, replicas count their ids from 1, so
  * others can guess them, and a restored cluster gives them out again. So the client gives such a lease back, and chooses random ids itself.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";

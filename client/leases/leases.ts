@@ -1,4 +1,4 @@
-/** Grants, renews, revokes and lists leases (docs/store.md, "Leases"). */
+/** Grants, renews, revokes and lists leases (docs/internals/store.md, "Leases"). */
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";

@@ -1,5 +1,5 @@
 /**
- * Locks and elections (docs/store.md, "Clients"). Each client that wants the lock puts its own key below `name/`, with a lease. The keys
+ * Locks and elections (docs/internals/store.md, "Clients"). Each client that wants the lock puts its own key below `name/`, with a lease. The keys
  * form a queue in the order of their createRevisions. The client with the first key has the lock. Every other client waits until the key
  * before its own is deleted. The createRevision is also the fencing number, because it is higher than the createRevision of every earlier
  * holder.

@@ -1,5 +1,5 @@
 /**
- * Waits for locks and holds them, for one connection (docs/store.md, "Locks and elections").
+ * Waits for locks and holds them, for one connection (docs/internals/store.md, "Locks and elections").
  *
  * Invariants: 1. A caller gets the lock only after a read has shown its key, and no key before it. 2. The key of a caller that does not wait
  * any more is deleted, as soon as the cluster can be reached.

@@ -1,5 +1,5 @@
 /**
- * The queue of a lock, as one connection sees it (docs/store.md, "Locks and elections"). Of this connection's callers, only the first one
+ * The queue of a lock, as one connection sees it (docs/internals/store.md, "Locks and elections"). Of this connection's callers, only the first one
  * looks at the store. So thousands of them cost no more reads and watches than one.
  *
  * Nobody gets into the queue before a key that exists. So one read shows everybody who can ever be ahead of the keys in it.

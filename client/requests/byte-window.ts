@@ -1,5 +1,5 @@
 /**
- * Limits the bytes of a session's ordered requests that are in flight (docs/protocol.md section 3, "Bytes in flight"). If a client sends
+ * Limits the bytes of a session's ordered requests that are in flight (protocol section 3, "Bytes in flight"). If a client sends
  * more than the replicas can order in a second, they answer BUSY. The client then sends its large requests to all replicas, which makes
  * them even slower. So the limit follows the time that answers take, and further commands wait in the client, where they cost nothing.
  *

@@ -1,5 +1,5 @@
 /**
- * Keeps the commands that wait to be sent, and bundles them into requests (docs/protocol.md section 3). Commands keep the order in which
+ * Keeps the commands that wait to be sent, and bundles them into requests (protocol section 3). Commands keep the order in which
  * they were issued. All commands of one request have the same deadline. Either every replica sends the full results of all these commands,
  * or only one replica does. The number of commands in a request and their bytes are limited.
  */

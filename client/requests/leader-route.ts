@@ -1,6 +1,6 @@
 /**
  * Decides whether the client sends a request only to the leader. The leader then collects the replies of a quorum and sends them together
- * (docs/protocol.md section 3, "One answer for all"). With this method a request needs far fewer frames. The leader cannot forge an answer,
+ * (protocol section 3, "One answer for all"). With this method a request needs far fewer frames. The leader cannot forge an answer,
  * and it cannot delay an answer for long. If the leader's answer is late or incomplete, the client sends the request to all replicas. As
  * long as the client does not trust the leader, it sends every request to all replicas.
  *

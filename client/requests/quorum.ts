@@ -1,5 +1,5 @@
 /**
- * Counts the members' replies to a request as votes (docs/protocol.md section 3). This module uses neither time nor network. Only the
+ * Counts the members' replies to a request as votes (protocol section 3). This module uses neither time nor network. Only the
  * latest reply of each member counts, and only verified replies are added. The client accepts a result if `view.quorum` members sent the
  * same status and result digest, and if it has the bytes with that digest.
  */

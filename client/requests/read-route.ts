@@ -1,5 +1,5 @@
 /**
- * Decides which replicas get an unordered read, and how long the client waits for them (docs/protocol.md section 3, "Unordered requests").
+ * Decides which replicas get an unordered read, and how long the client waits for them (protocol section 3, "Unordered requests").
  * The client needs equal answers of a quorum, so the answers of the other replicas are usually wasted work. A client that reads often
  * therefore asks only the replicas that answered first when it last asked all of them. If their answers differ or are late, it asks the
  * other replicas, too.

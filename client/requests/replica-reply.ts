@@ -1,6 +1,6 @@
 /**
  * One replica's reply, as a caller may receive it (`onReply`). The reply is verified, so it comes from this replica. But one reply is not
- * an answer: only a quorum of equal replies is an answer (docs/protocol.md section 3).
+ * an answer: only a quorum of equal replies is an answer (protocol section 3).
  */
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * Handles the replicas' replies to a session's requests (docs/protocol.md section 3). This module verifies each reply before the reply
+ * Handles the replicas' replies to a session's requests (protocol section 3). This module verifies each reply before the reply
  * counts as a vote. `verdict.ts` decides from the votes what happens to the request. This module then answers the callers or causes the
  * client to send the request again.
  */

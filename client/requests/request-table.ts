@@ -1,5 +1,5 @@
 /**
- * The unfinished requests of one session (docs/protocol.md section 3). Each ordered request contains `ackedBelow`: the client has finished
+ * The unfinished requests of one session (protocol section 3). Each ordered request contains `ackedBelow`: the client has finished
  * all requests with lower sequences. Invariants:
  * 1. The ordered table is sorted by sequence, so `ackedBelow` is never higher than the first sequence in it.
  * 2. The sequence of every write and ordered read is below the request's own `ackedBelow` + SESSION_WINDOW. Replicas first move the

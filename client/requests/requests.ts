@@ -1,5 +1,5 @@
 /**
- * Manages the requests of one client session, from a caller's command to the end of the request (docs/protocol.md section 3). The commands
+ * Manages the requests of one client session, from a caller's command to the end of the request (protocol section 3). The commands
  * that callers issue in one turn of the event loop are sent in one request. Each request is sent to the leader alone or to every replica
  * (collector.ts). `replies.ts` receives the answers and decides how a request ends. A request that gets no answer is sent again
  * (retry-policy.ts).

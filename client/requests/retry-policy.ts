@@ -1,5 +1,5 @@
 /**
- * Decides when the client sends a request again, and how many requests may be in flight (docs/protocol.md section 3). The pause before each
+ * Decides when the client sends a request again, and how many requests may be in flight (protocol section 3). The pause before each
  * new attempt is twice as long as the one before, up to a limit, and a part of it is random. It is never shorter than the time that answers
  * usually take. Each BUSY halves the allowed number of requests in flight. This number grows slowly while requests are answered.
  */

@@ -1,5 +1,5 @@
 /**
- * Encodes, authenticates and sends requests (docs/protocol.md sections 2 and 3). A request is encoded and authenticated once. A resend
+ * Encodes, authenticates and sends requests (protocol sections 2 and 3). A request is encoded and authenticated once. A resend
  * contains the same bytes and also the client's public keys, and it asks every replica for the full result. A request without a signature
  * contains the MACs for all replicas, so all of them get the same frame. A signed request contains a MAC for its receiver before the
  * signature, so each replica gets a different frame.

@@ -1,5 +1,5 @@
 /**
- * Session numbers (docs/protocol.md section 3) are microseconds since 1970 with ten random low bits. Each number is higher than the last
+ * Session numbers (protocol section 3) are microseconds since 1970 with ten random low bits. Each number is higher than the last
  * one, unless the last one was too far ahead of the clock. Session numbers are safe integers until the year 2255. Replicas remember a
  * limited number of sessions for each client. The *watermark* is the highest number of the sessions that they have removed. They accept a
  * new session only if its number is above the watermark.

@@ -1,5 +1,5 @@
 /**
- * Keeps the number of a client's session (docs/protocol.md section 3, "Sessions"). The number is derived from a clock. If the clock is
+ * Keeps the number of a client's session (protocol section 3, "Sessions"). The number is derived from a clock. If the clock is
  * wrong, or if the client has had many sessions, the replicas may refuse it, and the client begins another session.
  */
 import type { Clock } from "../base/ports.ts";

@@ -1,5 +1,5 @@
 /**
- * Decides from the verified votes when and how a request ends (docs/protocol.md section 3). This module uses neither time nor network. A
+ * Decides from the verified votes when and how a request ends (protocol section 3). This module uses neither time nor network. A
  * request ends only if `view.quorum` votes are equal. There is one exception: a local read ends with the answer of one replica. Advice
  * (BUSY, MUST_SIGN) counts if at least `view.weakQuorum` replicas give it, because then one of them is correct.
  */

@@ -1,4 +1,4 @@
-/** Follows the chain of views up to the current view (docs/protocol.md section 7). */
+/** Follows the chain of views up to the current view (protocol section 7). */
 import { bytesOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { encodeCommand } from "../../protocol/store/commands.ts";

@@ -1,5 +1,5 @@
 /**
- * One client session for the public API (docs/protocol.md section 3): the session connects the parts of the client, and returns a promise
+ * One client session for the public API (protocol section 3): the session connects the parts of the client, and returns a promise
  * for each command. Every promise is settled exactly once: by the replies of a quorum, by the time-out, by the caller's signal, or by
  * `close()`. The parts are synchronous and use only the ports of `ports.ts`.
  */
@@ -251,7 +251,7 @@ export class Session {
   }
 
   /**
-   * Watches keys. The watch begins with the first revision that is higher than the argument `after` (docs/store.md, "Watches").
+   * Watches keys. The watch begins with the first revision that is higher than the argument `after` (docs/internals/store.md, "Watches").
    * @throws QuorateError CLOSED, BUSY
    */
   watch(wanted: Wanted, after: number): Subscription {

@@ -1,5 +1,5 @@
 /**
- * The client's end of the encryption of a connection (docs/protocol.md section 2, "Encryption"). It is a layer between a `Connection` and a
+ * The client's end of the encryption of a connection (protocol section 2, "Encryption"). It is a layer between a `Connection` and a
  * WebSocket: if the gateway can encrypt, the client's AUTH begins a handshake, and everything after it is encrypted. Guarantee: from then
  * on only the gateway can read what the client sends, and the client gets only what the gateway sent, in order.
  */

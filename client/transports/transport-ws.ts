@@ -1,6 +1,6 @@
 /**
- * The `Transport` for Node: one WebSocket per replica, and one frame per binary message (docs/protocol.md section 2). It speaks the
- * WebSocket protocol directly on a socket, because a general library needs much more CPU time for each message (docs/decisions/075).
+ * The `Transport` for Node: one WebSocket per replica, and one frame per binary message (protocol section 2). It speaks the
+ * WebSocket protocol directly on a socket, because a general library needs much more CPU time for each message (decision 075).
  * Whatever a server sends, the channel keeps a limited number of bytes, and it reports its end exactly once.
  */
 import { hash, randomBytes } from "node:crypto";

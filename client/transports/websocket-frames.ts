@@ -1,6 +1,6 @@
 /**
  * The frames of the WebSocket protocol (RFC 6455), as a client writes and reads them. Only the transport for Node uses this file
- * (transport-ws.ts; docs/protocol.md section 2). No extension is supported, so nothing is compressed.
+ * (transport-ws.ts; protocol section 2). No extension is supported, so nothing is compressed.
  *
  * RFC 6455 demands that clients change each payload with a mask. This protects proxies from hostile scripts in web pages. In Node there are
  * no such scripts. So the mask is zero, and payloads are sent as they are.

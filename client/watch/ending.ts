@@ -1,4 +1,4 @@
-/** Decides when a watch is over, and creates the error for it (docs/store.md, "Watches"). All functions are pure. */
+/** Decides when a watch is over, and creates the error for it (docs/internals/store.md, "Watches"). All functions are pure. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { STORE_LEVEL } from "../../protocol/base/levels.ts";

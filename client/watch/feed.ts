@@ -1,5 +1,5 @@
 /**
- * A queue of proven changes. A watch writes to it, and the caller's loop reads from it (docs/store.md, "Watches"). Invariants: 1. Every
+ * A queue of proven changes. A watch writes to it, and the caller's loop reads from it (docs/internals/store.md, "Watches"). Invariants: 1. Every
  * change that was put in is returned once and in order. 2. With `FEED_BYTES_MAX` bytes the feed is full. The watch then asks for no further
  * changes until the feed has been read.
  */

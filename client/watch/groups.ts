@@ -1,5 +1,5 @@
 /**
- * Decides which watches of a session share a *stream*, that is, a common request to the replicas (docs/store.md, "Watches"). A shared
+ * Decides which watches of a session share a *stream*, that is, a common request to the replicas (docs/internals/store.md, "Watches"). A shared
  * stream needs one answer for the changes of all its watches, so it costs the replicas and the client much less than one stream for each
  * watch.
  */

@@ -1,5 +1,5 @@
 /**
- * Decides which changes of a watch are proven (docs/store.md, "Watches"). This module uses neither time nor network.
+ * Decides which changes of a watch are proven (docs/internals/store.md, "Watches"). This module uses neither time nor network.
  *
  * One member, the sender, sends the changes themselves. Every member, also the sender, sends reports (`Statement`). A report covers the
  * revisions after the member's last report, up to the revision that it names, and it contains a digest of all changes at these revisions.

@@ -1,5 +1,5 @@
 /**
- * Finds the watches that want a change, by the key of the change (docs/store.md, "Watches"). The places where ranges begin or end divide
+ * Finds the watches that want a change, by the key of the change (docs/internals/store.md, "Watches"). The places where ranges begin or end divide
  * the keys into sections. If a watch wants one key of a section, it wants all keys of this section. So this module searches for the watches
  * only once per section.
  */

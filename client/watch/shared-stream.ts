@@ -1,5 +1,5 @@
 /**
- * A stream of changes that one or more watches share (docs/store.md, "Watches"). It gives each proven change to the watches that want it.
+ * A stream of changes that one or more watches share (docs/internals/store.md, "Watches"). It gives each proven change to the watches that want it.
  * Each watch has a revision `after`: it has already got all changes up to this revision.
  *
  * Invariants

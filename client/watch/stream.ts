@@ -1,5 +1,5 @@
 /**
- * A stream of changes from the replicas, for one or more watches of a session (docs/store.md, "Watches"). The stream asks every connected
+ * A stream of changes from the replicas, for one or more watches of a session (docs/internals/store.md, "Watches"). The stream asks every connected
  * replica for the changes after the last delivered change. Only one replica, the sender, sends the changes in full; the others send
  * digests. Replicas answer one request many times. `vouching.ts` decides which changes are proven.
  *

@@ -1,5 +1,5 @@
 /**
- * Manages all watches of one session (docs/store.md, "Watches"). It decides which watches share a stream, sends the requests of the
+ * Manages all watches of one session (docs/internals/store.md, "Watches"). It decides which watches share a stream, sends the requests of the
  * streams, finds the stream to which a reply belongs, and verifies the reply.
  *
  * Invariants

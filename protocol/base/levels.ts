@@ -1,5 +1,5 @@
 /**
- * The levels of the replicated state (docs/protocol.md section 9). A level is a number that stands for all rules of execution: limits,
+ * The levels of the replicated state (protocol section 9). A level is a number that stands for all rules of execution: limits,
  * codes and texts of results, names and contents of entries, and what makes a proposal invalid for every replica. A replica can execute by
  * the rules of every level up to `LEVEL_NEWEST`. For each level, its results are the same as those of the release that introduced the
  * level.
@@ -12,24 +12,24 @@ import { QuorateError } from "./errors.ts";
 export const FOUNDING_LEVEL = 0;
 /** This level corrects errors in the rules of release 0.1.0. */
 export const REPAIRS_LEVEL = 1;
-/** This level adds the history (old changes of the store that can still be read), transactions, watches and leases (docs/store.md). */
+/** This level adds the history (old changes of the store that can still be read), transactions, watches and leases (docs/internals/store.md). */
 export const STORE_LEVEL = 2;
 /**
  * From this level on, links between replicas are always encrypted, and administrators can forbid connections of clients that are not
- * encrypted (docs/protocol.md section 2, "Encryption").
+ * encrypted (protocol section 2, "Encryption").
  */
 export const ENCRYPTION_LEVEL = 3;
 /**
  * From this level on, transactions follow the rules of etcd in two more cases, one command can delete more keys, replicas refuse limits of
- * the history that are too low, and they keep young changes longer (docs/protocol.md section 9).
+ * the history that are too low, and they keep young changes longer (protocol section 9).
  */
 export const ETCD_LEVEL = 4;
 /**
  * This level changes no result. It makes replicas faster: they hash each large request only once, use a cheaper checksum on disk, and
- * keep large values in files (docs/protocol.md section 9).
+ * keep large values in files (protocol section 9).
  */
 export const SPEED_LEVEL = 5;
-/** Rules that limit what one faulty member or client can do to the others (docs/protocol.md section 9). */
+/** Rules that limit what one faulty member or client can do to the others (protocol section 9). */
 export const HARDENING_LEVEL = 6;
 /** The newest level that this release can execute. */
 export const LEVEL_NEWEST: number = HARDENING_LEVEL;

@@ -1,5 +1,5 @@
 /**
- * All limits of the system (docs/protocol.md section 8). The assertions at the end of this file check that the limits fit each other. If a
+ * All limits of the system (protocol section 8). The assertions at the end of this file check that the limits fit each other. If a
  * limit has a unit, such as bytes or milliseconds, its name contains the unit.
  */
 import { assert } from "./errors.ts";

@@ -1,4 +1,4 @@
-/** Types that name an instance together with its history digest (docs/protocol.md section 1). */
+/** Types that name an instance together with its history digest (protocol section 1). */
 import type { Digest } from "./bytes.ts";
 
 /** An instance and its history digest h(instance), which is computed over all batches up to this instance. */

@@ -1,5 +1,5 @@
 /**
- * The public data that administrators need to add a replica or to change its keys (docs/protocol.md section 7). `kv init` writes this data
+ * The public data that administrators need to add a replica or to change its keys (protocol section 7). `kv init` writes this data
  * to the file join.json or rotate.json, beside the secret keys. The file does not contain the READY message. Administrators get the READY
  * from the admin port of the replica (GET /ready).
  */

@@ -1,5 +1,5 @@
 /**
- * The interface for all cryptography (docs/protocol.md section 2). Servers and Node clients implement it with node:crypto, browsers with
+ * The interface for all cryptography (protocol section 2). Servers and Node clients implement it with node:crypto, browsers with
  * tweetnacl, @noble/hashes and @noble/ciphers, and the simulator with a fast keyed hash. All functions are synchronous.
  * `server/ports/verifier.ts` verifies signatures outside the event loop.
  */

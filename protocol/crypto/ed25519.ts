@@ -1,5 +1,5 @@
 /**
- * Decides which Ed25519 signatures are valid, with the same result on every version of Node.js and in browsers (docs/decisions/045).
+ * Decides which Ed25519 signatures are valid, with the same result on every version of Node.js and in browsers (decision 045).
  *
  * A public key is a point A of a curve. A signature has two halves: a point R and a number S. On all of these systems, a valid signature
  * satisfies the equation S*B = R + h*A, where R is compared byte by byte, and S is below L. Here B is a fixed point, L is the number of

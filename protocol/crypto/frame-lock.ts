@@ -1,5 +1,5 @@
 /**
- * Encrypts the frames of a client's connection after its handshake (docs/protocol.md section 2, "Encryption"). Guarantees: the other end
+ * Encrypts the frames of a client's connection after its handshake (protocol section 2, "Encryption"). Guarantees: the other end
  * opens a frame only if it is the next one and nobody changed it. `open` never throws.
  */
 

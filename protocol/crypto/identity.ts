@@ -1,5 +1,5 @@
 /**
- * Keys of replicas, clients and administrators (docs/protocol.md section 2). Each identity has an Ed25519 and an X25519 key pair. The id of
+ * Keys of replicas, clients and administrators (protocol section 2). Each identity has an Ed25519 and an X25519 key pair. The id of
  * a client is the SHA-256 digest of its public keys. Two identities compute a shared MAC key with X25519 and then HKDF. The HKDF label is
  * different for each purpose and direction. A shared key never changes.
  */

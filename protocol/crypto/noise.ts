@@ -1,5 +1,5 @@
 /**
- * Handshakes of the Noise Protocol Framework, revision 34 (noiseprotocol.org), with X25519, AES-256-GCM and SHA-256 (docs/protocol.md
+ * Handshakes of the Noise Protocol Framework, revision 34 (noiseprotocol.org), with X25519, AES-256-GCM and SHA-256 (protocol
  * section 2, "Encryption"). This code does no I/O: the caller sends and receives the messages. The tests compare it with the published
  * examples.
  *
@@ -210,7 +210,7 @@ export interface FrameKeys {
 /**
  * Derives the keys of the frames of one direction from a key of the handshake. Short frames have a MAC and are encrypted with AES-CTR. The
  * Noise framework would use AES-GCM for them, too. But for AES-GCM, node:crypto needs a new cipher object for each frame, which takes longer
- * than all other work on a short frame (docs/decisions/068).
+ * than all other work on a short frame (decision 068).
  */
 export function frameKeys(crypto: Crypto, key: Uint8Array): FrameKeys {
   const keys = crypto.hkdf(key, EMPTY, utf8("quorate/frame-keys/1"), 3 * KEY_BYTES);

@@ -1,5 +1,5 @@
 /**
- * Makes a `KeyStream` faster for short frames (docs/decisions/068). Each call of node:crypto needs a new buffer, and takes longer than a
+ * Makes a `KeyStream` faster for short frames (decision 068). Each call of node:crypto needs a new buffer, and takes longer than a
  * loop over a short frame. So this code takes the key stream in advance, for many short frames at once. Guarantee: the results are the
  * same as those of the original stream.
  */

@@ -1,6 +1,6 @@
 /**
  * A client signs requests to the admin port of a replica to prove its identity. This is necessary for answers that not everybody may read.
- * The client signs the cluster, the purpose, the replica, the time, and the method and path of the request (docs/protocol.md section 2). An
+ * The client signs the cluster, the purpose, the replica, the time, and the method and path of the request (protocol section 2). An
  * attacker can repeat a request for a minute, but this does no harm, because such requests change nothing.
  */
 import { concat, type Digest, fromHex, hex, utf8 } from "../base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * A hint with which a gateway tells clients whether its replica is the leader (docs/protocol.md section 3, "One answer for all"). To get
+ * A hint with which a gateway tells clients whether its replica is the leader (protocol section 3, "One answer for all"). To get
  * the hint, a client asks for view links with a special value instead of the number of a view. The answer contains the hint in the place of
  * a view link. The gateway sends the hint again whenever the hint changes. Older gateways do not know the special value and have no view
  * link for it, so their answer is empty.

@@ -1,5 +1,5 @@
 /**
- * The frames between a client and the gateway of a replica. They use one WebSocket, and each binary message has one frame (docs/protocol.md
+ * The frames between a client and the gateway of a replica. They use one WebSocket, and each binary message has one frame (protocol
  * sections 2 and 3):
  *
  * gateway HELLO -> client AUTH -> gateway WELCOME -> client REQUEST* / gateway REPLY*

@@ -1,5 +1,5 @@
 /**
- * The frames with which a client and a gateway begin to encrypt their connection (docs/protocol.md section 2, "Encryption"). The first one
+ * The frames with which a client and a gateway begin to encrypt their connection (protocol section 2, "Encryption"). The first one
  * contains the client's AUTH, and the second one the gateway's WELCOME. Gateways and clients of the first release never send or get them.
  */
 import { concat, type Digest } from "../base/bytes.ts";

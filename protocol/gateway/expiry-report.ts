@@ -1,5 +1,5 @@
 /**
- * The report that a replica sends before each SESSION_EXPIRED (docs/protocol.md section 3, "Expired sessions"). It says: "this session has
+ * The report that a replica sends before each SESSION_EXPIRED (protocol section 3, "Expired sessions"). It says: "this session has
  * expired, and since this connection was opened, I have executed none of its requests with a sequence above `position`".
  *
  * A report is a reply that belongs to no request, so released clients drop it. The SDK of level 5 takes silence for the proof that nothing

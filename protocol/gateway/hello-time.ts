@@ -1,5 +1,5 @@
 /**
- * Writes and reads the time in the HELLO of a gateway (docs/protocol.md section 3, "Clocks of clients"). A client whose clock is wrong gets
+ * Writes and reads the time in the HELLO of a gateway (protocol section 3, "Clocks of clients"). A client whose clock is wrong gets
  * the cluster's time from the HELLO. The time is part of the nonce, which has 16 random bytes, the time, and 8 bytes of a hash over both.
  *
  * Clients and gateways of the first release still work, because for them a nonce is 32 bytes with any content. The client computes the MAC

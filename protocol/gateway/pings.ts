@@ -1,5 +1,5 @@
 /**
- * The frames with which a client finds out whether its connection is alive (docs/protocol.md section 2, "Pings"). Browsers cannot send the
+ * The frames with which a client finds out whether its connection is alive (protocol section 2, "Pings"). Browsers cannot send the
  * pings of WebSocket. So a ping is a request for view links with a special value instead of the number of a view. Older gateways give it
  * an empty answer, and send no notices.
  */

@@ -1,5 +1,5 @@
 /**
- * An encrypted request to the admin port of a replica, and its answer (docs/protocol.md section 2, "The admin port"). Each request is a new
+ * An encrypted request to the admin port of a replica, and its answer (protocol section 2, "The admin port"). Each request is a new
  * handshake: the first message has the request, and the second one the answer. Guarantees: only the replica can read the request, and only
  * the sender of the request can read the answer. If somebody gets the replica's secret key later, they can read recorded requests, but not
  * the answers.

@@ -1,5 +1,5 @@
 /**
- * A list of addresses gives new addresses to the members of a view (docs/protocol.md section 7, "Addresses without a quorum"). It is
+ * A list of addresses gives new addresses to the members of a view (protocol section 7, "Addresses without a quorum"). It is
  * necessary when the addresses in the view do not work any more, for example after a move to another network. Administrators sign the list.
  * The list is valid without a quorum of replicas.
  *

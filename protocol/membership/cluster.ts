@@ -1,7 +1,7 @@
 /**
  * The cluster file is public. It lists the first members of the cluster, their addresses, and who may be a client. Later changes are not in
  * this file. All trust begins with this file: h(0), the first history digest (the *genesis digest*), is computed from the content of this
- * file (docs/protocol.md sections 1 and 3).
+ * file (protocol sections 1 and 3).
  */
 import * as z from "zod/mini";
 import en from "zod/v4/locales/en.js";

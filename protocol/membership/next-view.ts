@@ -1,5 +1,5 @@
 /**
- * Computes the next view (docs/protocol.md section 7). The result depends only on the current view and the decided batch. So every replica,
+ * Computes the next view (protocol section 7). The result depends only on the current view and the decided batch. So every replica,
  * and every program that follows the chain of views, computes the same view.
  *
  * Invariants:
@@ -38,7 +38,7 @@ import {
 
 /**
  * The reasons why a RECONFIGURE does not create a new view. Such a RECONFIGURE is decided and executed like any request, but it changes
- * nothing. These texts are in the replies of replicas, so they must never change (docs/protocol.md section 9).
+ * nothing. These texts are in the replies of replicas, so they must never change (protocol section 9).
  */
 export const REFUSALS = {
   FORM: "it is no RECONFIGURE in a batch of its own",
@@ -124,7 +124,7 @@ function signedByAdministrators(crypto: Crypto, view: View, signed: SignedStatem
  * Returns the view that `change` would create if a batch of this instance contained it. An administrator uses this to see the result before
  * signing. This function makes all checks of `nextView`, but does not check the signatures of administrators. It also refuses weak keys and
  * signatures: they contain a *point of small order* (crypto/ed25519.ts). `nextView` must accept them, because clients of earlier releases
- * do so, and all programs must compute the same view (docs/decisions/045).
+ * do so, and all programs must compute the same view (decision 045).
  */
 export function changedView(crypto: Crypto, view: View, at: { change: Change; instance: number }): NextView {
   const { change } = at;

@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the data with which administrators change a view (docs/protocol.md section 7):
+ * Encodes and decodes the data with which administrators change a view (protocol section 7):
  * - the body of a "reconfigure" statement;
  * - the bytes that a replica signs when it is ready to be a member;
  * - the invitation with which a replica can fetch the state before it becomes a member.

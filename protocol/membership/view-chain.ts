@@ -1,5 +1,5 @@
 /**
- * View links and the chain of views (docs/protocol.md section 7). A view link proves view v+1 to every program that knows view v. It
+ * View links and the chain of views (protocol section 7). A view link proves view v+1 to every program that knows view v. It
  * consists of the batch with the RECONFIGURE, and the signatures of Q members of v that accepted the batch. There can be only one view link
  * from view v, because any two quorums of v share a correct member. This member accepts only one batch in each instance and regency, and
  * later regencies must continue with that batch. Programs believe a new view only if they have its view link, and not because a replica

@@ -1,7 +1,7 @@
 /**
  * Encodes, signs and checks the statements of administrators. At least `administratorThreshold` administrators of the view must sign a
  * statement. A statement is ordered like any request (kind `administer`). Replicas check it when they execute it, and all get the same
- * result (docs/protocol.md sections 2 and 7). Administrators sign the cluster id and the type, number, not-after time and body of the
+ * result (protocol sections 2 and 7). Administrators sign the cluster id and the type, number, not-after time and body of the
  * statement.
  *
  * After a statement is executed, replicas refuse all other statements whose number is not higher. So an old statement that arrives late, or

@@ -1,5 +1,5 @@
 /**
- * Batches, their digests and the history digest (docs/protocol.md section 1). A batch contains the encoded requests exactly as they were
+ * Batches, their digests and the history digest (protocol section 1). A batch contains the encoded requests exactly as they were
  * received. Its first four bytes say how its digest is computed.
  *
  * Invariants:

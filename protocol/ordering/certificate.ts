@@ -1,5 +1,5 @@
 /**
- * Checks certificates: the signatures of Q different members on the same WRITE (docs/protocol.md sections 4.3 and 5). In cft mode there are
+ * Checks certificates: the signatures of Q different members on the same WRITE (protocol sections 4.3 and 5). In cft mode there are
  * no WRITEs, and a certificate has no votes. A certificate from one member is then enough, because members do not lie in that mode.
  */
 import type { Crypto } from "../crypto/contract.ts";

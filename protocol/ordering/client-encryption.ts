@@ -1,5 +1,5 @@
 /**
- * Administrators decide whether clients must encrypt their connections (docs/protocol.md section 2, "Encryption"). This module encodes and
+ * Administrators decide whether clients must encrypt their connections (protocol section 2, "Encryption"). This module encodes and
  * decodes the body of the statement for this setting.
  */
 import { Malformed } from "../base/errors.ts";

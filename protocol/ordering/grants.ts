@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the bodies of GRANT, REVOKE, LIST and LIMIT statements (docs/protocol.md section 2). Each grant has only one
+ * Encodes and decodes the bodies of GRANT, REVOKE, LIST and LIMIT statements (protocol section 2). Each grant has only one
  * encoding: its prefixes are in byte order, and no prefix begins with another one.
  */
 import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * The image of a state has all entries in key order, divided into chunks. The *root* is one digest over the whole image (docs/protocol.md
+ * The image of a state has all entries in key order, divided into chunks. The *root* is one digest over the whole image (protocol
  * section 6, "Image and root"). The root depends only on the entries and the instance of the state. So every replica computes the same root
  * at the same instance.
  *

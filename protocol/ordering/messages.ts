@@ -1,5 +1,5 @@
 /**
- * The messages between replicas, and the exact bytes that replicas sign. Every message names its view and regency (docs/protocol.md section
+ * The messages between replicas, and the exact bytes that replicas sign. Every message names its view and regency (protocol section
  * 4).
  */
 import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * Client requests and their envelopes (docs/protocol.md sections 2 and 3). The client encodes a request once, and replicas pass on the same
+ * Client requests and their envelopes (protocol sections 2 and 3). The client encodes a request once, and replicas pass on the same
  * bytes. The *envelope* is sent together with the request, and proves which client sent the request. It is not a part of the request:
  * batches do not contain it, and the digest of a request is computed without it.
  */

@@ -1,5 +1,5 @@
 /**
- * Administrators set how many old changes the store keeps (docs/store.md, "History"). This module encodes and decodes the statement for
+ * Administrators set how many old changes the store keeps (docs/internals/store.md, "History"). This module encodes and decodes the statement for
  * this setting. The store drops the oldest changes as soon as one of the three limits is exceeded.
  */
 import { Malformed } from "../base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * A view is the membership of the cluster: which replicas are members, how many votes decide, and which member leads (docs/protocol.md
+ * A view is the membership of the cluster: which replicas are members, how many votes decide, and which member leads (protocol
  * section 1). Pure functions only.
  */
 import { bytesOf, copyOf, type Digest, latin1 } from "../base/bytes.ts";
@@ -14,13 +14,13 @@ export type ReplicaId = number;
 export type Mode = "bft" | "cft";
 /**
  * In the fault model `malicious`, leaders take turns, each leader must be as fast as the others are, and clients sign their requests
- * (docs/protocol.md section 5).
+ * (protocol section 5).
  */
 export type FaultModel = "plain" | "malicious";
 
 /**
  * The default of `rotation`: how many consecutive instances each leader orders when leaders take turns
- * (docs/decisions/027-leaders-in-turn.md).
+ * (decision 027).
  */
 export const ROTATION_DEFAULT = 1_000;
 export const ROTATION_MAX = 1_000_000;

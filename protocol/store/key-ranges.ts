@@ -1,5 +1,5 @@
 /**
- * Ranges of keys, and a test whether all keys of a range begin with certain prefixes (docs/protocol.md section 2, "Rights"). Keys are
+ * Ranges of keys, and a test whether all keys of a range begin with certain prefixes (protocol section 2, "Rights"). Keys are
  * latin1 strings with one character per byte, sorted by bytes.
  */
 import { prefixEnd } from "../base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * Level 6 allows values that earlier releases cannot decode (docs/store.md, "Large values"). Below that level, a command with such a value
+ * Level 6 allows values that earlier releases cannot decode (docs/internals/store.md, "Large values"). Below that level, a command with such a value
  * is no command. A client of such a release gets an error in place of the value.
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";

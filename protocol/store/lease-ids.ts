@@ -1,5 +1,5 @@
 /**
- * The ids of leases (docs/store.md, "Ids of leases"). From level 6 on, the 2^44 ids that begin with the same 20 bits are *reserved*: only
+ * The ids of leases (docs/internals/store.md, "Ids of leases"). From level 6 on, the 2^44 ids that begin with the same 20 bits are *reserved*: only
  * replicas may choose them. Below level 6, replicas *count* their ids from 1. All ids are latin1 strings of eight characters.
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";

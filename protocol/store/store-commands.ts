@@ -1,6 +1,6 @@
 /**
  * The commands and results that `STORE_LEVEL` adds to those in commands.ts: reads of old revisions (the history), transactions, leases and
- * watches (docs/protocol.md section 10). Below that level, replicas answer these commands like bytes that are not a command.
+ * watches (protocol section 10). Below that level, replicas answer these commands like bytes that are not a command.
  *
  * Revisions are integers from 1. A read at revision 0 reads the newest revision. A range has the keys with from <= key < to. If `to` is
  * null, the range has no end. For a single key, `to` is the key followed by a zero byte. Reads return pages, and one read looks at a

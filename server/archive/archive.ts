@@ -1,5 +1,5 @@
 /**
- * The data that a replica keeps for the other replicas, and the checks of this data (docs/protocol.md section 6). The replica sends its log
+ * The data that a replica keeps for the other replicas, and the checks of this data (protocol section 6). The replica sends its log
  * and its checkpoints to replicas that are behind. The replica compares the roots of its states with the roots of the other members. The
  * scrub reads the disk of this replica to find damage.
  */

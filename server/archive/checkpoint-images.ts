@@ -1,5 +1,5 @@
 /**
- * The completed checkpoints that other replicas can fetch, with their open snapshots (docs/protocol.md section 6). These are the newest
+ * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6). These are the newest
  * checkpoint and the *pinned* ones. A pinned checkpoint is an older one that another replica (the receiver) is still fetching. A pin lasts
  * as long as the receiver makes progress. The pin ends if the receiver requests no new chunk for a minute, if two newer checkpoints are
  * pinned, or if the transfer is so slow that the receiver could never catch up.

@@ -1,6 +1,6 @@
 /**
  * The newest roots that this replica has computed from its own states. They are signed and sorted, newest first. They are stored in the
- * state store as the note "roots", so that the replica can also offer them after a restart (docs/protocol.md section 6).
+ * state store as the note "roots", so that the replica can also offer them after a restart (protocol section 6).
  *
  * Layout of the note: u32 count, then for each root u8 kind, u53 instance, root (32), signature (64).
  */

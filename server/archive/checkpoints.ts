@@ -1,5 +1,5 @@
 /**
- * Takes the checkpoints of this replica (docs/protocol.md section 6). This module decides when a checkpoint is taken and which ones are
+ * Takes the checkpoints of this replica (protocol section 6). This module decides when a checkpoint is taken and which ones are
  * offered, signs their roots, and removes the part of the log that is not needed any more.
  *
  * A checkpoint begins with a snapshot of the state after exactly one instance. For this, the group of changes that is written to disk ends
@@ -70,7 +70,7 @@ export interface CheckpointsParts {
   readonly journal: Journal;
   readonly state: StateStore;
   readonly period: number;
-  /** This replica computes no root at an instance below this one, because its state is perhaps wrong there (docs/decisions/021). */
+  /** This replica computes no root at an instance below this one, because its state is perhaps wrong there (decision 021). */
   readonly settledFrom: number;
   readonly clock: PaceClock;
   readonly port: CheckpointsPort;
@@ -132,7 +132,7 @@ export class Checkpoints {
   /**
    * Call this after each instance, before the next one is executed. If the instance raised the level, every replica computes a root of its
    * state, and the roots are compared. The reason: because of an error in an earlier release, the state of a replica perhaps still contains
-   * a deleted key (docs/decisions/050).
+   * a deleted key (decision 050).
    */
   executed(instance: number, raisedLevel = false): void {
     const { view, period } = this.#parts;

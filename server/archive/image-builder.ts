@@ -1,5 +1,5 @@
 /**
- * Computes the image of a state (protocol/ordering/image.ts) from a snapshot, in the background (docs/protocol.md section 6). The class
+ * Computes the image of a state (protocol/ordering/image.ts) from a snapshot, in the background (protocol section 6). The class
  * `ImageBuilder` computes one image at a time, and works in short slices of a few milliseconds. While this replica has requests to serve,
  * each slice is followed by a pause that is as long as the slice.
  */

@@ -1,5 +1,5 @@
 /**
- * Sends checkpoints to replicas that fetch the state (the receivers; docs/protocol.md section 6). A checkpoint consists of a manifest and
+ * Sends checkpoints to replicas that fetch the state (the receivers; protocol section 6). A checkpoint consists of a manifest and
  * chunks. The chunks are read again from the open snapshot. Receivers take turns. Only a few requests of each receiver may wait. Further
  * requests are dropped, and the receiver sends them again. While this replica has clients' requests to serve, the rate for all receivers
  * together is limited.

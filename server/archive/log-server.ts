@@ -1,5 +1,5 @@
 /**
- * Sends parts of the log to replicas that are behind (docs/protocol.md sections 4.7 and 6). It sends ranges of batches with a proof, or a
+ * Sends parts of the log to replicas that are behind (protocol sections 4.7 and 6). It sends ranges of batches with a proof, or a
  * single batch with a given digest. While an answer for a replica is being prepared, further requests from that replica are dropped. That
  * replica sends them again later.
  */
@@ -38,7 +38,7 @@ export interface LogServerPort {
 /**
  * Returns how many of these batches may be in one answer. An answer with an UPGRADE ends before the first "QBT3" batch after it. A release
  * that does not know level 5 cannot compute the digest of such a batch. It would take the whole answer for a lie, and would never learn of
- * the UPGRADE (docs/protocol.md section 9, rule 5).
+ * the UPGRADE (protocol section 9, rule 5).
  */
 function sendableCount(batches: readonly Uint8Array[]): number {
   const outlined = batches.findIndex(isOutlined);

@@ -1,5 +1,5 @@
 /**
- * Decides when a replica gives disk space back (docs/protocol.md section 6, "Reclaiming space"). Deleted data stays in three places: in the
+ * Decides when a replica gives disk space back (protocol section 6, "Reclaiming space"). Deleted data stays in three places: in the
  * log, in the files that the newest checkpoint holds on to, and in LevelDB's tables. A *pass* frees all three. It reads and rewrites the
  * whole state, so it runs only for a reason, and only if it frees enough.
  */

@@ -1,5 +1,5 @@
 /**
- * Compares the state of this replica with the states of the other members (docs/protocol.md section 6). Each member signs the roots of its
+ * Compares the state of this replica with the states of the other members (protocol section 6). Each member signs the roots of its
  * own states and sends them to the others. This replica compares the newest roots of each other member with its own roots for the same
  * instances. If two roots differ, one of the two states is wrong, and there is an alarm. The replica decides that its own state is wrong,
  * and requests a repair, only if a quorum of other members has one common root that differs from its own. So f faulty replicas cannot cause

@@ -1,5 +1,5 @@
 /**
- * Slowly reads everything on disk again, so that damage is found while the other replicas can still repair it (docs/protocol.md section 6).
+ * Slowly reads everything on disk again, so that damage is found while the other replicas can still repair it (protocol section 6).
  * The scrub reads the journal record by record and checks the chain of history digests. Then it checks every entry of the state against its
  * digest. The scrub reads small pieces, with a pause after each piece. So it uses only a small share of the time. During a pause, no read
  * is in progress.

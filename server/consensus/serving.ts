@@ -1,5 +1,5 @@
 /**
- * Answers the requests of other replicas for data (docs/protocol.md sections 4 and 6): batches, log, checkpoints, and the votes of the
+ * Answers the requests of other replicas for data (protocol sections 4 and 6): batches, log, checkpoints, and the votes of the
  * asking replica that this replica remembers. Every replica that may connect gets answers, whatever view it is in: present, former and
  * future members. membership/audience.ts limits what former members get.
  *

@@ -1,4 +1,4 @@
-/** Compares the free space of the data directory's disk with the reserve, the setting `diskReserveBytes` (docs/protocol.md section 8). */
+/** Compares the free space of the data directory's disk with the reserve, the setting `diskReserveBytes` (protocol section 8). */
 import { statfs } from "node:fs/promises";
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Finds out whether a replica without its journal can ever vote again (docs/protocol.md section 4, "Lost journal"). Such a replica asks the
+ * Finds out whether a replica without its journal can ever vote again (protocol section 4, "Lost journal"). Such a replica asks the
  * others what they remember of its votes. Other replicas that have also lost their journal do not answer. If too few replicas can answer,
  * the cluster cannot begin. This happens at a first start without the data directories that kv init made, or when no disk was mounted.
  */

@@ -1,5 +1,5 @@
 /**
- * Sends the messages of a running replica, and decides what a removed member gets of them (docs/protocol.md section 7, "Removed members").
+ * Sends the messages of a running replica, and decides what a removed member gets of them (protocol section 7, "Removed members").
  *
  * Invariant: apart from view links, a removed member gets nothing that depends on an instance after its last one.
  */

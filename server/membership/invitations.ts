@@ -1,5 +1,5 @@
 /**
- * The replicas that administrators have invited to become members. They may fetch the state before they join (docs/protocol.md section 7).
+ * The replicas that administrators have invited to become members. They may fetch the state before they join (protocol section 7).
  * Each of them needs an invitation that administrators of the newest view signed. Invitations are kept in memory only: the administrators
  * send them again while they wait for the new member.
  *

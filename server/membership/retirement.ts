@@ -1,5 +1,5 @@
 /**
- * This file ends a replica that the cluster has removed (docs/protocol.md section 7). The removed replica still sends view links, log and
+ * This file ends a replica that the cluster has removed (protocol section 7). The removed replica still sends view links, log and
  * checkpoints to others until enough members of the next view have reached that view. Then the other replicas do not need the removed
  * replica any more. If a replica was down when the cluster removed it, it learns of its removal after it has started again.
  * If it cannot get the log up to its removal, it retires without this log.

@@ -1,5 +1,5 @@
 /**
- * This file moves a replica from one view to the next (docs/protocol.md section 7). A view is over for a replica once the replica has
+ * This file moves a replica from one view to the next (protocol section 7). A view is over for a replica once the replica has
  * executed the last batch of the view and knows the view link. A member that votes on the last batch makes the view link itself
  * (consensus/ordering/view-end.ts, `adopt`). Every other replica, such as a new one that joins, takes these steps:
  *  1. It gets the view link from a replica that knows the next view, and verifies it (`receive`, views.ts).

@@ -1,5 +1,5 @@
 /**
- * The chain of views that this replica knows (docs/protocol.md section 7). This replica keeps the chain on disk, and sends it to other
+ * The chain of views that this replica knows (protocol section 7). This replica keeps the chain on disk, and sends it to other
  * replicas and to clients. It learns of new views only by view links. The process has one chain in all its stages. view-change.ts describes
  * how a replica moves to the next view.
  *

@@ -1,5 +1,5 @@
 /**
- * Erases the secret keys of a replica that was removed from the cluster. After that, nobody can sign in its name (docs/protocol.md section
+ * Erases the secret keys of a replica that was removed from the cluster. After that, nobody can sign in its name (protocol section
  * 7).
  */
 import {

@@ -3,7 +3,7 @@
  * A signature takes a third of the time that node:crypto needs. The package for servers contains the binary file of sodium-native
  * (build/pack-server.ts).
  *
- * Invariant: a signature is valid here exactly if it is valid with node:crypto (docs/decisions/045). libsodium refuses some keys that
+ * Invariant: a signature is valid here exactly if it is valid with node:crypto (decision 045). libsodium refuses some keys that
  * node:crypto accepts, and accepts nothing that node:crypto refuses. So if libsodium refuses a signature, node:crypto decides.
  */
 import { existsSync } from "node:fs";

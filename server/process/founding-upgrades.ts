@@ -1,5 +1,5 @@
 /**
- * The UPGRADEs that a new cluster begins with (docs/protocol.md section 9). `kv init` makes the administrators' key, so it also signs the
+ * The UPGRADEs that a new cluster begins with (protocol section 9). `kv init` makes the administrators' key, so it also signs the
  * UPGRADEs. It writes them to each data directory, and the first leader orders them before anything else. Their effect is the same as that
  * of a later `kv view upgrade`. Once the cluster has ordered any other request, it does not order these UPGRADEs any more.
  */

@@ -1,5 +1,5 @@
 /**
- * Runs one replica until its process ends, even if its disk is lost or damaged (docs/protocol.md section 6). The host opens the directory,
+ * Runs one replica until its process ends, even if its disk is lost or damaged (protocol section 6). The host opens the directory,
  * fetches a checkpoint when batches are missing between the state and the log, and runs the replica. When the replica ends for a reason
  * that the host can repair, the host begins again. Each time, the replica begins as after a crash: it keeps only what is on disk. Only when
  * a new view begins does the replica continue with the state in memory.

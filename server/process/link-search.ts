@@ -1,5 +1,5 @@
 /**
- * Fetches missing view links (docs/protocol.md section 7). They are missing when the state was rebuilt from the journal, because the view
+ * Fetches missing view links (protocol section 7). They are missing when the state was rebuilt from the journal, because the view
  * links were lost with the old state. The members of the rebuilt state's view still have them. Until they arrive, this replica takes no
  * part in a view that is older than the newest view in its journal.
  */

@@ -1,6 +1,6 @@
 /**
  * Finds the address at which a replica listens in a view. This address may have changed since the cluster file was written
- * (docs/protocol.md section 7).
+ * (protocol section 7).
  */
 import { reachedAt } from "../../protocol/membership/address-list.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";

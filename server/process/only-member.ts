@@ -1,5 +1,5 @@
 /**
- * The only member of a view cannot replace a lost journal, because nobody else remembers its votes (docs/protocol.md section 4, "Lost
+ * The only member of a view cannot replace a lost journal, because nobody else remembers its votes (protocol section 4, "Lost
  * journal"). But the view links may have been lost with the journal, and the cluster may have grown since. Its members then bring the links.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * Repairs the data directory of a host (docs/protocol.md section 6). A damaged store is *set aside*: it is moved to the folder `aside/` of
+ * Repairs the data directory of a host (protocol section 6). A damaged store is *set aside*: it is moved to the folder `aside/` of
  * the data directory. When the directory is opened again, a new store is begun.
  *
  * Invariants:

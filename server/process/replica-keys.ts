@@ -1,5 +1,5 @@
 /**
- * The keys of this replica in each view (docs/protocol.md section 7). At the beginning, these are the keys in its key file. `kv init
+ * The keys of this replica in each view (protocol section 7). At the beginning, these are the keys in its key file. `kv init
  * --rotate-key` writes new keys to a file with the suffix `.next` beside the key file. When a view contains these new keys, the replica
  * uses them, and the file `.next` replaces the key file.
  */

@@ -1,5 +1,5 @@
 /**
- * The stage in which a replica runs (docs/protocol.md section 6). It begins with the state in the data directory, or with the state of the
+ * The stage in which a replica runs (protocol section 6). It begins with the state in the data directory, or with the state of the
  * view that just ended. When the stage ends for any reason, the links, the gateway and the intake are closed.
  */
 import type { Cluster } from "../../protocol/membership/cluster.ts";

@@ -1,5 +1,5 @@
 /**
- * Remembers that the disk went back to an older state: the journal is older than a vote of this replica (docs/protocol.md section 4). This
+ * Remembers that the disk went back to an older state: the journal is older than a vote of this replica (protocol section 4). This
  * replica learns of this when another replica shows such a vote. Then this replica writes a record about it to the journal. But this write
  * may fail, and the other replica may be gone when the directory is opened again. So the next stage of this process writes the record
  * before it does anything else.

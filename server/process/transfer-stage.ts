@@ -1,5 +1,5 @@
 /**
- * The stage in which a replica fetches a state from the members of the newest view that it knows (docs/protocol.md section 6). During this
+ * The stage in which a replica fetches a state from the members of the newest view that it knows (protocol section 6). During this
  * stage, the replica answers others only with what they need for their start: what it remembers of their votes, and view links.
  */
 import { keepable } from "../../protocol/base/bytes.ts";

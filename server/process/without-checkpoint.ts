@@ -1,5 +1,5 @@
 /**
- * Chooses the options of a replica that fetches the missing log, because a transfer ended without a checkpoint (docs/protocol.md section 6,
+ * Chooses the options of a replica that fetches the missing log, because a transfer ended without a checkpoint (protocol section 6,
  * "Large gap").
  */
 import type { ConsensusOptions } from "../consensus/state/contract.ts";

@@ -1,5 +1,5 @@
 /**
- * One attempt to get a state from one donor (docs/protocol.md section 6): steps 3 to 7 of the list in state-transfer.ts.
+ * One attempt to get a state from one donor (protocol section 6): steps 3 to 7 of the list in state-transfer.ts.
  *
  * Invariants
  *  1. The state is `believed` only when f members besides the donor confirm it: each of them has signed a root for an instance at or above

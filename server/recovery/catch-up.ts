@@ -1,5 +1,5 @@
 /**
- * Catches up with the other members: fetches the decided batches that this replica lacks from their logs (docs/protocol.md sections 4.7 and
+ * Catches up with the other members: fetches the decided batches that this replica lacks from their logs (protocol sections 4.7 and
  * 6, "Small gap"). This module decides which members to ask, what to verify, and which batches are proven. The steps:
  *  1. The STATUS of the others shows that this replica is behind (claims.ts).
  *  2. Several members are asked at the same time, each for a different range of batches (`#ask`, log-requests.ts).

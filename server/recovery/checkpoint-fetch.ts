@@ -1,5 +1,5 @@
 /**
- * Fetches one checkpoint from its donor (docs/protocol.md section 6). First it fetches the manifest (the list of the chunks), and checks it
+ * Fetches one checkpoint from its donor (protocol section 6). First it fetches the manifest (the list of the chunks), and checks it
  * against the header that the donor offered. Then it fetches the chunks that are not staged yet. Each chunk is checked against the manifest
  * before it is used.
  *

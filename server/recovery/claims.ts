@@ -1,5 +1,5 @@
 /**
- * Remembers how far each member claims to be (docs/protocol.md section 4.7). The claims come from the member's STATUS, whose signature is
+ * Remembers how far each member claims to be (protocol section 4.7). The claims come from the member's STATUS, whose signature is
  * not verified, and from the member's other messages.
  */
 import type { MessageOf } from "../../protocol/ordering/messages.ts";

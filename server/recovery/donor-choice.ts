@@ -1,5 +1,5 @@
 /**
- * Chooses the member whose checkpoint is fetched (docs/protocol.md section 6). The choice depends only on what the members offer. It
+ * Chooses the member whose checkpoint is fetched (protocol section 6). The choice depends only on what the members offer. It
  * protects this replica from f lying members: they cannot make this replica fetch unlimited data, and they cannot prevent it from finding a
  * donor that works.
  */

@@ -1,5 +1,5 @@
 /**
- * Decides from which member to fetch a checkpoint, and how long to wait for a better checkpoint (docs/protocol.md section 6). While a
+ * Decides from which member to fetch a checkpoint, and how long to wait for a better checkpoint (protocol section 6). While a
  * transfer runs, this class repeats the choice of donor-choice.ts with everything that this replica has learned about the members so far.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";

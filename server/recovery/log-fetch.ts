@@ -1,5 +1,5 @@
 /**
- * Fetches the proven log above a checkpoint from several members at the same time (docs/protocol.md section 6). This class decides which
+ * Fetches the proven log above a checkpoint from several members at the same time (protocol section 6). This class decides which
  * range of the log each member is asked for. An answer is a segment: consecutive batches of the log. Each segment must be proven, by its
  * own certificate or by W signed STATUS messages, before it is buffered.
  *

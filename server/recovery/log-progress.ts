@@ -1,5 +1,5 @@
 /**
- * Describes how much of the missing log this replica has fetched (docs/protocol.md section 6, "Small gap"), while W members claim to be far
+ * Describes how much of the missing log this replica has fetched (protocol section 6, "Small gap"), while W members claim to be far
  * ahead of this replica.
  */
 import type { ReplicaId } from "../../protocol/ordering/view.ts";

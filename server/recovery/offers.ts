@@ -1,5 +1,5 @@
 /**
- * Keeps what the other members offer to a replica that fetches a state (docs/protocol.md section 6). Sizes and log ranges are only claims.
+ * Keeps what the other members offer to a replica that fetches a state (protocol section 6). Sizes and log ranges are only claims.
  * Roots and certificates count only once their signatures are verified.
  *
  * Invariants

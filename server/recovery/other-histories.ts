@@ -1,5 +1,5 @@
 /**
- * Finds members whose history differs from the history of this replica (docs/protocol.md section 6, "Another history"). At least W such
+ * Finds members whose history differs from the history of this replica (protocol section 6, "Another history"). At least W such
  * members are needed as evidence, so f lying members cannot make a correct replica doubt its own history. If Q such members share one
  * history, they can continue without this replica.
  */

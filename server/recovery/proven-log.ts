@@ -1,5 +1,5 @@
 /**
- * The buffer of proven log during a transfer (docs/protocol.md section 6). Its *base* is the last instance of the state on which this log
+ * The buffer of proven log during a transfer (protocol section 6). Its *base* is the last instance of the state on which this log
  * will be executed, so only instances above the base are needed.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * Decides when a replica takes a checkpoint without being asked (docs/protocol.md section 6). The members take turns, so that at most one
+ * Decides when a replica takes a checkpoint without being asked (protocol section 6). The members take turns, so that at most one
  * of them has this work at a time. Once in `COMMON_ROOT_PERIODS` checkpoint periods, all members compute a root at the same instance, and
  * these roots are compared.
  */

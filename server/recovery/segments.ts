@@ -1,6 +1,6 @@
 /**
  * Checks segments of the log. A segment is a list of consecutive batches, as one member sends them. A segment contains its own proof, so it
- * does not matter which member sent it (docs/protocol.md sections 4.7 and 6). The sender names the history digest before the first batch.
+ * does not matter which member sent it (protocol sections 4.7 and 6). The sender names the history digest before the first batch.
  * From this digest, this replica computes the history digests of all batches, up to the instance of the certificate in the segment. Each
  * digest is a hash that also includes the digest before it. So the certificate proves the whole segment, including the digest that the
  * sender named.

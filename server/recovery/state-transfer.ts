@@ -1,5 +1,5 @@
 /**
- * The transfer of a state from several other members (docs/protocol.md section 6, "Large gap"). This class makes all decisions, but does no
+ * The transfer of a state from several other members (protocol section 6, "Large gap"). This class makes all decisions, but does no
  * I/O: `step(input)` returns effects. These are the normal steps, each with its effect and the input that reports its end:
  *  1. All members are asked every second what they offer: `FETCH_OFFER`, answered by `OFFER` (offers.ts).
  *  2. One member is chosen as the donor of a checkpoint (donor-search.ts).

@@ -1,5 +1,5 @@
 /**
- * The inputs and the effects of the pure part of a state transfer (docs/protocol.md section 6). The folder `server/transfer/` gives the
+ * The inputs and the effects of the pure part of a state transfer (protocol section 6). The folder `server/transfer/` gives the
  * inputs and performs the effects, both in order.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -107,7 +107,7 @@ export type StagingEffect =
   /**
    * The transfer ends, and `place` is the last instance of the staged state. `certificate` is the verified certificate that this replica
    * keeps as its newest one, or null (`Offers.certificateAt`). If `settledFrom` is above 0, some entries of the state may be wrong until
-   * this replica has executed that instance. After that, the state is certainly right (docs/decisions/021).
+   * this replica has executed that instance. After that, the state is certainly right (decision 021).
    */
   | {
       readonly type: "accepted";

@@ -1,5 +1,5 @@
 /**
- * Handles a rare case of a transfer: it executes one batch above the proven history (docs/decisions/021). This is necessary if all proven
+ * Handles a rare case of a transfer: it executes one batch above the proven history (decision 021). This is necessary if all proven
  * batches are executed, and the roots that are still needed belong to the next instance. Nobody can prove the batch of that instance yet.
  * The steps:
  *  1. A member that signed such a root is asked for the batch of that instance.

@@ -1,5 +1,5 @@
 /**
- * Finds out which other members confirm the staged state, because they have the same roots (docs/protocol.md section 6). f such members
+ * Finds out which other members confirm the staged state, because they have the same roots (protocol section 6). f such members
  * prove the state: together with the donor they are f+1 members, so one of them is correct. W members with other roots prove that the donor
  * lied. A single member proves nothing. In cft mode, the donor alone is enough.
  *

@@ -1,6 +1,6 @@
 /**
  * The core of a replica, without I/O. It orders requests, catches up with the other replicas, and keeps the queue of pending requests. Its
- * only entry is the synchronous function `step(input) -> effects` (docs/protocol.md section 4). Only the driver calls it, in real replicas
+ * only entry is the synchronous function `step(input) -> effects` (protocol section 4). Only the driver calls it, in real replicas
  * and in simulated ones.
  */
 
@@ -550,7 +550,7 @@ export class Core {
     const { chain, permission } = this.#ordering;
     const { instance: decided, digest } = chain.lastDecided;
     // A leader of the level 5 release leaves members out of the votes unless one of them abstains. Instance 1 is decided, so abstaining in it
-    // is true and has no other effect (docs/decisions/067).
+    // is true and has no other effect (decision 067).
     const everybodyVotes = decided > 0 && this.#context.level() < HARDENING_LEVEL ? 1 : 0;
     const abstainingUntil = Math.max(permission.abstainingUntil, everybodyVotes);
     return statusMessage(this.#context, { regency: this.#regency.durable, decided, digest, abstainingUntil });

@@ -60,7 +60,7 @@ export class Driver {
    */
   readonly #readsFrom: number;
   /**
-   * The replicas of a new cluster raise the level in the instances up to this one (docs/protocol.md section 9). This replica answers no
+   * The replicas of a new cluster raise the level in the instances up to this one (protocol section 9). This replica answers no
    * reads before it has executed this instance, so that no client sees a lower level.
    */
   readonly #foundedAt: number;
@@ -189,7 +189,7 @@ export class Driver {
 
   /**
    * True if this replica may answer reads that are not ordered. It must not answer them while its executed state may be older than a state
-   * that clients have already seen (docs/protocol.md section 3).
+   * that clients have already seen (protocol section 3).
    */
   get answersReads(): boolean {
     // On a full disk this replica does not catch up, so its state may be hours old.

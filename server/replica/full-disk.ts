@@ -1,5 +1,5 @@
 /**
- * What a replica still does while its disk is full (docs/protocol.md section 8). Such a replica behaves as if its disk never completed a
+ * What a replica still does while its disk is full (protocol section 8). Such a replica behaves as if its disk never completed a
  * write, so it sends no message that must wait for a write. It still decides and executes the batches that its journal already holds. So if
  * a quorum has journaled a batch, a quorum can also answer reads that must see this batch. The replica with the full disk requests nothing
  * from the others.

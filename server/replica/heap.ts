@@ -1,5 +1,5 @@
 /**
- * Measures how full the heap is, in which a replica keeps all keys (docs/protocol.md section 8). Garbage does not count as used memory. The
+ * Measures how full the heap is, in which a replica keeps all keys (protocol section 8). Garbage does not count as used memory. The
  * measure is the memory in use after the last full collection, plus what the service has added since then, minus what it has removed. So a
  * busy replica does not refuse commands too early. A replica whose keys were deleted accepts commands again before V8 has collected these
  * keys.

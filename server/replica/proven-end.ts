@@ -1,5 +1,5 @@
 /**
- * Handles the end of the view when another replica proves it first (docs/protocol.md section 7). This replica gets the view link, catches
+ * Handles the end of the view when another replica proves it first (protocol section 7). This replica gets the view link, catches
  * up to the instance below the last one of the view, and takes the last batch from the view link itself. membership/view-change.ts lists
  * all steps into the next view.
  *

@@ -1,6 +1,6 @@
 /**
  * Prepares a replica from an open data directory. This module loads the stored state, executes the batches in the journal that the state
- * store lacks, and applies the restart rules (docs/protocol.md sections 4 and 6).
+ * store lacks, and applies the restart rules (protocol sections 4 and 6).
  */
 
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
@@ -62,7 +62,7 @@ export async function recover(options: {
   // A snapshot reads the tables without LevelDB. This takes half of the CPU time, and leaves no unused memory behind.
   const snapshot = await state.snapshot();
   try {
-    // A deleted entry can reappear on the disk (docs/decisions/050). Such a *stray* entry is not loaded, and is deleted again.
+    // A deleted entry can reappear on the disk (decision 050). Such a *stray* entry is not loaded, and is deleted again.
     for await (const chunk of snapshot.chunks({ from: "", to: "\u00ff" })) {
       for (const [key, value] of chunk) {
         if (executor.isStray(key)) strays.push(key);

@@ -1,5 +1,5 @@
 /**
- * A fetched state may still be wrong when a replica installs it (docs/decisions/021 says why). The note "settled" in the state store
+ * A fetched state may still be wrong when a replica installs it (decision 021 says why). The note "settled" in the state store
  * (`StateStore.note`) contains the number of the instance after which the state is certainly right. Until the replica has executed this
  * instance, it answers no reads from the state, sends no results, and signs no roots of the state.
  */

@@ -1,5 +1,5 @@
 /**
- * Writes the state to disk after execution (docs/protocol.md section 6), at regular intervals, without delaying replies. Each write
+ * Writes the state to disk after execution (protocol section 6), at regular intervals, without delaying replies. Each write
  * contains one *group*: all changes of one or more whole instances. Only executed instances are written, and only journaled ones are
  * executed. So the state store is never ahead of the journal.
  *

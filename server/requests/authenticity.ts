@@ -1,6 +1,6 @@
 /**
  * Checks which client a request comes from. This class has the public keys of clients, derives the MAC keys that it shares with each
- * client, and checks MACs and signatures (docs/protocol.md section 2).
+ * client, and checks MACs and signatures (protocol section 2).
  *
  * A client id is a hash of the client's public keys, so the id itself proves which keys belong to the client. The replica learns the keys
  * from AUTH messages and from the envelopes of requests, and keeps them in memory outside of the replicated state. Only the keys of clients

@@ -1,5 +1,5 @@
 /**
- * Limits how often this replica answers BUSY (docs/protocol.md section 8). To send a BUSY, the replica must compute a hash and a MAC, and
+ * Limits how often this replica answers BUSY (protocol section 8). To send a BUSY, the replica must compute a hash and a MAC, and
  * send a frame. If every rejected request got a BUSY, too little time would be left for the accepted requests. One BUSY is enough to make a
  * client pause.
  */

@@ -1,5 +1,5 @@
 /**
- * The keys of clients, and the MAC keys shared with each client (docs/protocol.md section 2). MAC keys are derived once and then kept in
+ * The keys of clients, and the MAC keys shared with each client (protocol section 2). MAC keys are derived once and then kept in
  * memory, for a limited number of clients. A client id is a hash of the client's public keys, so the id itself proves which keys belong to
  * the client.
  */

@@ -1,5 +1,5 @@
 /**
- * A queue of clients' tasks (docs/protocol.md section 8). The number of tasks is limited, per client and in total. Clients take turns, and
+ * A queue of clients' tasks (protocol section 8). The number of tasks is limited, per client and in total. Clients take turns, and
  * each gets the same amount of work (cost) per round. So a client with many tasks delays other clients by at most one round.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * Takes in the requests of clients (docs/protocol.md sections 2, 3 and 8):
+ * Takes in the requests of clients (protocol sections 2, 3 and 8):
  * 1. The intake checks whether there is room for the request. This happens before any hash or MAC is computed. If there is no room, the
  *    intake answers BUSY, but only as often as `BusyAllowance` permits.
  * 2. The intake stage (intake-stage/) checks whether the request is authentic.

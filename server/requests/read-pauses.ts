@@ -1,5 +1,5 @@
 /**
- * Makes a client pause after unordered work that delays others: large reads, and watches that replay the history (docs/protocol.md section
+ * Makes a client pause after unordered work that delays others: large reads, and watches that replay the history (protocol section
  * 8, "Work and results"). Taking turns is not enough, because a write needs several turns of the event loop and would wait for a large read
  * in each of them.
  *

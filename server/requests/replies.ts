@@ -1,5 +1,5 @@
 /**
- * Sends the answers to clients' requests (docs/protocol.md section 3). Each answer contains the digest of its request, and a MAC for its
+ * Sends the answers to clients' requests (protocol section 3). Each answer contains the digest of its request, and a MAC for its
  * client.
  */
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * Lets the leader answer clients for all replicas (docs/protocol.md section 3, "One answer for all"). The other replicas send the leader
+ * Lets the leader answer clients for all replicas (protocol section 3, "One answer for all"). The other replicas send the leader
  * the MACs of their replies, one message for each batch. The leader then sends each client one frame with the result and the MACs of a
  * quorum.
  *

@@ -2,7 +2,7 @@
  * Two functions that an application can supply in addition to its service (docs/library.md). One function decides which requests this
  * replica accepts from clients. The other one decides which replies this replica sends. Both affect only this replica and cannot break
  * safety. If the other replicas order a request that this replica refuses, this replica executes it like any other request. A reply that is
- * not sent has the same effect as a lost reply (docs/protocol.md section 4, rule 2).
+ * not sent has the same effect as a lost reply (protocol section 4, rule 2).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * Computes the digests of the results of reads (docs/protocol.md section 3). Many clients often read the same large value. To compare a
+ * Computes the digests of the results of reads (protocol section 3). Many clients often read the same large value. To compare a
  * result with an earlier one is much faster than to hash it, so the newest large results are kept with their digests.
  *
  * Invariant: a kept digest is used only for a result with exactly the same bytes. So writes need not remove anything here.

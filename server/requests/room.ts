@@ -1,5 +1,5 @@
 /**
- * Knows whether disk space or memory is scarce, and decides which requests the replica refuses for that reason (docs/protocol.md section 8,
+ * Knows whether disk space or memory is scarce, and decides which requests the replica refuses for that reason (protocol section 8,
  * "Memory", "Full disks").
  */
 import type { Request } from "../../protocol/ordering/request.ts";

@@ -1,5 +1,5 @@
 /**
- * Executes the statements of administrators (docs/protocol.md sections 2 and 7). Before that, it checks three things: the administrators'
+ * Executes the statements of administrators (protocol sections 2 and 7). Before that, it checks three things: the administrators'
  * signatures, whether the statement is still valid at the agreed time of the batch, and whether it was executed before. The results are
  * equal on every replica, because every replica checks the signatures with the same implementation and for the same administrators.
  *
@@ -119,7 +119,7 @@ export class Administration {
 
   /**
    * Returns true if enough administrators signed the statement. The check is synchronous, because statements are rare. Its result is the
-   * same at every level and on every version of Node.js (docs/decisions/045).
+   * same at every level and on every version of Node.js (decision 045).
    */
   proven(signed: SignedStatement): boolean {
     const { crypto, cluster, administrators } = this.#options;

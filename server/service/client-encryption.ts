@@ -1,5 +1,5 @@
 /**
- * Whether clients must encrypt their connections. This setting is part of the replicated state (docs/protocol.md section 2, "Encryption").
+ * Whether clients must encrypt their connections. This setting is part of the replicated state (protocol section 2, "Encryption").
  * From level 3 on, administrators can change it. Until they do, clients need not encrypt. The gateway of each replica applies the setting.
  *
  *   mencryption -> u8 (1: clients must encrypt)

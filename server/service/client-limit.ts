@@ -1,5 +1,5 @@
 /**
- * The greatest allowed number of clients, which is part of the replicated state (docs/protocol.md section 3). At first, the limit is the
+ * The greatest allowed number of clients, which is part of the replicated state (protocol section 3). At first, the limit is the
  * value in the cluster file. From level 1 on, administrators can change the limit. The new limit applies from the next request on.
  *
  * The entry is in the name space `m` (state.ts) and has the name `maxClients`:

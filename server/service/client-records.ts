@@ -1,5 +1,5 @@
 /**
- * The records that the client table keeps per client, session and executed sequence, and their stored form (docs/protocol.md section 3 and
+ * The records that the client table keeps per client, session and executed sequence, and their stored form (protocol section 3 and
  * section 6, "Under the state root"). Each client, session and sequence has its own key, so only changed records are written again. This
  * module only defines the records. The rules are in `client-table.ts`, which also explains *base* and *watermark*.
  *

@@ -1,5 +1,5 @@
 /**
- * The records of the client table (docs/protocol.md section 3 and section 6). All records are in memory, and they are loaded from the disk
+ * The records of the client table (protocol section 3 and section 6). All records are in memory, and they are loaded from the disk
  * at each start. Only changed records are written to disk. The client table encodes a record when it writes a group of changes, and not for
  * each request. So a record that changed a thousand times since the last group is written only once. A record that was added and removed
  * since the last group is not written at all. client-table.ts explains *base*, *watermark* and *floor*.

@@ -1,6 +1,6 @@
 /**
  * The replicated client table. It records which sequences were executed or cancelled, and which ones the client does not need any more, so
- * that every request is executed exactly once (docs/protocol.md section 3, "Clients, sessions, exactly once"). Before an ordered request is
+ * that every request is executed exactly once (protocol section 3, "Clients, sessions, exactly once"). Before an ordered request is
  * executed, the table *judges* it: the table decides whether the request must be executed, or which answer it gets. The table is
  * deterministic: it depends only on the decided batches.
  *

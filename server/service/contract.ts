@@ -1,6 +1,6 @@
 /**
  * The interfaces between the library and a replicated service (docs/library.md). A service must be deterministic: its results and its
- * changes of the state may depend only on the state, the commands and the context (docs/protocol.md section 6, "Under the state root").
+ * changes of the state may depend only on the state, the commands and the context (protocol section 6, "Under the state root").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Retention } from "../../protocol/ordering/retention.ts";
@@ -79,7 +79,7 @@ export interface Access {
   readonly writes: readonly KeyRange[];
 }
 
-/** A service implements this interface so that clients can have rights to some keys only (docs/protocol.md section 2, "Rights"). */
+/** A service implements this interface so that clients can have rights to some keys only (protocol section 2, "Rights"). */
 export interface AccessRules {
   /**
    * Returns the keys that the command could read or write. Returns null if the bytes are not a command of this service. Such bytes need no
@@ -201,7 +201,7 @@ export interface Service {
    */
   readonly revision?: number | undefined;
   /**
-   * The changes that clients may watch (docs/store.md, "Watches"). If this property exists, the library itself answers each unordered
+   * The changes that clients may watch (docs/internals/store.md, "Watches"). If this property exists, the library itself answers each unordered
    * request whose only command is a `watch` or an `unwatch` (protocol/store/store-commands.ts). The service never gets these requests. The
    * library reads this property again for each such request, because some services have a history only from a certain level on.
    */
@@ -210,7 +210,7 @@ export interface Service {
 
 /**
  * Creates a service that works on the given state. The library calls this function at each start of a replica, and for each state that the
- * replica verifies. The created services must not share data. `level()` is the level in force (docs/protocol.md section 9). The behaviour
+ * replica verifies. The created services must not share data. `level()` is the level in force (protocol section 9). The behaviour
  * of a service may depend on the level, because the level changes at the same instance on every replica. The library always
  * passes `level`. It is a rest parameter so that a program may call a factory with the state alone.
  */

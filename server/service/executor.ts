@@ -1,5 +1,5 @@
 /**
- * Executes decided batches deterministically (docs/protocol.md section 3 and section 4 step 5). For each request of a batch, the client
+ * Executes decided batches deterministically (protocol section 3 and section 4 step 5). For each request of a batch, the client
  * table decides whether it must be executed. The service executes it at most once. Every request gets an answer. The same history gives the
  * same state, byte for byte, on every replica and after every restart, no matter how the instances were divided into groups.
  */
@@ -205,7 +205,7 @@ export class Executor {
   }
 
   /**
-   * Returns true if this stored entry was deleted earlier and has reappeared on the disk (docs/decisions/050). The caller must not load
+   * Returns true if this stored entry was deleted earlier and has reappeared on the disk (decision 050). The caller must not load
    * such an entry. This function compares the entry with the entries that were loaded before it.
    */
   isStray(key: string): boolean {

@@ -1,5 +1,5 @@
 /**
- * The replicated table of clients and their rights (docs/protocol.md section 2, "Rights"). The table is deterministic: it depends only on
+ * The replicated table of clients and their rights (protocol section 2, "Rights"). The table is deterministic: it depends only on
  * the executed statements and on agreed time (the time of the batch that is being executed).
  *
  * Invariants:

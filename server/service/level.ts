@@ -1,5 +1,5 @@
 /**
- * The level in force, which is part of the replicated state (docs/protocol.md section 9). Other parts of execution get it from a function
+ * The level in force, which is part of the replicated state (protocol section 9). Other parts of execution get it from a function
  * `level()`.
  *
  * Invariants:

@@ -1,5 +1,5 @@
 /**
- * The view in force, which is part of the replicated state (docs/protocol.md section 7). A RECONFIGURE is the only request of its batch,
+ * The view in force, which is part of the replicated state (protocol section 7). A RECONFIGURE is the only request of its batch,
  * and the new view applies after this batch. `nextView` computes the new view only from the old view and the batch. So a client or replica
  * that knows only the chain of views computes the same view.
  *

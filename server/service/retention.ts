@@ -1,5 +1,5 @@
 /**
- * The setting that says how much history (old changes) the service keeps. This setting is part of the replicated state (docs/store.md,
+ * The setting that says how much history (old changes) the service keeps. This setting is part of the replicated state (docs/internals/store.md,
  * "History"). From level 2 on, administrators can change the setting. Until they change it, the service uses the defaults.
  *
  * The entry is in the name space `m` (state.ts) and has the name `history`:

@@ -2,7 +2,7 @@
  * Support for services that keep their whole state in memory, in any form. `snapshot()` returns the state as bytes after each batch, and
  * `install()` restores it at the start. The library stores these bytes in chunks, as entries of the state, and writes only the chunks that
  * changed. So the checkpoint of an instance contains exactly the snapshot after this instance
- * ([docs/decisions/024](../../docs/decisions/024-entries-are-the-snapshot.md)). This support is suitable for states of up to some MiB,
+ * ([decision 024](../../decisions/024-entries-are-the-snapshot.md)). This support is suitable for states of up to some MiB,
  * because `snapshot()` is called after each batch that has perhaps changed something. A service with a larger state should write its own
  * entries.
  *

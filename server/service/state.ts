@@ -1,5 +1,5 @@
 /**
- * The replicated state, in the form in which the execution of batches reads and writes it (docs/protocol.md section 6). Changes are
+ * The replicated state, in the form in which the execution of batches reads and writes it (protocol section 6). Changes are
  * collected in memory and written to disk later, in groups of whole instances. A read always finds the newest value. It looks first at the
  * changes that are still being collected, then at the groups that are not yet synced to disk, and then at the disk.
  *

@@ -1,5 +1,5 @@
 /**
- * `ValueCache` is a cache for values (docs/protocol.md section 6, "a bounded cache of values"). `Arena` is memory for byte strings that are
+ * `ValueCache` is a cache for values (protocol section 6, "a bounded cache of values"). `Arena` is memory for byte strings that are
  * freed together. It copies small byte strings into large blocks of memory (*slabs*), because one allocation for each slab takes less time
  * than one for each value. Because each value is a copy, the network buffer that contained the value can be freed.
  */

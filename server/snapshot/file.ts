@@ -1,5 +1,5 @@
 /**
- * A snapshot file as a sequence of records (docs/snapshot-format.md). It is written and read as a stream, with one record in memory at a
+ * A snapshot file as a sequence of records (docs/internals/snapshot-format.md). It is written and read as a stream, with one record in memory at a
  * time. If a reader reaches the end without an error, the file contains exactly the bytes that were written, in the same order.
  */
 

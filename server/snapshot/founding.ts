@@ -1,6 +1,6 @@
 /**
  * Creates the first state of a replica (*founds* the replica) in a cluster that begins with a snapshot of another cluster
- * (docs/snapshot-format.md, "Founding").
+ * (docs/internals/snapshot-format.md, "Founding").
  *
  * Guarantees:
  * 1. A *founder* is a replica whose first state comes from the snapshot. Every founder verifies the whole file, and checks that it is the

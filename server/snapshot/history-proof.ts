@@ -1,5 +1,5 @@
 /**
- * Checks a part of the log that contains its own proof (docs/protocol.md sections 4.7 and 6). A HISTORY message names h(from - 1), the
+ * Checks a part of the log that contains its own proof (protocol sections 4.7 and 6). A HISTORY message names h(from - 1), the
  * history digest before its first batch. The digests of its batches continue from there. The certificate in the message proves all batches
  * before its own instance.
  */

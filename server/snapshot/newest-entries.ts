@@ -1,7 +1,7 @@
 /**
  * Chooses the entries with which a new cluster begins when it is created from a snapshot. These are the newest versions of all keys, in key
  * order. They have the format of the levels below 2. A snapshot of level 2 or later also contains old versions of keys (history) and
- * leases. The new cluster does not get them, and it does not get keys that have a lease (docs/store.md, "History"). It gets the level.
+ * leases. The new cluster does not get them, and it does not get keys that have a lease (docs/internals/store.md, "History"). It gets the level.
  * From level 6 on it also gets the number of lease ids that the replicas counted below that level, so that nobody can choose these ids.
  */
 import { latin1Part } from "../../protocol/base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * A temporary state on disk, which is used to verify one snapshot file (docs/protocol.md section 6). It can return the entries in key
+ * A temporary state on disk, which is used to verify one snapshot file (protocol section 6). It can return the entries in key
  * order, single values, and the header of an image. Nothing in it is synced, and closing it deletes it.
  */
 import { mkdtemp, rm } from "node:fs/promises";

@@ -1,5 +1,5 @@
 /**
- * Verifies a snapshot file (docs/snapshot-format.md; docs/protocol.md section 6). The chunks must match the header of the checkpoint.
+ * Verifies a snapshot file (docs/internals/snapshot-format.md; protocol section 6). The chunks must match the header of the checkpoint.
  * Certificates must prove the log after the checkpoint. This log is executed on the state in the chunks. The execution must reproduce the
  * signed roots of W different members, so that at least one of them is correct.
  *

@@ -1,6 +1,6 @@
 /**
  * While this replica fetches a state, this file answers other replicas that start and ask which of their own votes this replica remembers
- * (docs/protocol.md section 4, "Lost journal"). During the transfer this replica does not vote, but it still knows the votes in its
+ * (protocol section 4, "Lost journal"). During the transfer this replica does not vote, but it still knows the votes in its
  * journal. So the other replicas need not wait until the state is fetched. If this replica has lost its own journal, it cannot answer.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Builds the staged state during a transfer (docs/protocol.md section 6). Chunks are written first, then batches are executed on them. The
+ * Builds the staged state during a transfer (protocol section 6). Chunks are written first, then batches are executed on them. The
  * transfer decides each step. This class carries out the steps one after another, and reports how each step ended. It reports null if this
  * replica has given up the donor in the meantime. Nothing here changes the current state, which stays in use.
  *
@@ -220,7 +220,7 @@ export class Staging {
 
   /**
    * Makes the state ready to be installed. If `settledFrom` is above 0, some entries of the state may still be wrong. The batch of that
-   * instance overwrites them, so the state is right once this replica has executed it (docs/decisions/021).
+   * instance overwrites them, so the state is right once this replica has executed it (decision 021).
    */
   async accept(settledFrom: number): Promise<void> {
     await this.#flush();

@@ -1,5 +1,5 @@
 /**
- * Fetches a state for a replica that needs a checkpoint (docs/protocol.md section 6). `StateTransfer` makes all decisions. This class
+ * Fetches a state for a replica that needs a checkpoint (protocol section 6). `StateTransfer` makes all decisions. This class
  * does all I/O: it gives `StateTransfer` the messages, the time and the results of signature checks. It sends messages, and lets the class
  * `Staging` carry out one step after another. During a transfer, this replica neither votes nor answers reads, and its current journal and
  * state do not change.

@@ -90,7 +90,7 @@ export interface ReadLimits {
 /**
  * A store in which no read of several entries may run at the same time as a write. `QuietStore` ensures this. If a LevelDB iterator is open
  * during a write, LevelDB keeps older versions of keys for this iterator. A later read may then find such an older version before the
- * newest one (docs/decisions/050).
+ * newest one (decision 050).
  */
 export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
   /** Rewrites one value file with much unused space. Returns false if there is none, or no room. It counts as a write. */

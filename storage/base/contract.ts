@@ -1,5 +1,5 @@
 /**
- * The interface of durable storage (docs/protocol.md section 6). It has two parts. The journal syncs every write, and also contains the
+ * The interface of durable storage (protocol section 6). It has two parts. The journal syncs every write, and also contains the
  * log. The state is written later, in *groups*. A group has all changes of one or more whole instances. It is one atomic synced write,
  * which also stores the number of the group's last instance. If a store is damaged, it is *set aside*: its files are moved to the folder
  * `aside/` of the data directory. Every implementation must pass the tests in `test/unit/storage/contract.ts`.
@@ -46,7 +46,7 @@ export interface InstanceRecord {
 export type JournalRecord =
   | ({ readonly type: "instance" } & InstanceRecord)
   /**
-   * This replica has lost its journal, so it does not know its own votes (docs/protocol.md section 4, "Lost journal"). It must not vote or
+   * This replica has lost its journal, so it does not know its own votes (protocol section 4, "Lost journal"). It must not vote or
    * propose in instances up to `until`, nor in regencies below `regency`. `until` is null as long as the replica does not know this
    * instance yet.
    */

@@ -1,5 +1,5 @@
 /**
- * If a replica has executed other batches than the other replicas, both its stores are set aside as evidence (docs/protocol.md section 6,
+ * If a replica has executed other batches than the other replicas, both its stores are set aside as evidence (protocol section 6,
  * "Another history"). A note beside these stores says what was found. This module reads the note. The note causes an alarm at every start,
  * until an operator deletes it.
  */

@@ -1,7 +1,7 @@
 /**
  * Writes items in the order of the calls, with only one write at a time. Items that arrive during a write are written together in the next
  * one (group commit). After a failed write, the queue refuses all further items. The reason: after a failed fsync, nobody knows which data
- * is on disk. Even if a second fsync succeeds, data can be missing (docs/protocol.md section 6).
+ * is on disk. Even if a second fsync succeeds, data can be missing (protocol section 6).
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { failed, type StoreName } from "./byte-store.ts";

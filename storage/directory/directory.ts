@@ -1,5 +1,5 @@
 /**
- * The interface of a data directory, and the functions that replace the current state by the staged one (docs/data-format.md, "Installing a
+ * The interface of a data directory, and the functions that replace the current state by the staged one (docs/internals/formats.md, "Installing a
  * state"). If a crash interrupts the replacement, the next open completes or undoes it.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";

@@ -1,6 +1,6 @@
 /**
  * Implements durable storage with LevelDB: a data directory with two stores. Every write to a store is synced, because otherwise LevelDB
- * could lose a write between two others (docs/protocol.md section 6; docs/data-format.md). The lock of LevelDB prevents a second server
+ * could lose a write between two others (protocol section 6; docs/internals/formats.md). The lock of LevelDB prevents a second server
  * from using the same directory.
  */
 import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";

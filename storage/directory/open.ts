@@ -1,6 +1,6 @@
 /**
- * Opens a data directory: creates the stores if it is new, checks both stores, and compares them with each other (docs/data-format.md,
- * "Founding" and "At open"; docs/protocol.md section 4, "Lost journal"). A damaged store is set aside and replaced by a new one. A replica
+ * Opens a data directory: creates the stores if it is new, checks both stores, and compares them with each other (docs/internals/formats.md,
+ * "Founding" and "At open"; protocol section 4, "Lost journal"). A damaged store is set aside and replaced by a new one. A replica
  * with a new journal is *forgotten*, because it may have voted while it used the lost journal. There is one exception: if the directory has
  * only the marker file of `kv init`, this replica has never voted, so it is not forgotten.
  */

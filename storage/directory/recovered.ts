@@ -1,6 +1,6 @@
 /**
  * Finds the stores that `kv recover` has set aside since the last start. `kv recover` writes a note beside them in `aside/recover-N`, and
- * the next open deletes the note (docs/data-format.md). So if a store is missing later, the server does not believe that `kv recover` moved
+ * the next open deletes the note (docs/internals/formats.md). So if a store is missing later, the server does not believe that `kv recover` moved
  * it.
  */
 import { readdir, rm, stat } from "node:fs/promises";

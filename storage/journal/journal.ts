@@ -1,5 +1,5 @@
 /**
- * The journal (docs/protocol.md sections 4 and 6). It records which batches this replica accepted and which were decided. Every write is
+ * The journal (protocol sections 4 and 6). It records which batches this replica accepted and which were decided. Every write is
  * synced before another replica learns of it. The journal also contains the log, from which other replicas fetch batches that they missed.
  *
  * Invariants:
@@ -51,7 +51,7 @@ const GROUP_BYTES_MAX = 8 * 1024 * 1024;
 const LARGE_BYTES = 64 * 1024;
 /**
  * The record of a batch of at least this size is kept in a value file. This saves CPU time, but the write needs a second sync
- * (docs/decisions/073).
+ * (decision 073).
  */
 export const FILED_BATCH_BYTES_MIN = 256 * 1024;
 /** The approximate size of a record without its batch. */

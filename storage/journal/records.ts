@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the records of the journal (docs/data-format.md). Every value begins with a checksum: the first 16 bytes of a SHA-256
+ * Encodes and decodes the records of the journal (docs/internals/formats.md). Every value begins with a checksum: the first 16 bytes of a SHA-256
  * over key and content. The batch of an instance is not part of this checksum, so that the batch is hashed only once. The content has the
  * digest of the batch (`batchDigest`) instead.
  */

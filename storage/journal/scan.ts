@@ -1,6 +1,6 @@
 /**
- * Reads the whole journal once when it is opened, and checks each record (docs/data-format.md, "At open"). It checks the checksums and the
- * chain of history digests (docs/protocol.md section 1). It also checks that no instance between the first and the last one is missing, and
+ * Reads the whole journal once when it is opened, and checks each record (docs/internals/formats.md, "At open"). It checks the checksums and the
+ * chain of history digests (protocol section 1). It also checks that no instance between the first and the last one is missing, and
  * that no write before the newest write is missing. LevelDB does not find such damage, because it skips damaged records without an error.
  */
 
@@ -36,7 +36,7 @@ export interface Scan {
   readonly write: number;
   /**
    * The newest control record. It has the data that belongs to the whole journal, such as the regency and the base, which is the instance
-   * before the first one in the journal (docs/data-format.md, "Journal").
+   * before the first one in the journal (docs/internals/formats.md, "Journal").
    */
   readonly control: ControlRecord;
   /** All control records on disk. The keys are the numbers of their writes. */
@@ -162,7 +162,7 @@ class Pass {
     this.#control = control;
   }
 
-  /** Ignores control records that were deleted from the journal, but that LevelDB still returns because of a bug (docs/decisions/050). */
+  /** Ignores control records that were deleted from the journal, but that LevelDB still returns because of a bug (decision 050). */
   #forgetDropped(controlsFrom: number): void {
     for (const write of this.#controls.keys()) if (write < controlsFrom) this.#controls.delete(write);
     if (this.#stop !== null && this.#stop < controlsFrom) this.#stop = null;
@@ -247,7 +247,7 @@ class InstancePass {
     const expected = this.held.last + 1;
     const instance = orDamaged({ record: "instance" }, () => numberOf(key));
     // Ignore this record: the journal deleted it when it removed the beginning of the log. An error of LevelDB can bring deleted records
-    // back (docs/decisions/050). This does not hide a missing write, because `end` checks the numbers of all writes.
+    // back (decision 050). This does not hide a missing write, because `end` checks the numbers of all writes.
     if (instance < expected) return;
     if (instance > expected) {
       throw damaged("journal", `instance ${expected} is missing before ${instance}`, { instance: expected });
@@ -283,7 +283,7 @@ class InstancePass {
 
 /**
  * Reads an instance record, which must exist. It reads a range and not a single key, because in a range LevelDB always finds the newest
- * version of a key. An earlier release may have left older versions (docs/decisions/050).
+ * version of a key. An earlier release may have left older versions (decision 050).
  * @throws QuorateError STORAGE_DAMAGED
  */
 export async function readRecord(store: ByteStore, crypto: Crypto, instance: number): Promise<InstanceRecord> {

@@ -1,5 +1,5 @@
 /**
- * Finds out what an error of LevelDB means (docs/data-format.md, "Damage, a full disk, or the system"). LevelDB has an error code for
+ * Finds out what an error of LevelDB means (docs/internals/formats.md, "Damage, a full disk, or the system"). LevelDB has an error code for
  * damage. But it reports errors of the operating system only as text, and this text differs between C libraries. So this module itself
  * tests whether the disk has free space and can be written, and uses the error numbers that it gets.
  */

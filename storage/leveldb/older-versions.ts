@@ -1,5 +1,5 @@
 /**
- * Repairs an error that releases up to the commit 3b6550c could leave in a state store (docs/decisions/050): for some keys, LevelDB finds
+ * Repairs an error that releases up to the commit 3b6550c could leave in a state store (decision 050): for some keys, LevelDB finds
  * an older version before the newest one. The repair writes the newest versions again, so that LevelDB finds them first.
  *
  * To find such keys, all tables are read. This is necessary only once. After that, a note in the store has the name of the current

@@ -3,7 +3,7 @@
  * which they were requested. A long range is read in several short pieces, and writes can run between them. Single keys can be read at any
  * time.
  *
- * So no LevelDB iterator is open during a write, and LevelDB does not keep older versions of keys for an iterator (docs/decisions/050).
+ * So no LevelDB iterator is open during a write, and LevelDB does not keep older versions of keys for an iterator (decision 050).
  */
 import type { BareStore, ByteSnapshot, ByteStore, Change, Entry, KeyRange } from "../base/byte-store.ts";
 

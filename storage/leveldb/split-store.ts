@@ -1,5 +1,5 @@
 /**
- * A store that keeps large values in plain files, and everything else in LevelDB (docs/data-format.md, "Value files"). For a large value,
+ * A store that keeps large values in plain files, and everything else in LevelDB (docs/internals/formats.md, "Value files"). For a large value,
  * LevelDB has an empty value under the key, and a *pointer* to the bytes under a second key. The caller decides which values are large.
  * Their checksums are also the task of the caller, as for all other values.
  *

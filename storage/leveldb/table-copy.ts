@@ -4,7 +4,7 @@
  * replaced after the copy was made.
  *
  * This module does not use the snapshots of LevelDB. While such a snapshot is open, compactions keep older versions of keys, and LevelDB
- * can then find an older version of a key before the newest version (docs/decisions/050).
+ * can then find an older version of a key before the newest version (decision 050).
  */
 import { constants, copyFile, link, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";

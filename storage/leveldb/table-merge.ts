@@ -1,7 +1,7 @@
 /**
  * Reads the entries of a set of tables. If a key has several versions, it returns the newest one, whichever table contains it. LevelDB
  * itself divides its tables into *levels* and searches one level after the other. So it can find an older version first
- * (docs/decisions/050).
+ * (decision 050).
  */
 import type { Entry, KeyRange } from "../base/byte-store.ts";
 import { type Table, TableRun } from "./table-run.ts";

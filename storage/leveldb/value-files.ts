@@ -1,5 +1,5 @@
 /**
- * The files with the large values of one store (docs/data-format.md, "Value files"). A file contains nothing but values, one after the
+ * The files with the large values of one store (docs/internals/formats.md, "Value files"). A file contains nothing but values, one after the
  * other. New values are appended to the newest file, and bytes that were written never change. `SplitStore` knows which of them are in use.
  */
 import { join } from "node:path";

@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the records of the state store (docs/data-format.md, "State store"). Every value is stored with a digest over key and
+ * Encodes and decodes the records of the state store (docs/internals/formats.md, "State store"). Every value is stored with a digest over key and
  * value, or with a CRC-32 of them. The staged state has the same kinds of records.
  */
 import { crc32 } from "node:zlib";
@@ -31,7 +31,7 @@ export const STATE_FORMAT_LEVELS = 2;
 /** The number for a state store at level 5 or higher. Only such a store has entries with a CRC-32, and entries in value files. */
 export const STATE_FORMAT_FILES = 3;
 
-/** An entry of at least this size is kept in a value file (docs/decisions/073). */
+/** An entry of at least this size is kept in a value file (decision 073). */
 export const FILED_ENTRY_BYTES_MIN = 16 * 1024;
 
 const KIND = { group: 0, entry: 1, note: 2, install: 3 } as const;

@@ -1,5 +1,5 @@
 /**
- * The staged state, which a transfer builds (docs/protocol.md section 6, "Large gap or empty disk"). It consists of verified chunks of an
+ * The staged state, which a transfer builds (protocol section 6, "Large gap or empty disk"). It consists of verified chunks of an
  * image. All entries of a chunk are written in one synced write, so a chunk is never incomplete. After `complete`, the staged state is a
  * state store like the current one. The key ranges of its chunks never overlap, even if a manifest is wrong. Otherwise, deleting one chunk
  * would delete entries of another.

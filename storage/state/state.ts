@@ -1,5 +1,5 @@
 /**
- * The state store (docs/protocol.md section 6) has the entries of the service, and the number of the last instance that changed them.
+ * The state store (protocol section 6) has the entries of the service, and the number of the last instance that changed them.
  * Entries are written in groups of whole instances. Each group is one atomic synced write. The store also has a few notes, which only this
  * replica uses.
  *

@@ -1,5 +1,5 @@
 /**
- * Overload (docs/protocol.md section 8), on four kv-server processes: finds the load that saturates them, then offers twice as much,
+ * Overload (protocol section 8), on four kv-server processes: finds the load that saturates them, then offers twice as much,
  * and shows goodput, latency of what is let in, and memory; then ten clients alone and beside one that floods, with small
  * requests and with large ones. Says PASS or FAIL for each promise.
  *

@@ -1,4 +1,4 @@
-/** All addresses change at once, and the cluster comes back by what docs/operations.md says, command by command (docs/protocol.md section 7). */
+/** All addresses change at once, and the cluster comes back by what docs/operations.md says, command by command (protocol section 7). */
 import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { connect } from "../../client/index.ts";

@@ -1,4 +1,4 @@
-/** Administrators are replaced on real processes (docs/protocol.md section 7): the old key opens nothing, the new ones everything. */
+/** Administrators are replaced on real processes (protocol section 7): the old key opens nothing, the new ones everything. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
  * A disk that cannot give back what was written (EIO, SIGBUS): the replica repairs itself from the others, with at most one restart
- * by whoever looks after the process (docs/data-format.md, "Damage, a full disk, or the system").
+ * by whoever looks after the process (docs/internals/formats.md, "Damage, a full disk, or the system").
  */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, rmSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** A lying replica changes no client's answer (docs/protocol.md section 1): f = 1 of four, real processes, real keys. */
+/** A lying replica changes no client's answer (protocol section 1): f = 1 of four, real processes, real keys. */
 import { expect, test } from "vitest";
 import type { Kv } from "../../client/index.ts";
 import { bundled } from "./bundled.ts";

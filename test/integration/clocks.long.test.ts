@@ -1,4 +1,4 @@
-/** Clocks that jump by minutes, hours and years while replicas run (docs/protocol.md section 4, "Agreed time"). */
+/** Clocks that jump by minutes, hours and years while replicas run (protocol section 4, "Agreed time"). */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** A cluster in crash mode (docs/protocol.md section 4, "Crash mode"), with real processes: three replicas stand one crash. */
+/** A cluster in crash mode (protocol section 4, "Crash mode"), with real processes: three replicas stand one crash. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";

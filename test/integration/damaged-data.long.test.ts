@@ -1,4 +1,4 @@
-/** Damage on one replica's disk is found, set aside, said, and made good from the others (docs/protocol.md section 6). */
+/** Damage on one replica's disk is found, set aside, said, and made good from the others (protocol section 6). */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

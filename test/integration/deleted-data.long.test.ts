@@ -1,4 +1,4 @@
-/** Data deleted under a running replica is noticed and made good like other damage (docs/protocol.md section 6): real processes. */
+/** Data deleted under a running replica is noticed and made good like other damage (protocol section 6): real processes. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Status, TestCluster, until } from "./cluster.ts";

@@ -1,4 +1,4 @@
-/** A full disk (docs/protocol.md section 8): a real one, a small tmpfs, where mounting is permitted. */
+/** A full disk (protocol section 8): a real one, a small tmpfs, where mounting is permitted. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Below the disk reserve, writes get STORAGE_FULL while deletes and reads go on (docs/protocol.md section 8). */
+/** Below the disk reserve, writes get STORAGE_FULL while deletes and reads go on (protocol section 8). */
 import { randomUUID } from "node:crypto";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,7 +1,7 @@
 /**
  * Somebody records everything that replicas and clients send each other while a cluster is founded, serves clients, transfers its state,
  * changes its members and saves a snapshot. The recording shows no key and no value, and all static keys together do not decrypt it later
- * (docs/protocol.md section 2, "Encryption").
+ * (protocol section 2, "Encryption").
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

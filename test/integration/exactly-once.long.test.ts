@@ -1,5 +1,5 @@
 /**
- * A lying leader has a put executed and keeps every answer from its client, and the session expires meanwhile (docs/protocol.md section 3,
+ * A lying leader has a put executed and keeps every answer from its client, and the session expires meanwhile (protocol section 3,
  * "Expired sessions"). No SDK may send that put again.
  */
 import { join } from "node:path";

@@ -1,5 +1,5 @@
 /**
- * One client floods a real cluster with all it may send, on many connections, paying no heed to BUSY (docs/protocol.md section 8):
+ * One client floods a real cluster with all it may send, on many connections, paying no heed to BUSY (protocol section 8):
  * every write and read of the others succeeds, what waits stays within its bounds at every replica, and no leader is blamed.
  */
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** What a cluster does with one and with two of four replicas down (docs/protocol.md section 1), with real processes. */
+/** What a cluster does with one and with two of four replicas down (protocol section 1), with real processes. */
 import { expect, test } from "vitest";
 import type { TestCluster as Cluster } from "./cluster.ts";
 import { sleep, TestCluster, until } from "./cluster.ts";

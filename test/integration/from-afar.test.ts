@@ -1,5 +1,5 @@
 /**
- * The admin ports of real replicas, asked from another machine (docs/protocol.md section 2, "The admin port"). Everything runs on loopback,
+ * The admin ports of real replicas, asked from another machine (protocol section 2, "The admin port"). Everything runs on loopback,
  * but the programs are made to take no address for one of their own machine (server/ports/this-machine.ts).
  */
 import { appendFileSync, renameSync, writeFileSync } from "node:fs";

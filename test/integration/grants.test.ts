@@ -1,4 +1,4 @@
-/** Clients' rights on real processes, from the command line to the disk (docs/protocol.md section 2, "Rights"). */
+/** Clients' rights on real processes, from the command line to the disk (protocol section 2, "Rights"). */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** A full heap (docs/protocol.md section 8): keys are refused before it is full, and every replica starts again with what it holds. */
+/** A full heap (protocol section 8): keys are refused before it is full, and every replica starts again with what it holds. */
 import { expect, test } from "vitest";
 import { QuorateError } from "../../client/index.ts";
 import { PATIENT, TestCluster, until } from "./cluster.ts";

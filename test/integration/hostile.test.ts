@@ -1,5 +1,5 @@
 /**
- * Hostile connections to every port of a running cluster (docs/protocol.md sections 2 and 8): each is closed and counted, the
+ * Hostile connections to every port of a running cluster (protocol sections 2 and 8): each is closed and counted, the
  * log gets one line per kind, and the load that goes on meanwhile sees no error.
  */
 import { connect, type Socket } from "node:net";

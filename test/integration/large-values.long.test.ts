@@ -1,4 +1,4 @@
-/** Large values are in files beside LevelDB (docs/data-format.md, "Value files"): real processes that crash or lose these files. */
+/** Large values are in files beside LevelDB (docs/internals/formats.md, "Value files"): real processes that crash or lose these files. */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

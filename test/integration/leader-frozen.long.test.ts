@@ -1,5 +1,5 @@
 /**
- * A leader that stands still and goes on later (docs/protocol.md section 5), with real processes: SIGSTOP and SIGCONT. Its
+ * A leader that stands still and goes on later (protocol section 5), with real processes: SIGSTOP and SIGCONT. Its
  * connections stay open all the while, and it wakes up believing that it leads.
  */
 import { expect, test } from "vitest";

@@ -1,5 +1,5 @@
 /**
- * The leader ends under load (docs/protocol.md sections 4 and 5), with real processes: by SIGKILL again and again, together with
+ * The leader ends under load (protocol sections 4 and 5), with real processes: by SIGKILL again and again, together with
  * all others, by SIGTERM. Each time service is back by itself.
  */
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** Checkpoints make the log below them superfluous, and it goes (docs/protocol.md section 6, "Checkpoints"). */
+/** Checkpoints make the log below them superfluous, and it goes (protocol section 6, "Checkpoints"). */
 import { expect, test } from "vitest";
 import { until } from "./cluster.ts";
 import { advance, expectRecords, fetched, filledCluster, SHORT_PERIOD, votes } from "./lost-data.ts";

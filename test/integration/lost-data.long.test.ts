@@ -1,4 +1,4 @@
-/** A replica that lost its data comes back by itself (docs/protocol.md section 4, "Lost journal"; section 6): real processes. */
+/** A replica that lost its data comes back by itself (protocol section 4, "Lost journal"; section 6): real processes. */
 import { cpSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

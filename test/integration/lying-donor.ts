@@ -1,5 +1,5 @@
 /**
- * The links of a Byzantine donor (docs/protocol.md section 6): it takes part in everything as it should, and lies to whoever
+ * The links of a Byzantine donor (protocol section 6): it takes part in everything as it should, and lies to whoever
  * fetches the state from it. Each way is one lie, told whenever there is occasion:
  *
  *   state     a checkpoint that is consistent in itself, chunks, manifest and signed root, of a state with one bit turned

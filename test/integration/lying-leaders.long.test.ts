@@ -1,5 +1,5 @@
 /**
- * Byzantine leaders (docs/protocol.md section 5), with real processes and keys: each way of leading badly gets the leader replaced
+ * Byzantine leaders (protocol section 5), with real processes and keys: each way of leading badly gets the leader replaced
  * within the bound its test names, service goes on, and no client's answer is wrong. T is `requestTimeoutMs`.
  */
 

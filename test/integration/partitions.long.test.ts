@@ -1,5 +1,5 @@
 /**
- * Links between real replicas that fail (docs/protocol.md sections 2 and 4): cut, one-way, flapping, late. After each, service goes
+ * Links between real replicas that fail (protocol sections 2 and 4): cut, one-way, flapping, late. After each, service goes
  * on or resumes by itself, nothing acknowledged is lost, and what all clients saw is linearizable.
  */
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** A cluster that grew or shrank is treated as what it is now, not as what it was founded as (docs/protocol.md section 7). */
+/** A cluster that grew or shrank is treated as what it is now, not as what it was founded as (protocol section 7). */
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

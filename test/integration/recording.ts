@@ -1,6 +1,6 @@
 /**
  * The recordings of `recorder.ts`, and what somebody can read in them who later gets the static keys of all replicas and clients
- * (docs/protocol.md section 2, "Encryption").
+ * (protocol section 2, "Encryption").
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

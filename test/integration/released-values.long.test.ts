@@ -1,4 +1,4 @@
-/** Values that level 6 allows and released clients cannot decode (docs/store.md, "Large values"). */
+/** Values that level 6 allows and released clients cannot decode (docs/internals/store.md, "Large values"). */
 import { expect, onTestFinished, test } from "vitest";
 import { type connect, op } from "../../client/index.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";

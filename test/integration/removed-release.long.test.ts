@@ -1,4 +1,4 @@
-/** A removed member of a released package retires beside members of today (docs/protocol.md section 7, "Removed members"). */
+/** A removed member of a released package retires beside members of today (protocol section 7, "Removed members"). */
 import { expect, test } from "vitest";
 import { freeBasePort } from "./cluster.ts";
 import { change } from "./joining.ts";

@@ -1,4 +1,4 @@
-/** Restarts of real processes under load (docs/protocol.md section 4, restart rules; section 6). */
+/** Restarts of real processes under load (protocol section 4, restart rules; section 6). */
 import { expect, test } from "vitest";
 import { sleep, TestCluster } from "./cluster.ts";
 import { isBack } from "./leadership.ts";

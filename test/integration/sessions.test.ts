@@ -1,4 +1,4 @@
-/** Sessions and identities with real processes (docs/protocol.md sections 2 and 3). */
+/** Sessions and identities with real processes (protocol sections 2 and 3). */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Kv, newIdentity, UnknownOutcomeError } from "../../client/index.ts";

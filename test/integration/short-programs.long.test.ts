@@ -1,4 +1,4 @@
-/** Programs that connect for one call, beside a service with the same key (docs/protocol.md section 3, "The end of a session"). */
+/** Programs that connect for one call, beside a service with the same key (protocol section 3, "The end of a session"). */
 import { expect, test } from "vitest";
 import { connect, newIdentity } from "../../client/index.ts";
 import { SESSIONS_MAX } from "../../protocol/base/limits.ts";

@@ -1,4 +1,4 @@
-/** Clusters of other sizes (docs/protocol.md section 1): quorums by formula, f followers killed. */
+/** Clusters of other sizes (protocol section 1): quorums by formula, f followers killed. */
 import { expect, test } from "vitest";
 import { TestCluster } from "./cluster.ts";
 import { Load } from "./load.ts";

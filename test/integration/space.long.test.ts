@@ -1,4 +1,4 @@
-/** Disk space comes back (docs/protocol.md section 6, "Reclaiming space"). */
+/** Disk space comes back (protocol section 6, "Reclaiming space"). */
 import { randomBytes } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Data that released versions stored opens whole with today's programs (docs/data-format.md). */
+/** Data that released versions stored opens whole with today's programs (docs/internals/formats.md). */
 
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** The membership changes while real processes serve clients (docs/protocol.md section 7), through the command line as people do it. */
+/** The membership changes while real processes serve clients (protocol section 7), through the command line as people do it. */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

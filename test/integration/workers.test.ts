@@ -1,5 +1,5 @@
 /**
- * Replicas whose gateway and intake work on threads (`workers: 1`; docs/protocol.md section 8): load of both kinds is served, hostile requests
+ * Replicas whose gateway and intake work on threads (`workers: 1`; protocol section 8): load of both kinds is served, hostile requests
  * end their connections as they do without threads, and SIGTERM ends everything cleanly.
  */
 import { expect, onTestFinished, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
  * Clocks that jump by hours, both ways: of one machine, some or all, together or each by itself, and those of clients
- * (docs/protocol.md section 4, "Clocks"). Drawn from a generator of their own, so that other faults of a seed stay as they are.
+ * (protocol section 4, "Clocks"). Drawn from a generator of their own, so that other faults of a seed stay as they are.
  */
 import { seeded } from "./random.ts";
 import type { World } from "./world.ts";

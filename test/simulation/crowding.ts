@@ -1,5 +1,5 @@
 /**
- * An administrator who raises the level of a simulated world and then lets in fewer clients than there are (docs/protocol.md section 3,
+ * An administrator who raises the level of a simulated world and then lets in fewer clients than there are (protocol section 3,
  * "Clients that give way"): whoever was not used for longest gives way again and again, and nothing may be executed twice for it.
  */
 import type { Administration } from "../../client/admin/administration.ts";

@@ -1,7 +1,7 @@
 /**
  * What happens to disks, and the atlas of what that costs: at any time at most f replicas lie or are *recovering*, which
  * means that they may not know what they said; and at most f are without a sound state, which others keep. A replica that has
- * recovered counts no longer, so losses move on from one to the next (docs/protocol.md section 4, "Lost journal", and section 6).
+ * recovered counts no longer, so losses move on from one to the next (protocol section 4, "Lost journal", and section 6).
  *
  * A disk that was rolled back is recovering like one that was lost. Whether anybody can show the replica that it is older
  * than its votes depends on who was told of them: until it knows, nothing it says is held against it.

@@ -1,7 +1,7 @@
 /**
  * A disk in memory: the production journal, state store and value files over bytes that survive crashes of the replica, with the faults
  * of real disks on demand. A write reaches the disk when the scheduler says so; a crash before that keeps or loses it
- * (docs/protocol.md sections 4 and 6). Deterministic: no clock, no randomness of its own.
+ * (protocol sections 4 and 6). Deterministic: no clock, no randomness of its own.
  */
 import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import { assert, QuorateError } from "../../protocol/base/errors.ts";
@@ -435,7 +435,7 @@ export class SimulatedDisk {
   }
 }
 
-/** The pointer to a large value: docs/data-format.md, "Value files". */
+/** The pointer to a large value: docs/internals/formats.md, "Value files". */
 function flipInFile({ values, files }: Medium, key: string, { byte, mask }: { byte: number; mask: number }): void {
   const pointer = Buffer.from(values.get(`\u00ff${key}`) ?? []);
   if (pointer.length === 0) return;

@@ -1,5 +1,5 @@
 /**
- * A replica is careful for a while after clients deceived a leader (docs/protocol.md section 4, "Careful leaders"). Clients deceive a
+ * A replica is careful for a while after clients deceived a leader (protocol section 4, "Careful leaders"). Clients deceive a
  * leader if they prove the origin of their requests to only some replicas. While a replica is careful and leads, it proposes only requests
  * that 2f other members have. These members say so with the messages HAVE (vouching.ts) or FORWARD. It would not help to refuse the
  * requests of single clients, because anybody can create new client identities.

@@ -1,5 +1,5 @@
 /**
- * Forwards requests between replicas (docs/protocol.md sections 4.2 and 5, "Timer"). A replica forwards overdue requests to all members. So
+ * Forwards requests between replicas (protocol sections 4.2 and 5, "Timer"). A replica forwards overdue requests to all members. So
  * every replica gets a request even if its client could reach only some replicas, and every replica knows which others have the request.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * Gets requests to the leader that their client could not send there (docs/protocol.md section 5, "Relay"). A request that the leader seems
+ * Gets requests to the leader that their client could not send there (protocol section 5, "Relay"). A request that the leader seems
  * to have missed is forwarded to all members long before T. For a while, further requests of its session go to the leader as they arrive.
  *
  * Invariant: a mistake, such as after a pause of the leader, causes a bounded number of messages.

@@ -1,5 +1,5 @@
 /**
- * Requests that not every replica can check (docs/protocol.md section 4, "Who vouches"). A client may prove the origin of a request to some
+ * Requests that not every replica can check (protocol section 4, "Who vouches"). A client may prove the origin of a request to some
  * replicas only. If a replica holds a proposal because of such a request, it asks the other members which requests they would vote for
  * (ASK). They answer with HAVE.
  *

@@ -1,5 +1,5 @@
 /**
- * What this replica does as the synchronizer of the installed regency (docs/protocol.md section 5): it collects STOPDATAs, selects the
+ * What this replica does as the synchronizer of the installed regency (protocol section 5): it collects STOPDATAs, selects the
  * batch with which the replicas must continue, and sends the SYNC.
  *
  * Invariants

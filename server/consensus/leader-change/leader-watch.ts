@@ -1,5 +1,5 @@
 /**
- * This file decides when this replica asks for another leader (docs/protocol.md section 5, "Timer" and "Leaders in turn"). It collects what
+ * This file decides when this replica asks for another leader (protocol section 5, "Timer" and "Leaders in turn"). It collects what
  * the other parts of the core know about the acting replica, and `suspicion.ts` judges this information. If the acting replica failed, this
  * file tells `synchronization.ts` to ask for the next regency. A leader that will soon stop also asks for the next regency.
  */

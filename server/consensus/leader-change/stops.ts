@@ -1,5 +1,5 @@
 /**
- * Stores which members want which regency (docs/protocol.md section 5). A STOP can also name clients: those whose unproven requests kept
+ * Stores which members want which regency (protocol section 5). A STOP can also name clients: those whose unproven requests kept
  * its sender from voting. A STOP for a regency also counts for all lower regencies. So only the newest STOP of each member is stored, and
  * the memory is bounded by the number of members, whatever they send.
  */

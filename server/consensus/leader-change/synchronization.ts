@@ -1,5 +1,5 @@
 /**
- * The change of the leader (docs/protocol.md section 5). The steps are: STOP, the regency on disk, signed STOPDATA, and SYNC. With the
+ * The change of the leader (protocol section 5). The steps are: STOP, the regency on disk, signed STOPDATA, and SYNC. With the
  * SYNC, the new synchronizer shows with which batch the replicas must continue. Every replica verifies the whole SYNC, and selects the
  * batch again itself.
  *

@@ -1,6 +1,6 @@
 /**
  * Agreed time is the timestamp of the newest decided batch. This file says which time a leader gives to its batch, and which times a
- * replica votes for (docs/protocol.md section 4, "Agreed time"). Agreed time never goes back. If wrong clocks were ahead and are corrected,
+ * replica votes for (protocol section 4, "Agreed time"). Agreed time never goes back. If wrong clocks were ahead and are corrected,
  * agreed time is ahead of the clocks. Then agreed time advances at half of real speed until the clocks have caught up.
  *
  * Invariants

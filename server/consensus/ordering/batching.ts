@@ -1,5 +1,5 @@
 /**
- * This file decides when the leader proposes a batch, and what the batch contains (docs/protocol.md section 4.1). If the cluster is idle,
+ * This file decides when the leader proposes a batch, and what the batch contains (protocol section 4.1). If the cluster is idle,
  * the leader proposes a request immediately. Under load it waits for more requests, so that there are fewer and larger instances. Clients
  * that got their answers together send their next requests at about the same time. So the leader waits until most of the sessions, and most
  * of the clients, of the last two batches have sent requests again. The leader waits at most twice the duration of the last instance, so

@@ -1,5 +1,5 @@
 /**
- * This replica's history of decided batches (docs/protocol.md sections 4.4 to 4.7). This file keeps the last decided instance, the running
+ * This replica's history of decided batches (protocol sections 4.4 to 4.7). This file keeps the last decided instance, the running
  * instance that follows it, and their batches. It also passes decisions on to this replica's journal and to execution.
  *
  * Invariants

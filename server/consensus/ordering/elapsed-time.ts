@@ -1,6 +1,6 @@
 /**
  * From level 6 on, a batch says how much time has elapsed since the batch before it, and leases end by the sum of these times
- * (docs/protocol.md section 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and the clocks of the
+ * (protocol section 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and the clocks of the
  * day have no effect on it.
  *
  * Invariants

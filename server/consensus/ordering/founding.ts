@@ -1,5 +1,5 @@
 /**
- * What the leader of a new cluster proposes before anything else (docs/protocol.md section 9): UPGRADEs, one after the other. They are not
+ * What the leader of a new cluster proposes before anything else (protocol section 9): UPGRADEs, one after the other. They are not
  * in the request queue, so no leader is blamed if they cannot be decided. After `leadersMax` changes of the leader, these UPGRADEs are not
  * proposed any more, and the level in force stays the same.
  */

@@ -1,6 +1,6 @@
 /**
  * Stores ordering messages (PROPOSE, WRITE and ACCEPT) for instances or regencies that this replica has not reached yet, with a limit per
- * sender (docs/protocol.md section 4.6). If a sender has reached its limit, its messages for the lowest instance are dropped first, because
+ * sender (protocol section 4.6). If a sender has reached its limit, its messages for the lowest instance are dropped first, because
  * this replica can fetch that instance from the logs of others.
  */
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../../protocol/base/limits.ts";

@@ -1,6 +1,6 @@
 /**
  * Fetches the batch of the last decided instance. A replica does not have this batch if its state came from a checkpoint. A SYNC that
- * selects that instance has to carry the batch (docs/protocol.md section 5). The batch comes with the history digest of the instance before
+ * selects that instance has to carry the batch (protocol section 5). The batch comes with the history digest of the instance before
  * it. The hash of both must be h(i), the history digest of the last decided instance. Otherwise this batch was not decided.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * This file orders one instance after the other (docs/protocol.md section 4). It receives messages, judges proposals, and makes proposals
+ * This file orders one instance after the other (protocol section 4). It receives messages, judges proposals, and makes proposals
  * if this replica is the leader. `progress` shows the order of the steps. `permission.ts` says what this replica may send. `voting.ts`
  * takes a ballot from the proposal to the ACCEPT. `chain.ts` keeps the history of decisions. `synchronization.ts` installs regencies.
  *

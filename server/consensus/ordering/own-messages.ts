@@ -1,5 +1,5 @@
 /**
- * The messages that this replica itself sent in unfinished ballots (docs/protocol.md section 4, "Restart rules"). This replica sends
+ * The messages that this replica itself sent in unfinished ballots (protocol section 4, "Restart rules"). This replica sends
  * exactly the same messages again after a restart, and to a replica whose connection was interrupted.
  *
  * Invariants

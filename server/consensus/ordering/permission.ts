@@ -1,5 +1,5 @@
 /**
- * This file decides what this replica may send at the moment (docs/protocol.md section 4.5, and section 4, "Restart rules"). Every part of
+ * This file decides what this replica may send at the moment (protocol section 4.5, and section 4, "Restart rules"). Every part of
  * the core checks this before it sends a PROPOSE, a vote, a STOPDATA or a SYNC. Each condition is a reason not to send.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * This file judges a proposed batch (docs/protocol.md section 4.2). The replica checks three things: whether the batch is well formed and
+ * This file judges a proposed batch (protocol section 4.2). The replica checks three things: whether the batch is well formed and
  * continues the replica's history; whether the batch breaks a rule, so that every correct replica refuses it; and which requests in the
  * batch the replica cannot check alone.
  */

@@ -1,5 +1,5 @@
 /**
- * The sessions and clients of the last two batches, whose next requests the leader expects (docs/protocol.md section 4.1). Both are counted,
+ * The sessions and clients of the last two batches, whose next requests the leader expects (protocol section 4.1). Both are counted,
  * because otherwise one client with many sessions could fill the batch before the other clients have sent again.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";

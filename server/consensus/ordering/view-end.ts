@@ -1,5 +1,5 @@
 /**
- * The end of a view (docs/protocol.md section 7). The batch that ends a view is decided by Q *signed* ACCEPTs. The batch and these ACCEPTs
+ * The end of a view (protocol section 7). The batch that ends a view is decided by Q *signed* ACCEPTs. The batch and these ACCEPTs
  * form the view link to the next view. Anybody can verify this view link at any later time.
  *
  * Invariants

@@ -1,6 +1,6 @@
 /**
  * After a start, this file finds out whether the replica has forgotten some of its own votes, and decides what the replica may still send
- * (docs/protocol.md section 4, "Lost journal"). The replica is *forgotten* if its journal is gone, or if another replica shows a vote of
+ * (protocol section 4, "Lost journal"). The replica is *forgotten* if its journal is gone, or if another replica shows a vote of
  * this replica that is newer than the journal. These are the steps after every start:
  *  1. This replica asks all other members which of its votes they remember. Each member answers with its newest certificate and with the
  *     newest vote of this replica that the member knows (`onOffer`). Until `heard` is true, this replica sends no vote, and most journal

@@ -1,5 +1,5 @@
 /**
- * The steps from a proposal to this replica's ACCEPT in one ballot (docs/protocol.md sections 4.2 and 4.3): WRITE, write certificate,
+ * The steps from a proposal to this replica's ACCEPT in one ballot (protocol sections 4.2 and 4.3): WRITE, write certificate,
  * synced journal record, ACCEPT. In cft mode the journal record comes directly after the proposal (section 4, "Crash mode").
  * `Ordering.progress` calls these steps in order. Once this replica has installed a higher regency, it sends no more votes in the old one.
  *

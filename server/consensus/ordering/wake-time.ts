@@ -1,6 +1,6 @@
 /**
  * A service may name the agreed time at which it wants the next batch (`Service.wakeMs`), for example because a lease ends then. This file
- * decides when the leader orders an empty batch for that purpose, and since when the leader is late (docs/protocol.md section 4, "Batches
+ * decides when the leader orders an empty batch for that purpose, and since when the leader is late (protocol section 4, "Batches
  * that the service wants").
  *
  * Invariants

@@ -1,6 +1,6 @@
 /**
  * This file bounds how many requests may wait to be ordered, and chooses the requests that the queue accepts when the bound is reached
- * (docs/protocol.md section 8, "Admission"). The bound is the cost of the requests that the cluster can serve within a short time (at most
+ * (protocol section 8, "Admission"). The bound is the cost of the requests that the cluster can serve within a short time (at most
  * 1 s) at its recent pace. So accepted requests are answered in time, and clients learn immediately if a request is refused.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * This file chooses the requests for the next batch (docs/protocol.md section 8). It takes waiting requests of all clients in turn (round
+ * This file chooses the requests for the next batch (protocol section 8). It takes waiting requests of all clients in turn (round
  * robin). In each round, every client gets requests of the same *cost*. The cost of a request depends on its size and on the number of its
  * commands (`requestCost`).
  *

@@ -1,5 +1,5 @@
 /**
- * The pending requests of one client in order of arrival, with their number, cost and size (docs/protocol.md sections 4.1 and 8). The
+ * The pending requests of one client in order of arrival, with their number, cost and size (protocol sections 4.1 and 8). The
  * number, the cost and the size always cover exactly the requests that are not decided.
  */
 import { countCommands } from "../../../protocol/ordering/command-count.ts";

@@ -1,5 +1,5 @@
 /**
- * Decides which clients must wait because their commands caused much work or had large results (docs/protocol.md section 8, "Work and
+ * Decides which clients must wait because their commands caused much work or had large results (protocol section 8, "Work and
  * results"). This cost is known only after the execution. So the client pays afterwards: it has *debts*, and batches take none of its
  * requests for the time in which the replicas could do as much for every client, but at least `DEBT_TIMES_MIN` times as much.
  *

@@ -1,5 +1,5 @@
 /**
- * Stores which requests the other members say they have (docs/protocol.md section 4, "Who vouches"). This file stores that information
+ * Stores which requests the other members say they have (protocol section 4, "Who vouches"). This file stores that information
  * until this replica has the request itself. After that, the request's entry in the request queue stores it. The memory per member is
  * bounded, whatever a member sends.
  */

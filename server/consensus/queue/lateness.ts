@@ -1,5 +1,5 @@
 /**
- * Decides which pending requests are late, and since when (docs/protocol.md sections 4.1, 5 and 8). All clients are served equally. So as
+ * Decides which pending requests are late, and since when (protocol sections 4.1, 5 and 8). All clients are served equally. So as
  * long as instances are decided, no leader is blamed for a request before it is the turn of its client. The same holds while the client has
  * *debts*: then it must wait because its last results were large (debts.ts).
  *

@@ -1,5 +1,5 @@
 /**
- * Chooses the pending requests that this replica forwards to the other members because they were not ordered in time (docs/protocol.md
+ * Chooses the pending requests that this replica forwards to the other members because they were not ordered in time (protocol
  * section 5, "Timer"). Some overdue requests are forgotten instead (section 8, "Admission"). If the queue is full of requests that no other
  * member has, there is no room for the requests of other clients. This file also detects that.
  */

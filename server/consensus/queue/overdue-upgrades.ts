@@ -1,5 +1,5 @@
 /**
- * Finds the UPGRADEs that this replica does not propose any more, because they are overdue (docs/protocol.md section 9.4). Normally an
+ * Finds the UPGRADEs that this replica does not propose any more, because they are overdue (protocol section 9.4). Normally an
  * UPGRADE expires when the timestamps of batches pass its last valid time. But if too few members know its level, it is never decided. Then
  * no other batch is decided either, the timestamps stand still, and the UPGRADE would never expire. So an UPGRADE is also overdue if it has
  * waited at this replica for as long as an UPGRADE is valid.

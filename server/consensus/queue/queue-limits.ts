@@ -1,5 +1,5 @@
 /**
- * This file limits how many requests and bytes may be pending (docs/protocol.md section 8). Requests from clients, forwarded requests,
+ * This file limits how many requests and bytes may be pending (protocol section 8). Requests from clients, forwarded requests,
  * RESOLVEs and statements (`Source` in client-queue.ts) have separate limits. The limits of one kind are its *room*, and requests of one
  * kind never take the room of another kind.
  */

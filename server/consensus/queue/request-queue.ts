@@ -1,5 +1,5 @@
 /**
- * The requests that wait to be ordered (docs/protocol.md sections 4.1 and 8). The requests of one client are taken in the order of their
+ * The requests that wait to be ordered (protocol sections 4.1 and 8). The requests of one client are taken in the order of their
  * arrival. Batches take requests from all clients in turn (round robin). In each round, a batch takes requests of the same total cost
  * (`requestCost`) from every client. `server/requests/intake.ts` calls `room` before it adds a request.
  *

@@ -1,5 +1,5 @@
 /**
- * Deficit round robin (docs/protocol.md section 8). Waiting clients are served one after the other. In each round every client is served
+ * Deficit round robin (protocol section 8). Waiting clients are served one after the other. In each round every client is served
  * items of the same total cost, whatever their number and size. No waiting client falls behind another one by more than the cost of one
  * round plus twice the cost of the largest item (Shreedhar and Varghese, "Efficient Fair Queuing Using Deficit Round-Robin", 1995).
  */

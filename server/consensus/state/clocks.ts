@@ -1,5 +1,5 @@
 /**
- * Compares this replica's clock with the clocks of the other members (docs/protocol.md section 4, "Clocks"). Members tell each other the
+ * Compares this replica's clock with the clocks of the other members (protocol section 4, "Clocks"). Members tell each other the
  * time on their clocks. If a replica's clock is far from the median, the replica uses the median instead. So the replicas agree about the
  * time even if some clocks are wrong.
  *

@@ -1,5 +1,5 @@
 /**
- * The progress of this replica: which instance is accepted, decided, in its journal, and executed (docs/protocol.md section 4.5).
+ * The progress of this replica: which instance is accepted, decided, in its journal, and executed (protocol section 4.5).
  *
  * Invariants
  *  1. There is no gap between decided instances.

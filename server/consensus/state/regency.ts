@@ -1,5 +1,5 @@
 /**
- * The installed regency, and what this replica may do in it at the moment (docs/protocol.md section 5).
+ * The installed regency, and what this replica may do in it at the moment (protocol section 5).
  *
  * Invariants
  *  1. The number of the regency only rises.

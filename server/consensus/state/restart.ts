@@ -1,5 +1,5 @@
 /**
- * The restart rules (docs/protocol.md section 4, "Restart rules"). They derive from a journal how far a replica has come, and which
+ * The restart rules (protocol section 4, "Restart rules"). They derive from a journal how far a replica has come, and which
  * messages it must not send. All functions here are pure and have their own tests.
  */
 import { assert, isRejection } from "../../../protocol/base/errors.ts";

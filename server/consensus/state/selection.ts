@@ -1,5 +1,5 @@
 /**
- * This file selects the batch with which a new regency must continue (docs/protocol.md section 5). Its functions are pure and depend only
+ * This file selects the batch with which a new regency must continue (protocol section 5). Its functions are pure and depend only
  * on the STOPDATAs. So every replica can check the choice of the synchronizer.
  *
  * Why it is safe:

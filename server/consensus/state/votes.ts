@@ -1,5 +1,5 @@
 /**
- * The votes of one kind in one (view, instance, regency). Each sender has one vote: its first one counts (docs/protocol.md section 4.6).
+ * The votes of one kind in one (view, instance, regency). Each sender has one vote: its first one counts (protocol section 4.6).
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";

@@ -1,5 +1,5 @@
 /**
- * Detects a leader that orders all requests, but late (docs/protocol.md section 5, "Slow leader"). It measures how long requests wait
+ * Detects a leader that orders all requests, but late (protocol section 5, "Slow leader"). It measures how long requests wait
  * before the leader proposes them. Unlike the throughput, this time does not depend on the load. A leader is slow if the median of its last
  * delays is longer than a quarter of T, and longer than four times the usual delay of earlier leaders. This usual delay is the median over
  * the last few leaders. So one slow leader, or a client that sends its requests to the leader last, does not influence it for long.

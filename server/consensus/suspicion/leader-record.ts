@@ -1,5 +1,5 @@
 /**
- * This file records how fast and reliable each member has been as a leader. It is used in views where leaders take turns (docs/protocol.md
+ * This file records how fast and reliable each member has been as a leader. It is used in views where leaders take turns (protocol
  * section 5, "Leaders in turn"). These are this replica's own observations. They only decide when this replica sends a STOP, so they cannot
  * break agreement.
  *

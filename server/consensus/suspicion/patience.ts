@@ -1,5 +1,5 @@
 /**
- * This file computes T, the time that a replica waits for a leader (docs/protocol.md section 5, "Timer"). T doubles after every regency
+ * This file computes T, the time that a replica waits for a leader (protocol section 5, "Timer"). T doubles after every regency
  * that ends without a decision, up to a limit. With every decision it is halved again, down to its first value. A longer T gives a leader
  * with a slow network enough time. But it does not help if the leader is down. Every running member sends its STATUS regularly. So for a
  * member that has been silent for a long time, T has its first value.

@@ -1,5 +1,5 @@
 /**
- * This file decides when a replica stops waiting for a leader (docs/protocol.md section 5, "Timer" and "Leaders in turn"). It judges for
+ * This file decides when a replica stops waiting for a leader (protocol section 5, "Timer" and "Leaders in turn"). It judges for
  * how long the replica has waited for the leader, for example because a request is not ordered, a proposal is not decided, or the SYNC of
  * the regency is missing. It also judges how long the leader usually lets requests wait. Only the time since the leader began to lead
  * counts. So no leader is blamed for the delays of an earlier one.

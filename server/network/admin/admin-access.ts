@@ -1,5 +1,5 @@
 /**
- * Decides who may read what at the admin port, and decrypts requests (docs/protocol.md section 2, "The admin port"). Everybody may read the
+ * Decides who may read what at the admin port, and decrypts requests (protocol section 2, "The admin port"). Everybody may read the
  * health checks and /ready, and send invitations, so this file does not check these requests. Guarantees:
  * 1. If `admin.access` is "local", only callers on this machine read anything here without encryption. All others must send an encrypted
  *    request that is signed with a key that this cluster knows. To read the status and the metrics, a caller can instead send the token of

@@ -1,6 +1,6 @@
 /**
  * Logs the faults of peers and clients. Every fault is counted. Faults with the same code from the same sender are of one *kind*. The
- * logger writes at most one line per period for each kind, so that an attacker cannot fill the disk (docs/protocol.md section 2).
+ * logger writes at most one line per period for each kind, so that an attacker cannot fill the disk (protocol section 2).
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 

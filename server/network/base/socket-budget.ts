@@ -1,5 +1,5 @@
 /**
- * Limits how many connections clients may hold open at a replica (docs/protocol.md section 8). Every connection uses a file descriptor,
+ * Limits how many connections clients may hold open at a replica (protocol section 8). Every connection uses a file descriptor,
  * even if nothing is sent on it. A replica without a free descriptor cannot open the files of its stores, and then it cannot keep its
  * guarantees. So some descriptors of the process are reserved for these files.
  */

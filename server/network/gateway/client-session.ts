@@ -1,5 +1,5 @@
 /**
- * The protocol of a gateway on one client connection, independent of the WebSocket library (docs/protocol.md sections 2, 3 and 8): HELLO
+ * The protocol of a gateway on one client connection, independent of the WebSocket library (protocol sections 2, 3 and 8): HELLO
  * with a fresh nonce, an AUTH with a MAC over this nonce, WELCOME, then requests. This file also applies all limits: how long a handshake
  * may take, how many connections may be open, and how many unread bytes may be queued. The WebSocket servers only move bytes
  * (carrier.ts).

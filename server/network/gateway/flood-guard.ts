@@ -1,5 +1,5 @@
 /**
- * Decides which clients are cut off for flooding: their connections are closed, and new ones are refused for a while (docs/protocol.md
+ * Decides which clients are cut off for flooding: their connections are closed, and new ones are refused for a while (protocol
  * section 8, "Floods"). A client *floods* this replica if it sends many times its share of the traffic, and continues although its requests
  * are refused. To refuse one frame costs little. But many frames per second take the time that this replica needs for other clients. The
  * WebSocket libraries cannot stop reading from a single connection, so the gateway closes the connection. The decision depends on how much

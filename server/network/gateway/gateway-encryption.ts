@@ -1,5 +1,5 @@
 /**
- * Decrypts and encrypts all frames of one client connection for the gateway (docs/protocol.md section 2, "Encryption"). Clients of the
+ * Decrypts and encrypts all frames of one client connection for the gateway (protocol section 2, "Encryption"). Clients of the
  * first release do not begin a handshake, and their frames pass unchanged.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";

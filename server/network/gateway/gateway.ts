@@ -1,5 +1,5 @@
 /**
- * Opens the gateway for clients (contract.ts; docs/protocol.md sections 2, 3 and 8). The gateway uses the library uWebSockets.js. If
+ * Opens the gateway for clients (contract.ts; protocol sections 2, 3 and 8). The gateway uses the library uWebSockets.js. If
  * uWebSockets.js has no binary here, or if the port accepts TLS, the gateway uses the library ws. Both follow the same rules
  * (client-session.ts) and pass the same test suite. Each of them can run on a thread of its own (thread/).
  */

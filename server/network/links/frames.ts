@@ -1,5 +1,5 @@
 /**
- * Frames of a replica link (docs/protocol.md section 2): `length u32 | MAC 16 | counter u53 | payload`. The MAC (HMAC-SHA-256, first 16
+ * Frames of a replica link (protocol section 2): `length u32 | MAC 16 | counter u53 | payload`. The MAC (HMAC-SHA-256, first 16
  * bytes) covers counter and payload. The counter and the payload are adjacent, so neither end copies a frame to check its MAC. A payload
  * has one or more messages, each `length u32 | bytes`: messages that were queued in one turn of the event loop travel in one frame. On an
  * encrypted link the payload is encrypted, and the MAC covers the encrypted bytes. A long frame uses AES-GCM, whose tag takes the place of

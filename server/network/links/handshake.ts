@@ -1,5 +1,5 @@
 /**
- * The handshake of a replica link (docs/protocol.md section 2), without I/O. Both sides send HELLO with a random nonce, then PROOF. A PROOF
+ * The handshake of a replica link (protocol section 2), without I/O. Both sides send HELLO with a random nonce, then PROOF. A PROOF
  * is a MAC over both HELLOs. Its key is computed from the permanent shared secret of the two replicas, both HELLOs, and the ids and public
  * keys of the sender and the receiver, in this order. If both sides can encrypt, two messages of the Noise protocol follow (pattern KK:
  * each side already knows the other's public key). The dialer sends the first one. These messages give both sides the keys of the frames.

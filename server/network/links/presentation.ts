@@ -1,5 +1,5 @@
 /**
- * Sends view links to a replica that perhaps knows no current member (docs/protocol.md section 7, decisions/036). This happens when all
+ * Sends view links to a replica that perhaps knows no current member (protocol section 7, decision 036). This happens when all
  * members that it knew were replaced while it was away. If a replica cannot open its link to another replica, it sends its chain of views
  * to that replica. Every sender may do this, because view links contain their own proof. The sender uses one short connection to the peer
  * port:

@@ -1,5 +1,5 @@
 /**
- * One TCP connection between two replicas, from its first byte to its end (docs/protocol.md section 2): the handshake within its deadline,
+ * One TCP connection between two replicas, from its first byte to its end (protocol section 2): the handshake within its deadline,
  * then frames. Any fault ends this connection, is reported once, and affects nothing else.
  */
 

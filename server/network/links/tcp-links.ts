@@ -1,5 +1,5 @@
 /**
- * Links to every other member over TCP (docs/protocol.md section 2). They are authenticated and ordered, and they reconnect; messages are
+ * Links to every other member over TCP (protocol section 2). They are authenticated and ordered, and they reconnect; messages are
  * lost only when a link reconnects. Of each pair, the replica with the lower id dials and the other one listens, so the two replicas never
  * dial each other at the same time. A newly authenticated connection replaces the earlier one, because the peer has lost the earlier
  * connection, even if this replica has not noticed that yet. Messages that are queued for a peer in one turn of the event loop leave in one

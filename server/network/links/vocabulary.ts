@@ -1,5 +1,5 @@
 /**
- * The message types that both ends of a link know (docs/protocol.md section 2, "Links"), and whether both can encrypt. Each end says this
+ * The message types that both ends of a link know (protocol section 2, "Links"), and whether both can encrypt. Each end says this
  * in the 32-byte nonce of its HELLO: 16 random bytes, 64 bits, and 8 bytes of a hash over both. Each bit stands for one message number, but
  * the last of the 64 bits says that the sender can encrypt.
  *

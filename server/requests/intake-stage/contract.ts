@@ -1,5 +1,5 @@
 /**
- * The intake stage: the first step for each request of a client (docs/protocol.md sections 2 and 8). It gets a request as bytes, decodes
+ * The intake stage: the first step for each request of a client (protocol sections 2 and 8). It gets a request as bytes, decodes
  * it, and checks its MAC or signature. It does not use the replica's state, so it can run on the event loop or on worker threads. The same
  * tests check both variants (test/unit/requests/intake-stage-contract.ts).
  *

@@ -1,5 +1,5 @@
 /**
- * Decodes a request and its envelope, computes the digest, and checks the MAC for this replica (docs/protocol.md section 2). This can run
+ * Decodes a request and its envelope, computes the digest, and checks the MAC for this replica (protocol section 2). This can run
  * on any thread. A signed request also has a MAC. The MAC is checked first, because this is much cheaper than to check the signature of a
  * forged request. The same bytes and keys always give the same answer.
  */

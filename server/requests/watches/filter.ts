@@ -1,5 +1,5 @@
 /**
- * The filter of a watch says which changes its client gets (docs/store.md, "Watches"). Equal filters have the same name, so watches with
+ * The filter of a watch says which changes its client gets (docs/internals/store.md, "Watches"). Equal filters have the same name, so watches with
  * equal filters can share answers.
  */
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";

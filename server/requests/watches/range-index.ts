@@ -1,5 +1,5 @@
 /**
- * Finds the ranges that contain a key (docs/store.md, "Watches"). A range that was found is removed from the index, until its owner adds it
+ * Finds the ranges that contain a key (docs/internals/store.md, "Watches"). A range that was found is removed from the index, until its owner adds it
  * again. So the work for a change does not depend on how many ranges are watched. It depends only on how many ranges are found and removed.
  *
  * Invariants

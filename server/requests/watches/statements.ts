@@ -1,5 +1,5 @@
 /**
- * Makes the answers to watches (docs/store.md, "Watches"). The class `Statement` is such an answer. An answer contains all changes that
+ * Makes the answers to watches (docs/internals/store.md, "Watches"). The class `Statement` is such an answer. An answer contains all changes that
  * match a filter in an interval of revisions. These changes come from the history, which has the old changes of the store. The bytes of an
  * answer depend only on the filter, the interval and these changes. So all replicas send the same bytes for the same filter and interval.
  * Watches with equal filters and intervals share one answer.

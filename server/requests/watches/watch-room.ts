@@ -1,5 +1,5 @@
 /**
- * Limits the watches at this replica (docs/store.md, "Watches"). The limit counts ranges of keys. A client may use at most as many ranges
+ * Limits the watches at this replica (docs/internals/store.md, "Watches"). The limit counts ranges of keys. A client may use at most as many ranges
  * as are still free after its request. So one client can use at most half of all ranges.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";

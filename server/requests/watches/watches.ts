@@ -1,5 +1,5 @@
 /**
- * The watches of the clients that are connected to this replica (docs/store.md, "Watches"). A watch is an unordered request that gets many
+ * The watches of the clients that are connected to this replica (docs/internals/store.md, "Watches"). A watch is an unordered request that gets many
  * answers. Each answer contains the matching changes of the revisions that follow the previous answer.
  *
  * Invariants

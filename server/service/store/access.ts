@@ -1,4 +1,4 @@
-/** Finds out which keys a command could read and write, independently of the current state (docs/protocol.md section 2, "Rights"). */
+/** Finds out which keys a command could read and write, independently of the current state (protocol section 2, "Rights"). */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";

@@ -1,5 +1,5 @@
 /**
- * Executes the commands that read and write keys and exist from level 2 on (docs/store.md, "Reading" and "Transactions"). Other modules
+ * Executes the commands that read and write keys and exist from level 2 on (docs/internals/store.md, "Reading" and "Transactions"). Other modules
  * execute the commands for leases, for watches and for the history itself.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * Judges the comparisons of a transaction (docs/store.md, "Transactions"). All comparisons are judged on the state before the transaction
+ * Judges the comparisons of a transaction (docs/internals/store.md, "Transactions"). All comparisons are judged on the state before the transaction
  * changes anything.
  *
  * A comparison of a range is true if it is true for each key in the range. If a key does not exist, or if a range has no keys, three rules

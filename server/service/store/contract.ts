@@ -1,5 +1,5 @@
 /**
- * The interfaces through which transactions, leases and watches use the store (docs/protocol.md section 10). Keys are latin1 strings.
+ * The interfaces through which transactions, leases and watches use the store (protocol section 10). Keys are latin1 strings.
  *
  * Invariants
  * 1. All changes of one `commit` get the same new revision, which is one higher than the revision before it. A `commit` without changes

@@ -1,5 +1,5 @@
 /**
- * Names and contents of the entries that the store writes from level 2 on (docs/data-format.md, "Entries of the store"). Every value has
+ * Names and contents of the entries that the store writes from level 2 on (docs/internals/formats.md, "Entries of the store"). Every value has
  * exactly one valid encoding. No name is ever written twice, so no entry is ever overwritten.
  */
 import { Malformed } from "../../../protocol/base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * The keys of the key-value service with their versions (docs/store.md, "History"). Keys and revisions are in memory. Values are read from
+ * The keys of the key-value service with their versions (docs/internals/store.md, "History"). Keys and revisions are in memory. Values are read from
  * the replicated state.
  *
  * Below level 2, each key has one entry with the name `k` + key, and each write of the key replaces this entry. From level 2 on, each

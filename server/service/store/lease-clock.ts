@@ -1,5 +1,5 @@
 /**
- * The clock that decides when leases end (docs/store.md, "Leases"). Each batch advances it by its elapsed time. So if the cluster stops for
+ * The clock that decides when leases end (docs/internals/store.md, "Leases"). Each batch advances it by its elapsed time. So if the cluster stops for
  * a while, a machine is suspended or all clocks jump, a lease loses only one second of its time.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * The entries of all leases (docs/store.md, "Leases"), in memory and in the replicated state.
+ * The entries of all leases (docs/internals/store.md, "Leases"), in memory and in the replicated state.
  *
  * Invariants
  * 1. The entries depend only on the executed batches. They do not depend on how the batches were divided into groups.

@@ -1,5 +1,5 @@
 /**
- * The store with an index of the keys under each lease (docs/store.md, "Leases"). Every change of the store goes through this class, so
+ * The store with an index of the keys under each lease (docs/internals/store.md, "Leases"). Every change of the store goes through this class, so
  * that the index stays correct.
  *
  * Invariant: the index contains exactly the keys that exist and have a lease. The keys of each lease are in order.

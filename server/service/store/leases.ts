@@ -1,5 +1,5 @@
 /**
- * Executes the clients' commands for leases, and ends leases that were not renewed in time (docs/store.md, "Leases"). When a lease ends,
+ * Executes the clients' commands for leases, and ends leases that were not renewed in time (docs/internals/store.md, "Leases"). When a lease ends,
  * its keys are deleted.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * Reads keys, ranges and versions (docs/store.md, "Reading"). Results are split into pages of limited size, and each page says where the
+ * Reads keys, ranges and versions (docs/internals/store.md, "Reading"). Results are split into pages of limited size, and each page says where the
  * next page begins. A page may always contain one entry, even if this entry is larger than the limit. So the client can always continue.
  */
 import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";

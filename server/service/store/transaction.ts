@@ -1,5 +1,5 @@
 /**
- * Executes transactions (docs/store.md, "Transactions").
+ * Executes transactions (docs/internals/store.md, "Transactions").
  *
  * Invariants
  *  1. All comparisons, also those of inner transactions, are judged before the first operation. So the comparisons see the state without

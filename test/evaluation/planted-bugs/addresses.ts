@@ -1,4 +1,4 @@
-/** Planted bugs in lists of addresses (docs/protocol.md section 7, "Addresses without a quorum"). */
+/** Planted bugs in lists of addresses (protocol section 7, "Addresses without a quorum"). */
 import type { Mutation } from "./mutation.ts";
 
 const LIST = "protocol/membership/address-list.ts";

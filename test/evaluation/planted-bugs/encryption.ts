@@ -1,5 +1,5 @@
 /**
- * Planted bugs in the encryption of links and of clients' connections, and in the access to the admin port (docs/protocol.md section 2,
+ * Planted bugs in the encryption of links and of clients' connections, and in the access to the admin port (protocol section 2,
  * "Encryption" and "The admin port").
  */
 import type { Mutation } from "./mutation.ts";

@@ -1,4 +1,4 @@
-/** Rules that keep one faulty follower from stopping an instance (docs/protocol.md section 4). */
+/** Rules that keep one faulty follower from stopping an instance (protocol section 4). */
 import type { Mutation } from "./mutation.ts";
 
 const tests = ["test/unit/consensus/faulty-follower.test.ts"];

@@ -1,4 +1,4 @@
-/** Planted bugs in the gateway's thread (docs/protocol.md section 8, docs/decisions/077). */
+/** Planted bugs in the gateway's thread (protocol section 8, decision 077). */
 import type { Mutation } from "./mutation.ts";
 
 const OUTBOX = "server/network/gateway/thread/outbox.ts";

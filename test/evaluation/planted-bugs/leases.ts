@@ -1,4 +1,4 @@
-/** Rules of leases (docs/store.md, "Leases"), and of the batches that a service wants (docs/protocol.md section 4). */
+/** Rules of leases (docs/internals/store.md, "Leases"), and of the batches that a service wants (protocol section 4). */
 import type { Mutation } from "./mutation.ts";
 
 const CLOCK = "server/service/store/lease-clock.ts";

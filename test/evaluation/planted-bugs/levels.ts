@@ -1,4 +1,4 @@
-/** Rules of levels (docs/protocol.md section 9). */
+/** Rules of levels (protocol section 9). */
 import type { Mutation } from "./mutation.ts";
 
 const LEVEL = "server/service/level.ts";

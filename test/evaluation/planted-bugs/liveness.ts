@@ -1,4 +1,4 @@
-/** Planted bugs that lose nothing but progress (docs/protocol.md section 5, "Timer", and section 6). */
+/** Planted bugs that lose nothing but progress (protocol section 5, "Timer", and section 6). */
 import type { Mutation } from "./mutation.ts";
 
 const GATHERING = "server/consensus/leader-change/gathering.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in bounds and fairness (docs/protocol.md section 8). */
+/** Planted bugs in bounds and fairness (protocol section 8). */
 import type { Mutation } from "./mutation.ts";
 
 const ADMISSION = "server/consensus/queue/admission.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs where one replica answers for all (docs/protocol.md section 3, "One answer for all"). */
+/** Planted bugs where one replica answers for all (protocol section 3, "One answer for all"). */
 import type { Mutation } from "./mutation.ts";
 
 const COLLECTOR = "client/requests/leader-route.ts";

@@ -1,5 +1,5 @@
 /**
- * Planted bugs in what a replica may have forgotten, in checkpoints, in fetching a state and in the stores beneath (docs/protocol.md
+ * Planted bugs in what a replica may have forgotten, in checkpoints, in fetching a state and in the stores beneath (protocol
  * sections 4 and 6).
  */
 import type { Mutation } from "./mutation.ts";

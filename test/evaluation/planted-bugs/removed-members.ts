@@ -1,4 +1,4 @@
-/** What removed and invited replicas may learn (docs/protocol.md section 7, "Removed members"). */
+/** What removed and invited replicas may learn (protocol section 7, "Removed members"). */
 import type { Change, Mutation } from "./mutation.ts";
 
 const AUDIENCE = "server/membership/audience.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in the restart rules, in catching up, and in what the driver waits for (docs/protocol.md sections 4 and 6). */
+/** Planted bugs in the restart rules, in catching up, and in what the driver waits for (protocol sections 4 and 6). */
 import type { Mutation } from "./mutation.ts";
 
 const CORE = "server/replica/core.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in statements of administrators and in clients' rights (docs/protocol.md section 2, "Rights"). */
+/** Planted bugs in statements of administrators and in clients' rights (protocol section 2, "Rights"). */
 import type { Mutation } from "./mutation.ts";
 
 const ADMINISTRATION = "server/service/administration.ts";

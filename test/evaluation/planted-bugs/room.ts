@@ -1,4 +1,4 @@
-/** Planted bugs where heap or disk are full (docs/protocol.md section 8, "Memory" and "Full disks"). */
+/** Planted bugs where heap or disk are full (protocol section 8, "Memory" and "Full disks"). */
 import type { Mutation } from "./mutation.ts";
 
 const DRIVER = "server/replica/driver.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs at the intake, in execution, in the client table and at the client (docs/protocol.md sections 2, 3 and 8). */
+/** Planted bugs at the intake, in execution, in the client table and at the client (protocol sections 2, 3 and 8). */
 import type { Mutation } from "./mutation.ts";
 
 const CLIENT_TABLE = "server/service/client-table.ts";

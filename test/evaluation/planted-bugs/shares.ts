@@ -1,4 +1,4 @@
-/** Rules that keep one client from taking the service of others (docs/protocol.md sections 4.1, 5 and 8). */
+/** Rules that keep one client from taking the service of others (protocol sections 4.1, 5 and 8). */
 import type { Mutation } from "./mutation.ts";
 
 export const SHARE_BUGS: readonly Mutation[] = [

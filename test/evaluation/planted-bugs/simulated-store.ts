@@ -1,4 +1,4 @@
-/** Rules of the store from level 2 on (docs/store.md) that simulated worlds judge. */
+/** Rules of the store from level 2 on (docs/internals/store.md) that simulated worlds judge. */
 import type { Mutation } from "./mutation.ts";
 
 function world(name: string, rule: string, change: Mutation["changes"][number]): Mutation {

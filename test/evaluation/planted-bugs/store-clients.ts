@@ -1,4 +1,4 @@
-/** Planted bugs in what the SDK builds on history and leases (docs/store.md, "Clients"). */
+/** Planted bugs in what the SDK builds on history and leases (docs/internals/store.md, "Clients"). */
 import type { Mutation } from "./mutation.ts";
 
 const LEASES = "client/leases/lease-group.ts";

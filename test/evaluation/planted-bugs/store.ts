@@ -1,4 +1,4 @@
-/** Planted bugs in the history of the store (docs/store.md, "History"). */
+/** Planted bugs in the history of the store (docs/internals/store.md, "History"). */
 import type { Mutation } from "./mutation.ts";
 
 const KV_STORE = "server/service/store/kv-store.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in the synchronization phase (docs/protocol.md section 5). */
+/** Planted bugs in the synchronization phase (protocol section 5). */
 import type { Mutation } from "./mutation.ts";
 
 const GATHERING = "server/consensus/leader-change/gathering.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in agreed time (docs/protocol.md section 4, "Agreed time"). */
+/** Planted bugs in agreed time (protocol section 4, "Agreed time"). */
 import type { Mutation } from "./mutation.ts";
 
 const AGREED_TIME = "server/consensus/ordering/agreed-time.ts";

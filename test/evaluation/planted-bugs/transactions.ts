@@ -1,4 +1,4 @@
-/** Rules of transactions, and of reads at a revision (docs/store.md). */
+/** Rules of transactions, and of reads at a revision (docs/internals/store.md). */
 import type { Change, Mutation } from "./mutation.ts";
 
 const TESTS = "test/unit/service/store";

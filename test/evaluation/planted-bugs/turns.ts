@@ -1,4 +1,4 @@
-/** Planted bugs in how leaders take turns (docs/protocol.md section 5, "Leaders in turn"). */
+/** Planted bugs in how leaders take turns (protocol section 5, "Leaders in turn"). */
 import type { Mutation } from "./mutation.ts";
 
 const LEADER_WATCH = "server/consensus/leader-change/leader-watch.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in changes of the membership: what the next view is, links, and how clients follow (docs/protocol.md section 7). */
+/** Planted bugs in changes of the membership: what the next view is, links, and how clients follow (protocol section 7). */
 import type { Mutation } from "./mutation.ts";
 
 const DRIVER = "server/replica/driver.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in quorums, votes and what is on disk before them (docs/protocol.md sections 1 and 4.2 to 4.5). */
+/** Planted bugs in quorums, votes and what is on disk before them (protocol sections 1 and 4.2 to 4.5). */
 import type { Mutation } from "./mutation.ts";
 
 const PERMISSION = "server/consensus/ordering/permission.ts";

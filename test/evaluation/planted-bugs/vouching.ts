@@ -1,4 +1,4 @@
-/** Planted bugs in what replicas do about requests that not all of them can check (docs/protocol.md section 4, "Who vouches"). */
+/** Planted bugs in what replicas do about requests that not all of them can check (protocol section 4, "Who vouches"). */
 import type { Mutation } from "./mutation.ts";
 
 const LEADER_WATCH = "server/consensus/leader-change/leader-watch.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs in what clients believe about watches (docs/store.md, "Watches"). */
+/** Planted bugs in what clients believe about watches (docs/internals/store.md, "Watches"). */
 import type { Mutation } from "./mutation.ts";
 
 const VOUCHING = "client/watch/proof.ts";

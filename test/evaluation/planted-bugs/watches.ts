@@ -1,4 +1,4 @@
-/** Rules of watches at the replicas (docs/store.md, "At the replicas"). */
+/** Rules of watches at the replicas (docs/internals/store.md, "At the replicas"). */
 import type { Mutation } from "./mutation.ts";
 
 const WATCHES = "server/requests/watches/watches.ts";

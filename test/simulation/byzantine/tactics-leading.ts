@@ -1,5 +1,5 @@
 /**
- * Leaders that order everything valid, and nothing well (docs/protocol.md section 5, "Leaders in turn"): late by just less than
+ * Leaders that order everything valid, and nothing well (protocol section 5, "Leaders in turn"): late by just less than
  * would be noticed at once, or without the requests of one client.
  */
 

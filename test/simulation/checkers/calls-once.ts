@@ -1,5 +1,5 @@
 /**
- * One call takes effect at most once, and never if its caller was told that it was not executed (docs/protocol.md section 3).
+ * One call takes effect at most once, and never if its caller was told that it was not executed (protocol section 3).
  * `exactly-once.ts` cannot see this: a write that the SDK sends again in a new session is another request. Calls with the same command of
  * the same client cannot be told apart in the log, so they are counted.
  */

@@ -1,5 +1,5 @@
 /**
- * Exactly once: no (client, session, sequence) takes effect twice (docs/protocol.md section 3). A request may well be decided
+ * Exactly once: no (client, session, sequence) takes effect twice (protocol section 3). A request may well be decided
  * twice; the client table then answers from memory. So the decided log is replayed by the production executor and every
  * command that reaches the service is counted:
  * 1. a request reaches the service in one instance only, and never after a RESOLVE cancelled it;

@@ -1,6 +1,6 @@
 /**
  * Equal images: whatever correct replicas say of the state after one instance, in ROOT and OFFER, is the same
- * (docs/protocol.md section 6), whether they executed it, rebuilt it or fetched it.
+ * (protocol section 6), whether they executed it, rebuilt it or fetched it.
  */
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";

@@ -1,6 +1,6 @@
 /**
  * Linearizability of everything at once, ranges and bundles included, in linear time: the decided log is the order
- * (docs/protocol.md section 3). Two rules:
+ * (protocol section 3). Two rules:
  * - **replay**: the log, replayed by the production executor, gives each acknowledged result: of a write at its revision, of
  *   a read in the state that its answer names. Each mutation is acknowledged to one call only.
  * - **real-time**: the calls can be placed in the order of the log such that none comes before one that had returned when it

@@ -1,5 +1,5 @@
 /**
- * Rights: no command ran whose client had no right to its keys when it was ordered (docs/protocol.md section 2, "Rights"). Judged
+ * Rights: no command ran whose client had no right to its keys when it was ordered (protocol section 2, "Rights"). Judged
  * by a model of its own: statements in the order of the log, keys by the start of their bytes.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Transactions (docs/store.md, "Transactions"), judged by what they mean, beside the code that executes them: the comparisons choose the
+ * Transactions (docs/internals/store.md, "Transactions"), judged by what they mean, beside the code that executes them: the comparisons choose the
  * operations, all of them judged on the state before the transaction. Exactly what these operations write is changed, at one revision. A
  * transaction that is refused changes nothing.
  */

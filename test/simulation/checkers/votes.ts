@@ -1,5 +1,5 @@
 /**
- * No correct replica contradicts itself, whatever crashes and restarts lie between (docs/protocol.md sections 4 and 5):
+ * No correct replica contradicts itself, whatever crashes and restarts lie between (protocol sections 4 and 5):
  * 1. one WRITE and one ACCEPT per (view, regency, instance);
  * 2. one batch per (view, regency, instance) by PROPOSE or SYNC, and one SYNC per (view, regency);
  * 3. after STOPDATA for a regency no vote and no proposal of a lower one that had not left before;

@@ -1,5 +1,5 @@
 /**
- * Clocks that jump by hours, and a leader that lies about the time (docs/protocol.md section 4, "Agreed time" and "Clocks"): every
+ * Clocks that jump by hours, and a leader that lies about the time (protocol section 4, "Agreed time" and "Clocks"): every
  * request is executed, whatever the clocks show, and agreed time stays where correct clocks and their limits allow it.
  */
 import { Stall, Violation } from "../contract.ts";

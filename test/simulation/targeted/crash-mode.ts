@@ -1,5 +1,5 @@
 /**
- * Crash mode, where a leader's proposal is accepted as it stands (docs/protocol.md section 4, "Crash mode"): who crashes when just
+ * Crash mode, where a leader's proposal is accepted as it stands (protocol section 4, "Crash mode"): who crashes when just
  * enough, or not enough, have accepted; and a leader that does not know any more what it proposed.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";

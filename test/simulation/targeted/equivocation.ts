@@ -1,6 +1,6 @@
 /**
  * The first leader tells one half of the replicas one thing and the other half another, or everybody both, and all liars vote for
- * either. At most one is decided, nobody writes twice, and somebody else leads in the end (docs/protocol.md sections 1 and 4.2).
+ * either. At most one is decided, nobody writes twice, and somebody else leads in the end (protocol sections 1 and 4.2).
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { KnownBatch } from "../byzantine/guild.ts";

@@ -1,6 +1,6 @@
 /**
  * What was said in an earlier regency, where it could do harm in a later one: an ACCEPT that comes late, and a certificate shown
- * as one of another regency (docs/protocol.md sections 4.6 and 5). Four replicas, one of which lies.
+ * as one of another regency (protocol sections 4.6 and 5). Four replicas, one of which lies.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { KnownBatch } from "../byzantine/guild.ts";

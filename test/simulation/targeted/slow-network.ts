@@ -1,6 +1,6 @@
 /**
  * Every message takes most of a timeout, and the first leader is dead: no regency that is left after T can order anything. Only
- * growing patience gets through (docs/protocol.md section 5, "Timer").
+ * growing patience gets through (protocol section 5, "Timer").
  */
 import { Stall } from "../contract.ts";
 import type { CoreCluster } from "../core-cluster.ts";

@@ -1,4 +1,4 @@
-/** When a replica gives disk space back (docs/protocol.md section 6, "Reclaiming space"). */
+/** When a replica gives disk space back (protocol section 6, "Reclaiming space"). */
 import { expect, test } from "vitest";
 import { Reclaim, type ReclaimParts } from "../../../server/archive/reclaim.ts";
 

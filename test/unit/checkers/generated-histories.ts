@@ -9,7 +9,7 @@ interface Entry {
   readonly version: number;
 }
 
-/** The store as docs/protocol.md and protocol/store/commands.ts describe it, in thirty lines. */
+/** The store as docs/internals/protocol and protocol/store/commands.ts describe it, in thirty lines. */
 class PlainStore {
   readonly #entries = new Map<string, Entry>();
   #revision = 0;

@@ -1,4 +1,4 @@
-/** What the checkers say of watches and leases that break a promise (docs/store.md). */
+/** What the checkers say of watches and leases that break a promise (docs/internals/store.md). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, utf8 } from "../../../protocol/base/bytes.ts";
 import {

@@ -1,4 +1,4 @@
-/** Votes of one replica, good and contradictory (docs/protocol.md sections 4 and 5). */
+/** Votes of one replica, good and contradictory (protocol sections 4 and 5). */
 import { describe, expect, test } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";

@@ -1,5 +1,5 @@
 /**
- * The key-value service at level 2 for fake replicas: a small model of what docs/store.md says, as far as clients can see it. It knows
+ * The key-value service at level 2 for fake replicas: a small model of what docs/internals/store.md says, as far as clients can see it. It knows
  * neither bounds nor rights. Leases end by the clock of the test.
  */
 import type { Clock } from "../../../client/base/ports.ts";

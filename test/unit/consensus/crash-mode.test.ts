@@ -1,4 +1,4 @@
-/** Crash mode (docs/protocol.md section 4, "Crash mode"): one test per rule. Agreement and "nobody votes twice" are checked at every step. */
+/** Crash mode (protocol section 4, "Crash mode"): one test per rule. Agreement and "nobody votes twice" are checked at every step. */
 import { describe, expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { Recollection } from "../../../server/consensus/ordering/vote-recovery.ts";

@@ -1,4 +1,4 @@
-/** A follower that gives its votes to some members only cannot make the others replace their leader (docs/protocol.md 4.4 and 4.7). */
+/** A follower that gives its votes to some members only cannot make the others replace their leader (docs/internals/protocol 4.4 and 4.7). */
 import { expect, it } from "vitest";
 import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import { MESSAGE_NUMBERS, type Message } from "../../../protocol/ordering/messages.ts";

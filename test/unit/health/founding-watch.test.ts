@@ -1,4 +1,4 @@
-/** A cluster whose data directories are missing says that it cannot begin (docs/protocol.md section 4, "Lost journal"). */
+/** A cluster whose data directories are missing says that it cannot begin (protocol section 4, "Lost journal"). */
 import { expect, test } from "vitest";
 import { encodeMessage, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import { FoundingWatch, type Look } from "../../../server/health/founding-watch.ts";

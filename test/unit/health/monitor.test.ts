@@ -1,4 +1,4 @@
-/** How often the regular checks of a replica's process are made (docs/protocol.md sections 4, 6 and 8). */
+/** How often the regular checks of a replica's process are made (protocol sections 4, 6 and 8). */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { FoundingWatch } from "../../../server/health/founding-watch.ts";
 import type { HostView } from "../../../server/health/host-view.ts";

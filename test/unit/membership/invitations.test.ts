@@ -1,4 +1,4 @@
-/** Who may be served before it is a member (docs/protocol.md section 7). */
+/** Who may be served before it is a member (protocol section 7). */
 import { expect, test } from "vitest";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
 import { encodeInvitation } from "../../../protocol/membership/reconfiguration.ts";

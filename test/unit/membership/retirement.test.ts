@@ -1,4 +1,4 @@
-/** Former members that may be back some day (docs/protocol.md section 7). */
+/** Former members that may be back some day (protocol section 7). */
 import { expect, test } from "vitest";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";

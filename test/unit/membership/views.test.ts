@@ -1,4 +1,4 @@
-/** What strangers bring of the chain of views (docs/protocol.md section 7): proven before it is heard. */
+/** What strangers bring of the chain of views (protocol section 7): proven before it is heard. */
 import { expect, test } from "vitest";
 import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { encodeLink } from "../../../protocol/membership/view-chain.ts";

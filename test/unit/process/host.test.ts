@@ -1,4 +1,4 @@
-/** What a host does about its disk, one replica of four whose peers are silent (docs/protocol.md sections 6 and 8). */
+/** What a host does about its disk, one replica of four whose peers are silent (protocol sections 6 and 8). */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";

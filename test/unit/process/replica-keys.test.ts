@@ -1,4 +1,4 @@
-/** The keys of a replica from view to view (docs/protocol.md section 7). */
+/** The keys of a replica from view to view (protocol section 7). */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

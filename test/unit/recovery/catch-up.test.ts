@@ -1,4 +1,4 @@
-/** When the log is given up (docs/protocol.md section 6, "Large gap"); what it fetches is shown by cores and whole replicas. */
+/** When the log is given up (protocol section 6, "Large gap"); what it fetches is shown by cores and whole replicas. */
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";

@@ -1,4 +1,4 @@
-/** State transfer and snapshots in crash mode (docs/protocol.md sections 4 and 6): a member's word is proof, a file's is not. */
+/** State transfer and snapshots in crash mode (protocol sections 4 and 6): a member's word is proof, a file's is not. */
 import { describe, expect, it } from "vitest";
 import { plansOf } from "../../../cli/snapshot/plan.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";

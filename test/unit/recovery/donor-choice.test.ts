@@ -1,4 +1,4 @@
-/** Whose checkpoint is fetched (docs/protocol.md section 6): tables. */
+/** Whose checkpoint is fetched (protocol section 6): tables. */
 import { describe, expect, it } from "vitest";
 import { chooseDonor, type DonorOffer, isStale, sizeBound } from "../../../server/recovery/donor-choice.ts";
 import { viewOfSize } from "./history.ts";

@@ -1,4 +1,4 @@
-/** A fetched state at a level that is not known here (docs/protocol.md section 9). */
+/** A fetched state at a level that is not known here (protocol section 9). */
 import { expect, it } from "vitest";
 import { cluster } from "./cluster.ts";
 

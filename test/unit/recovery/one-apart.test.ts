@@ -1,6 +1,6 @@
 /**
  * Nobody decides anything, and the last members that are up stand one instance apart: nothing proves the newer one
- * (docs/decisions/021). The batch of that instance is executed on trial.
+ * (decision 021). The batch of that instance is executed on trial.
  */
 import { describe, expect, it } from "vitest";
 import { cluster, flipped, lying, type Setup } from "./cluster.ts";

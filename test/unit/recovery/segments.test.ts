@@ -1,4 +1,4 @@
-/** Segments prove themselves, and the buffer of proven ones (docs/protocol.md section 6). */
+/** Segments prove themselves, and the buffer of proven ones (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import type { HistoryProof } from "../../../protocol/ordering/messages.ts";
 import { ProvenLog } from "../../../server/recovery/proven-log.ts";

@@ -1,4 +1,4 @@
-/** Collaborative state transfer against honest, lying, slow and missing members (docs/protocol.md section 6). */
+/** Collaborative state transfer against honest, lying, slow and missing members (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { CHUNK_BYTES_MIN } from "../../../protocol/base/limits.ts";
 import type { Certificate } from "../../../protocol/ordering/messages.ts";

@@ -1,4 +1,4 @@
-/** Whose roots speak for the state under construction, and whose against it (docs/protocol.md section 6). */
+/** Whose roots speak for the state under construction, and whose against it (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { Witnesses } from "../../../server/recovery/witnesses.ts";
 import { viewOfSize } from "./history.ts";

@@ -1,4 +1,4 @@
-/** When a replica takes its heap for nearly full (docs/protocol.md section 8, "Memory"). */
+/** When a replica takes its heap for nearly full (protocol section 8, "Memory"). */
 import { expect, test } from "vitest";
 import { Heap } from "../../../server/replica/heap.ts";
 

@@ -1,4 +1,4 @@
-/** What a start takes from the stored state (docs/protocol.md section 6). */
+/** What a start takes from the stored state (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { recover } from "../../../server/replica/recover.ts";

@@ -1,4 +1,4 @@
-/** What the intake does when there is no room, and with whom it shares its time (docs/protocol.md section 8). */
+/** What the intake does when there is no room, and with whom it shares its time (protocol section 8). */
 import { describe, expect, it } from "vitest";
 import { Credentials } from "../../../client/connections/credentials.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";

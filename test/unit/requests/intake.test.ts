@@ -1,4 +1,4 @@
-/** What the intake makes of what its stage says (docs/protocol.md sections 2, 3 and 8), with a stage that says what it is told. */
+/** What the intake makes of what its stage says (protocol sections 2, 3 and 8), with a stage that says what it is told. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";

@@ -1,4 +1,4 @@
-/** Pauses after large reads (docs/protocol.md section 8, "Work and results"). */
+/** Pauses after large reads (protocol section 8, "Work and results"). */
 import { expect, it } from "vitest";
 import { ReadPauses } from "../../../server/requests/read-pauses.ts";
 

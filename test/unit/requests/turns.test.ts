@@ -1,4 +1,4 @@
-/** Whose request a worker gets next, and in which order what it says leaves (docs/protocol.md section 8). */
+/** Whose request a worker gets next, and in which order what it says leaves (protocol section 8). */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { reject } from "../../../protocol/base/errors.ts";

@@ -1,4 +1,4 @@
-/** Statements of administrators at execution: signatures, replays, lateness (docs/protocol.md sections 2 and 7). */
+/** Statements of administrators at execution: signatures, replays, lateness (protocol sections 2 and 7). */
 import { describe, expect, test } from "vitest";
 import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { STATEMENT_AHEAD_MS_MAX } from "../../../protocol/base/limits.ts";

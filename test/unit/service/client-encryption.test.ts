@@ -1,4 +1,4 @@
-/** Administrators decide whether clients must encrypt (docs/protocol.md section 2, "Encryption", and section 9). */
+/** Administrators decide whether clients must encrypt (protocol section 2, "Encryption", and section 9). */
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { ENCRYPTION_LEVEL } from "../../../protocol/base/levels.ts";

@@ -1,4 +1,4 @@
-/** docs/protocol.md section 3, "Clients, sessions, exactly once": a test per sentence, through the executor. */
+/** protocol section 3, "Clients, sessions, exactly once": a test per sentence, through the executor. */
 import { describe, expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { Reader } from "../../../protocol/base/layout.ts";

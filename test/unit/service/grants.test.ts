@@ -1,4 +1,4 @@
-/** Clients' rights at execution (docs/protocol.md section 2, "Rights"): who, which keys, until when, and how many. */
+/** Clients' rights at execution (protocol section 2, "Rights"): who, which keys, until when, and how many. */
 import { describe, expect, test } from "vitest";
 import { type Digest, EMPTY, hex, latin1, textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";

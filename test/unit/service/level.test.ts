@@ -1,4 +1,4 @@
-/** The level in force (docs/protocol.md section 9). */
+/** The level in force (protocol section 9). */
 import { describe, expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { Writer } from "../../../protocol/base/layout.ts";

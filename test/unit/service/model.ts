@@ -1,5 +1,5 @@
 /**
- * The rules of docs/protocol.md section 3 and the key-value service once more, as plainly as possible: objects and arrays,
+ * The rules of protocol section 3 and the key-value service once more, as plainly as possible: objects and arrays,
  * no cleverness, nothing stored. Slow; obviously what the text says.
  */
 import { EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";

@@ -1,4 +1,4 @@
-/** Administrators set how much history the store keeps (docs/store.md, "History"). */
+/** Administrators set how much history the store keeps (docs/internals/store.md, "History"). */
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { ETCD_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";

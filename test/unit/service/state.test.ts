@@ -1,4 +1,4 @@
-/** The overlay in front of the stored state: current, in flight, cache, disk (docs/protocol.md section 6). */
+/** The overlay in front of the stored state: current, in flight, cache, disk (protocol section 6). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { ReplicatedState } from "../../../server/service/state.ts";

@@ -1,5 +1,5 @@
 /**
- * Leaders that do not do their part, each replaced within a bound that is checked in virtual time (docs/protocol.md section 5):
+ * Leaders that do not do their part, each replaced within a bound that is checked in virtual time (protocol section 5):
  * T is the request timeout, counted from the first request that the leader lets wait. Afterwards every client finishes.
  */
 import { describe, expect, it } from "vitest";

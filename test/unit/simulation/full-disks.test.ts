@@ -1,4 +1,4 @@
-/** More than f full disks (docs/protocol.md section 8): nothing is written, and everything can be read. */
+/** More than f full disks (protocol section 8): nothing is written, and everything can be read. */
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";

@@ -1,4 +1,4 @@
-/** Leases in whole clusters with the settings of a release, through the SDK (docs/store.md, "Leases"). */
+/** Leases in whole clusters with the settings of a release, through the SDK (docs/internals/store.md, "Leases"). */
 import { expect, test } from "vitest";
 import { fromHex, textOf } from "../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";

@@ -1,4 +1,4 @@
-/** The level rises while clients write (docs/protocol.md section 9): whole replicas of two releases, on a virtual clock. */
+/** The level rises while clients write (protocol section 9): whole replicas of two releases, on a virtual clock. */
 import { describe, expect, it } from "vitest";
 import { fromHex } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";

@@ -1,4 +1,4 @@
-/** A removed member learns nothing new, and retires (docs/protocol.md section 7, "Removed members"). */
+/** A removed member learns nothing new, and retires (protocol section 7, "Removed members"). */
 import { describe, expect, it } from "vitest";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";

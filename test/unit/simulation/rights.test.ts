@@ -1,4 +1,4 @@
-/** A lying client under an administrator's hand, in whole simulated worlds with faults (docs/protocol.md section 2, "Rights"). */
+/** A lying client under an administrator's hand, in whole simulated worlds with faults (protocol section 2, "Rights"). */
 import { expect, test } from "vitest";
 import { drawOddPlan, drawPlan } from "../../simulation/plan.ts";
 import { runSeed } from "../../simulation/run.ts";

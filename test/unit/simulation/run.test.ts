@@ -16,7 +16,7 @@ import { replayOf, Totals } from "../../simulation/totals.ts";
 const FIXED_SEEDS = searched(100);
 /** Seeds that found what no other test did, and why. */
 const KEPT_SEEDS: readonly (readonly [number, string])[] = [
-  [3002802, "the last three up: one fetches a state, the others stand one instance apart (docs/decisions/021)"],
+  [3002802, "the last three up: one fetches a state, the others stand one instance apart (decision 021)"],
   [8004724, "a synchronizer whose state came with a checkpoint of the very instance that its SYNC has to carry"],
   [8007060, "a clean stop while a replica leaves for a transfer"],
   [9000183, "crash mode: a view of three begins while one is down"],

@@ -1,4 +1,4 @@
-/** Replicas with little left of their heaps (docs/protocol.md section 8, "Memory"): up to f of them hold nobody up, a quorum refuses. */
+/** Replicas with little left of their heaps (protocol section 8, "Memory"): up to f of them hold nobody up, a quorum refuses. */
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";

@@ -1,4 +1,4 @@
-/** Views change while clients write (docs/protocol.md section 7): whole replicas, SDK included, on a virtual clock. */
+/** Views change while clients write (protocol section 7): whole replicas, SDK included, on a virtual clock. */
 import { describe, expect, it } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";

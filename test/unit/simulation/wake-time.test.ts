@@ -1,4 +1,4 @@
-/** Batches that the service wants (docs/protocol.md section 4), with whole replicas and no client that writes. */
+/** Batches that the service wants (protocol section 4), with whole replicas and no client that writes. */
 import { expect, test } from "vitest";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
 import { Administrator, addressAt } from "../../simulation/administration.ts";

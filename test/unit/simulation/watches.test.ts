@@ -1,5 +1,5 @@
 /**
- * Watches from end to end (docs/store.md, "Watches"): the SDK, whole replicas with their stores, and clients that write, on a virtual clock,
+ * Watches from end to end (docs/internals/store.md, "Watches"): the SDK, whole replicas with their stores, and clients that write, on a virtual clock,
  * while replicas lose power one after the other.
  */
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** What a cluster that is founded from a snapshot takes over of the store (docs/store.md, "History"). */
+/** What a cluster that is founded from a snapshot takes over of the store (docs/internals/store.md, "History"). */
 import { expect, test } from "vitest";
 import { newestEntries } from "../../../server/snapshot/newest-entries.ts";
 import { byteOrder, dump } from "../service/fixtures.ts";

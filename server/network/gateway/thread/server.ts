@@ -1,5 +1,5 @@
 /**
- * A WebSocket server (carrier.ts) whose sockets are on a thread of their own (docs/decisions/077). The thread does the system calls, the
+ * A WebSocket server (carrier.ts) whose sockets are on a thread of their own (decision 077). The thread does the system calls, the
  * WebSocket framing, TLS and the encryption of frames. All rules stay on the event loop, in client-session.ts. This file is the part on the
  * event loop, and relay.ts is the part on the thread.
  *

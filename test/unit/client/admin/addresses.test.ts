@@ -1,4 +1,4 @@
-/** A client and lists of addresses (docs/protocol.md section 7, "Addresses without a quorum"). */
+/** A client and lists of addresses (protocol section 7, "Addresses without a quorum"). */
 import { expect, test } from "vitest";
 import { ViewFollower, type ViewStore } from "../../../../client/connections/view-follower.ts";
 import {

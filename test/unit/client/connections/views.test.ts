@@ -1,4 +1,4 @@
-/** Following the chain of views (docs/protocol.md section 7): adoption, pending requests, liars, and what is kept. */
+/** Following the chain of views (protocol section 7): adoption, pending requests, liars, and what is kept. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

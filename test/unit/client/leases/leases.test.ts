@@ -1,4 +1,4 @@
-/** Leases that a client keeps: renewals, and when their signals abort (docs/store.md, "Leases"). */
+/** Leases that a client keeps: renewals, and when their signals abort (docs/internals/store.md, "Leases"). */
 import { describe, expect, test } from "vitest";
 import { GROUP_LEASES_MAX } from "../../../../client/leases/lease-group.ts";
 import type { Lease } from "../../../../client/leases/leases.ts";

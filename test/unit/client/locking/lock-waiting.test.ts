@@ -1,4 +1,4 @@
-/** Locks in ordinary life: tries, losses, outages, crowds, and callers that give up (docs/store.md, "Locks and elections"). */
+/** Locks in ordinary life: tries, losses, outages, crowds, and callers that give up (docs/internals/store.md, "Locks and elections"). */
 import { describe, expect, test, vi } from "vitest";
 import type { Lock } from "../../../../client/locking/lock.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";

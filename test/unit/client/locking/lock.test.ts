@@ -1,4 +1,4 @@
-/** Locks and elections: turns in order, a holder that is frozen, fencing, and clients that give up (docs/store.md, "Clients"). */
+/** Locks and elections: turns in order, a holder that is frozen, fencing, and clients that give up (docs/internals/store.md, "Clients"). */
 import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";

@@ -1,4 +1,4 @@
-/** Large commands and large results (docs/protocol.md section 3, "Bytes in flight"), against fake replicas in fake time. */
+/** Large commands and large results (protocol section 3, "Bytes in flight"), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { ByteWindow } from "../../../../client/requests/byte-window.ts";
 import { behaviours } from "../fake-replicas.ts";

@@ -1,4 +1,4 @@
-/** Property: up to f replicas that do anything at all never change an answer (docs/protocol.md sections 1 and 3). */
+/** Property: up to f replicas that do anything at all never change an answer (protocol sections 1 and 3). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";

@@ -1,4 +1,4 @@
-/** Reads that take one replica's word (docs/protocol.md section 3, "Local reads"), against fake replicas in fake time. */
+/** Reads that take one replica's word (protocol section 3, "Local reads"), against fake replicas in fake time. */
 
 import { describe, expect, test } from "vitest";
 import { QuorateError } from "../../../../client/base/errors.ts";

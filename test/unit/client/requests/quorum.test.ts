@@ -1,4 +1,4 @@
-/** Vote counting (docs/protocol.md section 3). */
+/** Vote counting (protocol section 3). */
 import { describe, expect, test } from "vitest";
 import { credibleMaximum, Votes } from "../../../../client/requests/quorum.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";

@@ -1,4 +1,4 @@
-/** Unordered reads that go only to a quorum (docs/protocol.md section 3, "Unordered requests"), against fake replicas in fake time. */
+/** Unordered reads that go only to a quorum (protocol section 3, "Unordered requests"), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { behaviours, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
 import { answerOf, connected, type Fixture } from "../fixture.ts";

@@ -1,4 +1,4 @@
-/** What ends an ordered request (docs/protocol.md section 3), against fake replicas in fake time. */
+/** What ends an ordered request (protocol section 3), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,4 +1,4 @@
-/** Giving up, unknown outcomes, RESOLVE, sessions (docs/protocol.md section 3), against fake replicas in fake time. */
+/** Giving up, unknown outcomes, RESOLVE, sessions (protocol section 3), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { QuorateError, type RequestId, UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { SessionNumbers } from "../../../../client/requests/session-numbers.ts";

@@ -1,4 +1,4 @@
-/** Unordered reads and their ordered fallback (docs/protocol.md section 3), against fake replicas in fake time. */
+/** Unordered reads and their ordered fallback (protocol section 3), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeCommand } from "../../../../protocol/store/commands.ts";

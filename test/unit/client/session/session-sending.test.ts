@@ -1,4 +1,4 @@
-/** Numbering, bundling, sending and resending (docs/protocol.md section 3), against fake replicas in fake time. */
+/** Numbering, bundling, sending and resending (protocol section 3), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { ConflictError, UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { EVERYBODY } from "../../../../protocol/ordering/request.ts";

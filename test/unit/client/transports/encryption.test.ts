@@ -1,4 +1,4 @@
-/** What somebody on the way between a client and the replicas can read and do (docs/protocol.md section 2, "Encryption"). */
+/** What somebody on the way between a client and the replicas can read and do (protocol section 2, "Encryption"). */
 import { expect, test } from "vitest";
 import type { Channel, Transport } from "../../../../client/base/ports.ts";
 import { encrypting } from "../../../../client/transports/encryption.ts";

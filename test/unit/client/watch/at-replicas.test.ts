@@ -1,5 +1,5 @@
 /**
- * Both halves of a watch together (docs/store.md, "Watches"): `Kv.watch` and the watches of real replicas, which execute at different paces,
+ * Both halves of a watch together (docs/internals/store.md, "Watches"): `Kv.watch` and the watches of real replicas, which execute at different paces,
  * lose connections and restart. One of them lies.
  */
 import fc from "fast-check";

@@ -1,5 +1,5 @@
 /**
- * What a watch delivers is proven (docs/store.md, "Watches"): random histories, which every member cuts wherever it likes, and f members
+ * What a watch delivers is proven (docs/internals/store.md, "Watches"): random histories, which every member cuts wherever it likes, and f members
  * that lie together. Each delivery must be what happened, complete and in order, and no quorum may answer a later read without it.
  */
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-/** Several watches of one client share streams of changes (docs/store.md, "Watches"). */
+/** Several watches of one client share streams of changes (docs/internals/store.md, "Watches"). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { Feed } from "../../../../client/watch/feed.ts";

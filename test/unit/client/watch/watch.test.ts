@@ -1,4 +1,4 @@
-/** `Kv.watch` against fake replicas in fake time (docs/store.md, "Watches"). */
+/** `Kv.watch` against fake replicas in fake time (docs/internals/store.md, "Watches"). */
 import { describe, expect, expectTypeOf, test } from "vitest";
 import type { Deletion, KeyPut, Progress, Put } from "../../../../client/commands/watch-types.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";

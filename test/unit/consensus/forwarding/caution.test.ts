@@ -1,4 +1,4 @@
-/** When a replica asks before it proposes (docs/protocol.md section 4, "Careful leaders"). */
+/** When a replica asks before it proposes (protocol section 4, "Careful leaders"). */
 import { expect, it } from "vitest";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
 import { Care } from "../../../../server/consensus/forwarding/caution.ts";

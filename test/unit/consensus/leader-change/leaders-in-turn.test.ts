@@ -1,4 +1,4 @@
-/** Leaders in turn (docs/protocol.md section 5) in clusters of real cores; step by step in scenario/turns-*.txt. */
+/** Leaders in turn (protocol section 5) in clusters of real cores; step by step in scenario/turns-*.txt. */
 import { describe, expect, it } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";

@@ -1,4 +1,4 @@
-/** When the leader proposes its next batch (docs/protocol.md section 4.1, "PROPOSE"). */
+/** When the leader proposes its next batch (protocol section 4.1, "PROPOSE"). */
 import { expect, test } from "vitest";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 

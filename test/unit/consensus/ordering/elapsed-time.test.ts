@@ -1,4 +1,4 @@
-/** The time by which leases end (docs/protocol.md section 4, "Elapsed time"). */
+/** The time by which leases end (protocol section 4, "Elapsed time"). */
 import { describe, expect, it } from "vitest";
 import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
 import {

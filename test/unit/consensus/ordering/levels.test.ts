@@ -1,4 +1,4 @@
-/** Voting on an UPGRADE (docs/protocol.md section 9). */
+/** Voting on an UPGRADE (protocol section 9). */
 
 import { describe, expect, test } from "vitest";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,4 +1,4 @@
-/** What a start in a later view remembers of the ones before (docs/protocol.md sections 4 and 7). */
+/** What a start in a later view remembers of the ones before (protocol sections 4 and 7). */
 import { describe, expect, it } from "vitest";
 import { forgottenAfter, forgottenFrom, startInView } from "../../../../server/consensus/state/restart.ts";
 import { GENESIS } from "../../../simulation/core-replica.ts";

@@ -1,4 +1,4 @@
-/** How a replica decodes a proposed batch (docs/protocol.md section 4.2). */
+/** How a replica decodes a proposed batch (protocol section 4.2). */
 import { expect, test } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { encodeBatch, hashBatch } from "../../../../protocol/ordering/batch.ts";

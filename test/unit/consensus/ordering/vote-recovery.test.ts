@@ -1,5 +1,5 @@
 /**
- * What a replica may have said and does not know any more (docs/protocol.md section 4, "Lost journal"): a lost disk, one
+ * What a replica may have said and does not know any more (protocol section 4, "Lost journal"): a lost disk, one
  * rolled back to an older copy, and liars about either. Agreement and "nobody votes twice" are checked at every step.
  */
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Who waits for large results that it was served (docs/protocol.md section 8, "Work and results"). */
+/** Who waits for large results that it was served (protocol section 8, "Work and results"). */
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../../protocol/base/bytes.ts";
 import {

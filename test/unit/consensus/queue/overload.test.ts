@@ -1,4 +1,4 @@
-/** What a cluster's request queues promise under load (docs/protocol.md section 8), in the virtual time of `queue-model.ts`. */
+/** What a cluster's request queues promise under load (protocol section 8), in the virtual time of `queue-model.ts`. */
 import { describe, expect, it } from "vitest";
 import { type Load, type ModelOptions, QueueModel } from "./queue-model.ts";
 

@@ -1,4 +1,4 @@
-/** Whose fault it is that a request waits (docs/protocol.md section 5, "Slow leader"). */
+/** Whose fault it is that a request waits (protocol section 5, "Slow leader"). */
 import { expect, it } from "vitest";
 import { CoreCluster, ENVELOPE } from "../../../simulation/core-cluster.ts";
 

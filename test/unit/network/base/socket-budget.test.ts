@@ -1,4 +1,4 @@
-/** Descriptors for outsiders, and those they cannot take (docs/protocol.md section 8). */
+/** Descriptors for outsiders, and those they cannot take (protocol section 8). */
 import { expect, test } from "vitest";
 import { socketBudget } from "../../../../server/network/base/socket-budget.ts";
 

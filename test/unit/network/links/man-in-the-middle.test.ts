@@ -1,5 +1,5 @@
 /**
- * Somebody on the way tries to make two ends that can encrypt talk in plain (docs/protocol.md section 2, "Encryption", rules 4 and 5). Real
+ * Somebody on the way tries to make two ends that can encrypt talk in plain (protocol section 2, "Encryption", rules 4 and 5). Real
  * links, gateways and clients, with a program between them on loopback.
  */
 import { connect, createServer, type Socket } from "node:net";

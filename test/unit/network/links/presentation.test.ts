@@ -1,4 +1,4 @@
-/** Links of the chain of views brought to replicas that know nobody any more (docs/protocol.md section 7), and lies in their place. */
+/** Links of the chain of views brought to replicas that know nobody any more (protocol section 7), and lies in their place. */
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test } from "vitest";

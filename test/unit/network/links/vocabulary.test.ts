@@ -1,4 +1,4 @@
-/** What a link carries follows from what both ends say in the handshake (docs/protocol.md section 2, "Links"). */
+/** What a link carries follows from what both ends say in the handshake (protocol section 2, "Links"). */
 import { describe, expect, test } from "vitest";
 import { sameBytes } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";

@@ -1,4 +1,4 @@
-/** Batches with an UPGRADE (docs/protocol.md section 9). */
+/** Batches with an UPGRADE (protocol section 9). */
 import { describe, expect, test } from "vitest";
 import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
 import { holdsUpgrade } from "../../../../protocol/ordering/batch.ts";

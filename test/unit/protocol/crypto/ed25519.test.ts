@@ -1,4 +1,4 @@
-/** One verdict on signatures, whichever version of Node.js runs this (docs/decisions/045). */
+/** One verdict on signatures, whichever version of Node.js runs this (decision 045). */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";

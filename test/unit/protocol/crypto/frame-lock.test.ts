@@ -1,4 +1,4 @@
-/** The frames of a client's connection after its handshake (docs/protocol.md section 2, "Encryption", rule 2). */
+/** The frames of a client's connection after its handshake (protocol section 2, "Encryption", rule 2). */
 
 import { expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";

@@ -1,4 +1,4 @@
-/** The handshakes of protocol/crypto/noise.ts (docs/protocol.md section 2, "Encryption"). */
+/** The handshakes of protocol/crypto/noise.ts (protocol section 2, "Encryption"). */
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";

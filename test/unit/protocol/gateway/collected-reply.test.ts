@@ -1,4 +1,4 @@
-/** The frame in which the leader answers for a quorum, and what gateways tell about the leader (docs/protocol.md section 3). */
+/** The frame in which the leader answers for a quorum, and what gateways tell about the leader (protocol section 3). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY, latin1 } from "../../../../protocol/base/bytes.ts";

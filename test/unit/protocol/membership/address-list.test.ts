@@ -1,4 +1,4 @@
-/** Lists of addresses (docs/protocol.md section 7, "Addresses without a quorum"): who signs, which one counts, what it changes. */
+/** Lists of addresses (protocol section 7, "Addresses without a quorum"): who signs, which one counts, what it changes. */
 import { expect, test } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";

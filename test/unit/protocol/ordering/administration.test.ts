@@ -1,4 +1,4 @@
-/** Statements of administrators: layouts, who must sign, what is recognised without parsing (docs/protocol.md sections 2, 7). */
+/** Statements of administrators: layouts, who must sign, what is recognised without parsing (protocol sections 2, 7). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,4 +1,4 @@
-/** The digest of a batch (docs/protocol.md section 1, "Batch digest"). */
+/** The digest of a batch (protocol section 1, "Batch digest"). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf, concat, utf8 } from "../../../../protocol/base/bytes.ts";

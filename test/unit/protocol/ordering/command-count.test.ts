@@ -1,4 +1,4 @@
-/** The number of commands in a request, from which replicas compute its cost (docs/protocol.md section 8). */
+/** The number of commands in a request, from which replicas compute its cost (protocol section 8). */
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { countCommands } from "../../../../protocol/ordering/command-count.ts";

@@ -1,4 +1,4 @@
-/** Rights per key prefix: which ranges prefixes cover, and the layouts of grants (docs/protocol.md section 2, "Rights"). */
+/** Rights per key prefix: which ranges prefixes cover, and the layouts of grants (protocol section 2, "Rights"). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, latin1 } from "../../../../protocol/base/bytes.ts";

@@ -1,4 +1,4 @@
-/** The results of the store (docs/store.md). */
+/** The results of the store (docs/internals/store.md). */
 import { expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { REVISION_CHANGES_MAX } from "../../../../protocol/base/limits.ts";

@@ -1,4 +1,4 @@
-/** The index of watched ranges, against a plain list (docs/store.md, "Watches"). */
+/** The index of watched ranges, against a plain list (docs/internals/store.md, "Watches"). */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type OwnedRange, RangeIndex } from "../../../../server/requests/watches/range-index.ts";

@@ -1,4 +1,4 @@
-/** The memory of answers that are kept for other watches (docs/store.md, "Watches"). */
+/** The memory of answers that are kept for other watches (docs/internals/store.md, "Watches"). */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";

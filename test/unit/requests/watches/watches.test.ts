@@ -1,4 +1,4 @@
-/** The replicas' side of watches (docs/store.md, "At the replicas"). */
+/** The replicas' side of watches (docs/internals/store.md, "At the replicas"). */
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../../protocol/base/limits.ts";

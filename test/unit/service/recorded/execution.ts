@@ -1,5 +1,5 @@
 /**
- * Executes recorded batches (docs/protocol.md section 9). Replicas that run a later release must come to the same results and the same
+ * Executes recorded batches (protocol section 9). Replicas that run a later release must come to the same results and the same
  * state as the release that made the recording, byte for byte.
  */
 

@@ -1,4 +1,4 @@
-/** Each release executes old levels like the release that brought them (docs/protocol.md section 9). */
+/** Each release executes old levels like the release that brought them (protocol section 9). */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import {

@@ -1,4 +1,4 @@
-/** The rights that commands need (docs/store.md, "Transactions"). */
+/** The rights that commands need (docs/internals/store.md, "Transactions"). */
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";

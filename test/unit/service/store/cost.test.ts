@@ -1,4 +1,4 @@
-/** What commands cost beyond their requests (docs/protocol.md section 8, "Work and results"). */
+/** What commands cost beyond their requests (protocol section 8, "Work and results"). */
 import { expect, it } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";

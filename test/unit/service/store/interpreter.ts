@@ -1,5 +1,5 @@
 /**
- * A direct interpretation of what transactions mean (docs/store.md, "Transactions"), to compare the real execution with. It keeps a copy of
+ * A direct interpretation of what transactions mean (docs/internals/store.md, "Transactions"), to compare the real execution with. It keeps a copy of
  * the whole store for each revision, copies it again for each transaction, and tries all branches to find keys that are written twice. It
  * knows no bounds.
  */

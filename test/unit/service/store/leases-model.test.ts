@@ -1,4 +1,4 @@
-/** Random batches with leases, beside a model that is written to be obviously right (docs/store.md, "Leases"). */
+/** Random batches with leases, beside a model that is written to be obviously right (docs/internals/store.md, "Leases"). */
 
 import { expect, test } from "vitest";
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";

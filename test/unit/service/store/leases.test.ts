@@ -1,4 +1,4 @@
-/** Leases at one replica (docs/store.md, "Leases"). */
+/** Leases at one replica (docs/internals/store.md, "Leases"). */
 
 import { describe, expect, test } from "vitest";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";

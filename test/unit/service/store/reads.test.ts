@@ -1,4 +1,4 @@
-/** Reads at a revision (docs/store.md, "Reading"). */
+/** Reads at a revision (docs/internals/store.md, "Reading"). */
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import type { StoreCommandOf } from "../../../../protocol/store/store-commands.ts";

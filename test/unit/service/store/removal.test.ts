@@ -1,4 +1,4 @@
-/** How old versions are removed, and what is read meanwhile (docs/store.md, "History"). */
+/** How old versions are removed, and what is read meanwhile (docs/internals/store.md, "History"). */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { DEFAULT_RETENTION } from "../../../../protocol/ordering/retention.ts";

@@ -1,6 +1,6 @@
 /**
  * Replicas that execute the same batches at level 2 give the same answers and have the same state, however often each of them started again
- * and however it divided the batches into groups (docs/store.md, "History"). The batches mix all commands: transactions, ranges, leases and
+ * and however it divided the batches into groups (docs/internals/store.md, "History"). The batches mix all commands: transactions, ranges, leases and
  * compactions.
  */
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-/** The rules for transactions (docs/store.md, "Transactions"), one by one. */
+/** The rules for transactions (docs/internals/store.md, "Transactions"), one by one. */
 import { describe, expect, test } from "vitest";
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { ETCD_LEVEL } from "../../../../protocol/base/levels.ts";

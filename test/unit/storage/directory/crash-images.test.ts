@@ -1,5 +1,5 @@
 /**
- * Real LevelDB directories as crashes and bad disks leave them (docs/data-format.md, "At open"): whatever the image, what opens
+ * Real LevelDB directories as crashes and bad disks leave them (docs/internals/formats.md, "At open"): whatever the image, what opens
  * stands at an exact instance with exactly the right contents, or what is wrong is reported and set aside.
  */
 import { cp, readdir, readFile, rm, truncate, writeFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** The formats that keep an earlier release from opening what it cannot read (docs/protocol.md section 9). */
+/** The formats that keep an earlier release from opening what it cannot read (protocol section 9). */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";

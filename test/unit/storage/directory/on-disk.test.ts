@@ -1,4 +1,4 @@
-/** Storage on LevelDB: the contract, and what only real directories can show (docs/data-format.md). */
+/** Storage on LevelDB: the contract, and what only real directories can show (docs/internals/formats.md). */
 import { spawn } from "node:child_process";
 import { chmod, cp, mkdir, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** What a start takes for damage, and what for an error of the system (docs/data-format.md, "At open"). */
+/** What a start takes for damage, and what for an error of the system (docs/internals/formats.md, "At open"). */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";

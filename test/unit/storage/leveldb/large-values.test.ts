@@ -1,4 +1,4 @@
-/** The journal and the state with value files and CRCs, from level 5 on (docs/data-format.md, "Value files"). */
+/** The journal and the state with value files and CRCs, from level 5 on (docs/internals/formats.md, "Value files"). */
 import { readdir, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";

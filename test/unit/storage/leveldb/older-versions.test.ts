@@ -1,4 +1,4 @@
-/** Older versions of keys in LevelDB: none is ever found in place of the newest (docs/decisions/050). */
+/** Older versions of keys in LevelDB: none is ever found in place of the newest (decision 050). */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Entries are read and written in turns, on a disk that gives older values back where they overlap (docs/decisions/050). */
+/** Entries are read and written in turns, on a disk that gives older values back where they overlap (decision 050). */
 import { describe, expect, it } from "vitest";
 import { SimulatedDisk } from "../../../simulation/disk.ts";
 import { appendAll, FOUNDING, historyOf } from "../history.ts";

@@ -1,4 +1,4 @@
-/** The contract of storage holds if every value is in a value file, however small it is (docs/data-format.md, "Value files"). */
+/** The contract of storage holds if every value is in a value file, however small it is (docs/internals/formats.md, "Value files"). */
 import { vi } from "vitest";
 import { type Change, isLarge } from "../../../../storage/base/byte-store.ts";
 import { SplitStore } from "../../../../storage/leveldb/split-store.ts";

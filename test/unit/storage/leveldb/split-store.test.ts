@@ -1,4 +1,4 @@
-/** Large values in files beside LevelDB: the invariants of storage/leveldb/split-store.ts (docs/data-format.md, "Value files"). */
+/** Large values in files beside LevelDB: the invariants of storage/leveldb/split-store.ts (docs/internals/formats.md, "Value files"). */
 import { fstatSync, readdirSync } from "node:fs";
 import { cp, type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Ranges of a copy of the tables hold exactly the entries between their ends, wherever tables and blocks end (docs/decisions/050). */
+/** Ranges of a copy of the tables hold exactly the entries between their ends, wherever tables and blocks end (decision 050). */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";

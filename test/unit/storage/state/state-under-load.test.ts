@@ -1,6 +1,6 @@
 /**
  * What LevelDB gives back of a replicated state, client table included, that is overwritten and deleted while checkpoints of it are read:
- * always what was written last (docs/decisions/050). `GROUPS=2000 npx vitest run` on this file looks for longer.
+ * always what was written last (decision 050). `GROUPS=2000 npx vitest run` on this file looks for longer.
  */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
