@@ -5,11 +5,11 @@ import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypt
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
 import { Administration } from "./admin/administration.ts";
-import { checkOptions, type Known } from "./base/known-options.ts";
 import type { Transport } from "./base/ports.ts";
 import { readClusterFile, readIdentityFile } from "./files/identity-file.ts";
 import { addressesBeside, viewFile, viewsBeside } from "./files/view-file.ts";
 import type { Kv } from "./kv/kv.ts";
+import { checkOptions, type Known } from "./kv/kv-options.ts";
 import {
   type ConnectionOptions,
   type Ends,

@@ -11,13 +11,13 @@ import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../p
 import { timeoutOf } from "./base/arguments.ts";
 import { systemClock } from "./base/clock.ts";
 import { type Codec, utf8 } from "./base/codecs.ts";
-import type { Known } from "./base/known-options.ts";
 import type { Consistency } from "./base/kv-types.ts";
 import type { Clock, Transport } from "./base/ports.ts";
 import { storedViews, type ViewStore } from "./connections/view-follower.ts";
 import { Kv } from "./kv/kv.ts";
+import type { Known } from "./kv/kv-options.ts";
 import { partsOf } from "./kv/kv-parts.ts";
-import { SessionNumbers } from "./requests/session-numbers.ts";
+import { SessionNumbers } from "./requests/session-opening.ts";
 import { ServiceProxy } from "./session/service-proxy.ts";
 import { Session } from "./session/session.ts";
 

@@ -9,9 +9,9 @@ export type { StoreResult } from "../protocol/store/store-commands.ts";
 export { bytes, type Codec, json, type StandardSchema, utf8 } from "./base/codecs.ts";
 export { ConflictError, type ErrorCode, QuorateError, type RequestId, UnknownOutcomeError } from "./base/errors.ts";
 export type * from "./base/kv-types.ts";
+export { Lease, type LeaseId } from "./base/lease.ts";
 export type { Channel, ChannelClosed, ChannelEvents, Clock, Scheduled, Transport } from "./base/ports.ts";
 export type { QuorumListener } from "./base/quorum-news.ts";
-export type * from "./base/store-types.ts";
 export type * from "./commands/txn-types.ts";
 export type * from "./commands/watch-types.ts";
 export type { ConnectionFault } from "./connections/connection.ts";
@@ -23,11 +23,10 @@ export type { KvDefaults } from "./kv/kv-parts.ts";
 export { type Comparable, compare, type Operations, op } from "./kv/operations.ts";
 export { Txn } from "./kv/transaction.ts";
 export type { Updated } from "./kv/update.ts";
-export { Lease } from "./leases/leases.ts";
 export { Leadership, Lock, type LockOptions } from "./locking/lock.ts";
 export type { ConnectionOptions, ServiceConnectionOptions } from "./open.ts";
-export type { ReplicaReply } from "./requests/replica-reply.ts";
-export { SessionNumbers } from "./requests/session-numbers.ts";
+export type { ReplicaReply } from "./requests/call.ts";
+export { SessionNumbers } from "./requests/session-opening.ts";
 export {
   type Invocation,
   type InvokeOptions,

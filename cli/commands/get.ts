@@ -1,9 +1,8 @@
 /** `kv get` and `kv delete`. Both end with exit code 1 when the key does not exist. */
 
 import { Command, Option } from "commander";
-import type { Consistency } from "../../client/base/kv-types.ts";
+import type { Consistency, DeletedRange } from "../../client/base/kv-types.ts";
 import { deletedOf } from "../../client/base/results.ts";
-import type { DeletedRange } from "../../client/base/store-types.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";

@@ -3,8 +3,9 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { Argument, Command } from "commander";
+import type { LeaseState } from "../../client/base/kv-types.ts";
+import type { LeaseId } from "../../client/base/lease.ts";
 import { refusal } from "../../client/base/results.ts";
-import type { LeaseId, LeaseState } from "../../client/base/store-types.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
 import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
-import type { HistoryLimits } from "../../client/base/store-types.ts";
+import type { HistoryLimits } from "../../client/base/kv-types.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { knownView, newestFile, withKv } from "../cluster/session.ts";

@@ -2,7 +2,7 @@
  * Formats changes of keys for `kv watch` and `kv history`. A text line cannot control a terminal, and the JSON form contains every byte of
  * keys and values.
  */
-import type { LeaseId } from "../../client/base/store-types.ts";
+import type { LeaseId } from "../../client/base/lease.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { printable } from "./text.ts";
 

@@ -2,8 +2,7 @@
  * Formats the result of a transaction for `kv txn`. In JSON, the result of each operation has the same form as in the output of the command
  * with the same name.
  */
-import type { Deleted, Entry, Key, KeyEntry, Page, Written } from "../../client/base/kv-types.ts";
-import type { DeletedRange } from "../../client/base/store-types.ts";
+import type { Deleted, DeletedRange, Entry, Key, KeyEntry, Page, Written } from "../../client/base/kv-types.ts";
 import type { Counted, NestedTxn, Operation } from "../../client/commands/txn-types.ts";
 import { utf8 } from "../../protocol/base/bytes.ts";
 import { deletedRangeText, deletedText, entryJson, type ShownEntry } from "../commands/get.ts";

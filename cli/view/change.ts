@@ -265,7 +265,7 @@ export async function administrationOf(options: {
   const administrators = options.administrators ?? (await administratorsOf(cluster, adminKey));
   const { ViewAdministration } = await import("../../client/admin/view-administration.ts");
   const { systemClock } = await import("../../client/base/clock.ts");
-  const { SessionNumbers } = await import("../../client/requests/session-numbers.ts");
+  const { SessionNumbers } = await import("../../client/requests/session-opening.ts");
   return await ViewAdministration.open({
     cluster: clusterOf(nodeCrypto, cluster.file),
     administrators,

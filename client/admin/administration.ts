@@ -29,12 +29,11 @@ import { encodeRetention } from "../../protocol/ordering/retention.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { boundOf } from "../base/arguments.ts";
 import { systemClock } from "../base/clock.ts";
-import type { CallOptions, Key } from "../base/kv-types.ts";
+import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
 import type { Clock, Transport } from "../base/ports.ts";
 import { levelTooLow, unexpected } from "../base/results.ts";
-import type { HistoryLimits } from "../base/store-types.ts";
 import { storedViews, type ViewStore } from "../connections/view-follower.ts";
-import { SessionNumbers } from "../requests/session-numbers.ts";
+import { SessionNumbers } from "../requests/session-opening.ts";
 import { followToNewest } from "../session/newest-view.ts";
 import { Session } from "../session/session.ts";
 import {

@@ -34,7 +34,7 @@ import type { Member, View } from "../../protocol/ordering/view.ts";
 import type { Clock, Transport } from "../base/ports.ts";
 import { unexpected } from "../base/results.ts";
 import { storedViews, type ViewStore } from "../connections/view-follower.ts";
-import type { SessionNumbers } from "../requests/session-numbers.ts";
+import type { SessionNumbers } from "../requests/session-opening.ts";
 import { followToNewest } from "../session/newest-view.ts";
 import { Session } from "../session/session.ts";
 import { requireAdministrators, signersOf, submitStatement } from "./statements.ts";

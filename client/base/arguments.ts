@@ -7,7 +7,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { type Codec, textBytes } from "./codecs.ts";
 import type { Key } from "./kv-types.ts";
-import type { LeaseId } from "./store-types.ts";
+import type { LeaseId } from "./lease.ts";
 
 /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT */
 export function keyOf(key: Key): Uint8Array {

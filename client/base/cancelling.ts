@@ -1,5 +1,7 @@
 /** The ways in which a caller ends a wait (docs/internals/store.md, "Waiting"). */
+
 import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Clock } from "./ports.ts";
 
 export function aborted(signal: AbortSignal | undefined): QuorateError {
   return new QuorateError("ABORTED", "aborted by the caller's signal", {}, signal?.reason);
@@ -63,4 +65,21 @@ export function cancellable<T>(
   generator.throw = cancelling(generator.throw);
   generator[Symbol.asyncDispose] = async () => void (await generator.return());
   return generator;
+}
+
+/**
+ * Waits `ms` milliseconds. If the signal aborts, the wait ends early without an error. The caller's next request with this signal then
+ * rejects with ABORTED.
+ */
+export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = clock.after(ms, () => {
+      forget();
+      resolve();
+    });
+    const forget = onAbort(signal, () => {
+      timer.cancel();
+      resolve();
+    });
+  });
 }

@@ -3,7 +3,7 @@ import { bytesField, hex } from "../../protocol/base/bytes.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { textOfKey } from "../base/arguments.ts";
 import type { Entry, KeyEntry } from "../base/kv-types.ts";
-import type { LeaseId } from "../base/store-types.ts";
+import type { LeaseId } from "../base/lease.ts";
 import { StoredEntry, StoredKey, withJson } from "./entries.ts";
 import type { Scope } from "./scope.ts";
 import type { Deletion, KeyPut, Put } from "./watch-types.ts";

@@ -8,9 +8,19 @@ import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { ResultOf } from "../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { AT, continuationKey, countOf, readRevisionOf } from "../base/arguments.ts";
-import type { Bounds, Entry, Key, KeyEntry, Page, PageOptions, ScanOptions, WriteOptions } from "../base/kv-types.ts";
+import type {
+  Bounds,
+  CountOptions,
+  DeletedRange,
+  Entry,
+  Key,
+  KeyEntry,
+  Page,
+  PageOptions,
+  ScanOptions,
+  WriteOptions,
+} from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
-import type { CountOptions, DeletedRange } from "../base/store-types.ts";
 import type { Commands } from "./commands.ts";
 import type { Scope } from "./scope.ts";
 

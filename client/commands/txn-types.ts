@@ -3,9 +3,8 @@
  * and operations as plain objects, and transaction.ts sends them.
  */
 import type { RELATIONS } from "../../protocol/store/store-commands.ts";
-import type { Bounds, Deleted, Entry, Key, KeyEntry, Page, Written } from "../base/kv-types.ts";
-import type { DeletedRange, LeaseId } from "../base/store-types.ts";
-import type { Lease } from "../leases/leases.ts";
+import type { Bounds, Deleted, DeletedRange, Entry, Key, KeyEntry, Page, Written } from "../base/kv-types.ts";
+import type { Lease, LeaseId } from "../base/lease.ts";
 
 /** The operator of a condition. Byte strings are compared byte by byte. */
 export type Relation = (typeof RELATIONS)[number];

@@ -1,7 +1,7 @@
 /** The types of the public API for watches, and for the changes in the history of a key. Revisions are bigints. */
 import type { Bounds, Entry, Key, KeyEntry } from "../base/kv-types.ts";
+import type { LeaseId } from "../base/lease.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
-import type { LeaseId } from "../base/store-types.ts";
 
 /** Options of `Kv.watch`. Without `key`, `prefix`, `from` and `to` all keys are watched. */
 export interface WatchOptions extends Bounds {

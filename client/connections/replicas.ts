@@ -13,9 +13,6 @@ import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { afterAwake } from "../base/blocked.ts";
 import type { Clock, Scheduled, Transport } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
-import { NOBODY } from "../requests/call.ts";
-import type { Reach } from "../requests/failures.ts";
-import type { Votes } from "../requests/quorum.ts";
 import { clockCorrectionMs } from "./cluster-time.ts";
 import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
@@ -38,6 +35,16 @@ export interface ReplicaState {
   readonly faults: number;
   /** Why the replica is not connected, or null. */
   readonly fault: ConnectionFault | null;
+}
+
+/** What the session knows about the cluster when a call fails. */
+export interface Reach {
+  /** How many replicas are connected. */
+  readonly have: number;
+  /** How many replicas form a quorum. */
+  readonly need: number;
+  /** One line about the replicas that are not connected, or "". */
+  readonly missing: string;
 }
 
 export interface ReplicasEvents {
@@ -226,7 +233,7 @@ export class Replicas {
   }
 
   /** Chooses the replica that sends the next large result in full, and returns its position. It is none of `spared`. */
-  nextReplier(spared = NOBODY): number {
+  nextReplier(spared: readonly number[] = []): number {
     const n = this.connections.length;
     const now = this.#clock.monotonicMs();
     let fallback = this.#next;
@@ -245,7 +252,7 @@ export class Replicas {
   }
 
   /** Returns how many connected replicas have no reply in `votes` yet. */
-  unanswered(votes: Votes): number {
+  unanswered(votes: { has(position: number): boolean }): number {
     let count = 0;
     for (let at = 0; at < this.#connections.length; at++) if (this.#connections[at]?.ready && !votes.has(at)) count++;
     return count;

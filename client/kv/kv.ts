@@ -15,32 +15,30 @@ import type { RequestId } from "../base/errors.ts";
 import type {
   CallOptions,
   CasOptions,
+  CountOptions,
   Deleted,
+  DeletedRange,
   DeleteOptions,
   Entry,
+  HistoryOptions,
+  HistoryState,
   Key,
   KeyEntry,
+  LeaseState,
   Outcome,
   Page,
   PageOptions,
   PastOptions,
   PutOptions,
   ReadOptions,
+  RevokeOptions,
   ScanOptions,
   Swap,
   WriteOptions,
   Written,
 } from "../base/kv-types.ts";
+import type { Lease, LeaseId } from "../base/lease.ts";
 import { deletedOf, swapOf, writtenOf } from "../base/results.ts";
-import type {
-  CountOptions,
-  DeletedRange,
-  HistoryOptions,
-  HistoryState,
-  LeaseId,
-  LeaseState,
-  RevokeOptions,
-} from "../base/store-types.ts";
 import {
   entryAtOf,
   getAtCommand,
@@ -55,9 +53,8 @@ import { foundOf } from "../commands/scope.ts";
 import { watch } from "../commands/watch.ts";
 import type { Change, Deletion, KeyPut, Put, WatchOptions } from "../commands/watch-types.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
-import type { Lease } from "../leases/leases.ts";
-import { Leadership, Lock, type LockOptions, leaderOf, tryLock, waitFor } from "../locking/lock.ts";
-import { locksOf } from "../locking/locks.ts";
+import { Leadership, Lock, type LockOptions } from "../locking/lock.ts";
+import { leaderOf, locksOf, tryLock, waitFor } from "../locking/locks.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { checkCall } from "./kv-options.ts";
 import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";

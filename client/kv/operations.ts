@@ -1,6 +1,6 @@
 /** Creates the conditions and operations of transactions (txn-types.ts). Their arguments are checked when the transaction is sent. */
 import type { Bounds, Key } from "../base/kv-types.ts";
-import type { LeaseId } from "../base/store-types.ts";
+import type { Lease, LeaseId } from "../base/lease.ts";
 import type {
   Condition,
   CountOperation,
@@ -12,7 +12,6 @@ import type {
   PutOperation,
   Relation,
 } from "../commands/txn-types.ts";
-import type { Lease } from "../leases/leases.ts";
 
 /** The object that `compare` returns. Each method creates a condition on the key or range. */
 export interface Comparable {

@@ -1,9 +1,8 @@
 /** `Kv.update`: reads, changes and writes a value. It starts again when another client wrote the key in the meantime. */
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
-import type { CallOptions, Key } from "../base/kv-types.ts";
-import { pause } from "../base/pause.ts";
-import type { Kv } from "./kv.ts";
+import type { CallOptions, CasOptions, Entry, Key, Swap } from "../base/kv-types.ts";
 
 /** The result of `update`. */
 export interface Updated<T> {
@@ -13,11 +12,16 @@ export interface Updated<T> {
   readonly revision: bigint;
 }
 
+interface Store<T> {
+  get(key: Key, options: CallOptions): Promise<Entry<T> | null>;
+  cas(key: Key, options: CasOptions<T>): Promise<Swap>;
+}
+
 /** The pause doubles with each failed attempt, up to this many times the duration of an attempt. */
 const PAUSE_TRIES_MAX = 64;
 
 export async function update<T>(
-  kv: Kv<T>,
+  kv: Store<T>,
   key: Key,
   change: (value: T | null) => T | Promise<T>,
   { timeoutMs = Number.POSITIVE_INFINITY, signal }: CallOptions,

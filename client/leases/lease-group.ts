@@ -7,13 +7,14 @@
  * A client with many leases has several groups, and renews each of them at another time. So if the program ends, the cluster does not have
  * to end all these leases at the same moment.
  */
+
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { blockedText, graceMs } from "../base/blocked.ts";
+import type { KeptLease, LeaseId } from "../base/lease.ts";
 import type { Scheduled } from "../base/ports.ts";
 import { refusal } from "../base/results.ts";
-import type { LeaseId } from "../base/store-types.ts";
 import type { Commands } from "../commands/commands.ts";
 
 /** The greatest number of leases in a group. Four replicas on two cores need about 0.2 seconds to end so many leases. */
@@ -41,16 +42,6 @@ export function safeMsOf(seconds: number): number {
 /** The time between a renewal and the loss of the lease if it fails. */
 export function renewalMsMaxOf(seconds: number): number {
   return safeMsOf(seconds) - (1_000 * seconds) / RENEWALS;
-}
-
-export interface KeptLease {
-  readonly id: LeaseId;
-  readonly seconds: number;
-  /** The time on the monotonic clock at which the lease counts as lost, unless a renewal succeeds before. */
-  safeUntil: number;
-  /** True for a lease from below level 6. There, another client can take its id when it has ended, and renewals do not show this. */
-  readonly exposed?: boolean;
-  readonly over: AbortController;
 }
 
 export class LeaseGroup {

@@ -1,69 +1,22 @@
 /** Grants, renews, revokes and lists leases (docs/internals/store.md, "Leases"). */
+
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
 import { leaseIdOf } from "../base/arguments.ts";
-import type { CallOptions, ReadOptions, WriteOptions } from "../base/kv-types.ts";
+import type {
+  CallOptions,
+  DeletedRange,
+  LeaseState,
+  ReadOptions,
+  RevokeOptions,
+  WriteOptions,
+} from "../base/kv-types.ts";
+import { Lease, type LeaseId } from "../base/lease.ts";
 import { refusal } from "../base/results.ts";
-import type { DeletedRange, LeaseId, LeaseState, RevokeOptions } from "../base/store-types.ts";
 import type { Commands } from "../commands/commands.ts";
 import { LeaseGranting } from "./lease-granting.ts";
-import { type KeptLease, keptOf, LeaseGroup, renewalMsMaxOf, safeMsOf } from "./lease-group.ts";
-
-/**
- * A lease. The `Kv` object that created the lease renews it until `release` is called. Keys that are put with this lease exist only as long
- * as the lease.
- * @example
- * ```ts
- * await using lease = await kv.lease(60);
- * await kv.put("workers/7", "ready", { lease });
- * lease.signal.addEventListener("abort", () => console.log("the key may be gone"));
- * ```
- */
-export class Lease implements AsyncDisposable {
-  readonly id: LeaseId;
-  /** The duration of the lease in seconds. It begins again with each renewal. */
-  readonly seconds: number;
-  /**
-   * This signal aborts when the lease is over or may be over, because no renewal succeeded in time. Its `reason` is a `QuorateError`. A
-   * suspended program learns this only after it continues, so protect writes with a condition: see `Lock.held`.
-   */
-  readonly signal: AbortSignal;
-  readonly #kept: KeptLease;
-  readonly #release: () => Promise<void>;
-
-  /** @internal Use `kv.lease()`. */
-  constructor(kept: KeptLease, release: () => Promise<void>) {
-    const { id, seconds, over } = kept;
-    this.#kept = kept;
-    this.id = id;
-    this.seconds = seconds;
-    this.signal = over.signal;
-    this.#release = release;
-  }
-
-  /** @internal @see KeptLease.safeUntil */
-  get safeUntil(): number {
-    return this.#kept.safeUntil;
-  }
-
-  /**
-   * Ends the lease, which deletes its keys. If this fails, the lease ends by itself, because the client stops renewing it.
-   * @throws the errors of `Kv.put`
-   * @example
-   * ```ts
-   * await lease.release();
-   * ```
-   */
-  release(): Promise<void> {
-    return this.#release();
-  }
-
-  /** Like `release`, but never rejects. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#release().catch(() => undefined);
-  }
-}
+import { keptOf, LeaseGroup, renewalMsMaxOf, safeMsOf } from "./lease-group.ts";
 
 /** Sends the commands for leases, and renews the leases that it granted. */
 export class Leases {

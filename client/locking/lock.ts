@@ -7,17 +7,10 @@
  * The safety of a lock does not depend on time. A client that was suspended may believe that it still has the lock. So every write that
  * needs the lock must check the fencing number: `held` is the condition for this.
  */
-import { concat, EMPTY } from "../../protocol/base/bytes.ts";
-import { assert } from "../../protocol/base/errors.ts";
-import type { Entry, Key, ReadOptions } from "../base/kv-types.ts";
+
+import type { Lease } from "../base/lease.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
-import { entryAtOf, getAtCommand } from "../commands/history.ts";
-import type { Scope } from "../commands/scope.ts";
 import type { Condition } from "../commands/txn-types.ts";
-import type { KvParts } from "../kv/kv-parts.ts";
-import type { Lease } from "../leases/leases.ts";
-import { locksOf } from "./locks.ts";
-import { readQueue, WHOLE } from "./queue.ts";
 
 /** Options of `Kv.lock`, `Kv.tryLock` and `Kv.elect`. */
 export interface LockOptions {
@@ -119,46 +112,4 @@ export class Leadership extends Lock {
   resign(): Promise<void> {
     return this.release();
   }
-}
-
-const SLASH = 0x2f;
-const prefixOf = (scope: Scope<unknown>, name: Key): Uint8Array => concat([scope.key(name), Uint8Array.of(SLASH)]);
-
-/** Waits until this client has the lock or the leadership. */
-export async function waitFor(
-  parts: KvParts<unknown>,
-  name: Key,
-  options: LockOptions & { readonly value?: Uint8Array },
-): Promise<Holding> {
-  const holding = await locksOf(parts).take({
-    value: EMPTY,
-    ...options,
-    prefix: prefixOf(parts.scope, name),
-    waits: true,
-  });
-  assert(holding, "who waits gets the lock");
-  return holding;
-}
-
-export async function tryLock(parts: KvParts<unknown>, name: Key, options: LockOptions): Promise<Lock | null> {
-  const holding = await locksOf(parts).take({
-    ...options,
-    value: EMPTY,
-    prefix: prefixOf(parts.scope, name),
-    waits: false,
-  });
-  return holding && new Lock(...holding);
-}
-
-/** Returns the entry of the client that is the leader of this election, or null if there is none. */
-export async function leaderOf<T>(
-  { commands, scope }: KvParts<T>,
-  name: Key,
-  options: ReadOptions,
-): Promise<Entry<T> | null> {
-  const [first] = await readQueue(commands, prefixOf(scope, name), options);
-  if (first === undefined) return null;
-  const get = () => getAtCommand(WHOLE, first.key, first.revision);
-  const { entry } = await commands.read(options, get, entryAtOf);
-  return entry && scope.entry(entry);
 }

@@ -4,18 +4,22 @@
  * Invariants: 1. A caller gets the lock only after a read has shown its key, and no key before it. 2. The key of a caller that does not wait
  * any more is deleted, as soon as the cluster can be reached.
  */
-import { concat, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+
+import { concat, EMPTY, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
+import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
-import { aborted, onAbort } from "../base/cancelling.ts";
+import { aborted, onAbort, pause } from "../base/cancelling.ts";
 import { ConflictError, type RequestId } from "../base/errors.ts";
-import { pause } from "../base/pause.ts";
+import type { Entry, Key, ReadOptions } from "../base/kv-types.ts";
+import type { Lease } from "../base/lease.ts";
 import { guarded } from "../base/quorum-news.ts";
 import { deletedOf, readResult, writtenOf } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
-import type { Lease, Leases } from "../leases/leases.ts";
-import type { Place as HeldPlace, Holding, LockOptions } from "./lock.ts";
-import { Queue, readQueue } from "./queue.ts";
+import { entryAtOf, getAtCommand } from "../commands/history.ts";
+import type { Scope } from "../commands/scope.ts";
+import type { Leases } from "../leases/leases.ts";
+import { type Place as HeldPlace, type Holding, Lock, type LockOptions } from "./lock.ts";
+import { Queue, readQueue, WHOLE } from "./queue.ts";
 import { waitUntilDeleted } from "./wait-until-deleted.ts";
 
 /** The duration of the lease of a lock, if the caller gives no lease. If the holder crashes, other clients wait this long for the lock. */
@@ -29,7 +33,13 @@ const TRUSTED_MS_MIN = 5_000;
 const LEAVE_AGAIN_MS = 1_000;
 const FOR_EVER = Number.POSITIVE_INFINITY;
 
-export interface Wish extends LockOptions {
+interface LockParts<T> {
+  readonly commands: Commands;
+  readonly leases: Leases;
+  readonly scope: Scope<T>;
+}
+
+interface Wish extends LockOptions {
   /** The complete name of the lock in the store, with its slash. */
   readonly prefix: Uint8Array;
   readonly value: Uint8Array;
@@ -51,10 +61,52 @@ const placesOf = new WeakMap<Lease, number>();
 const connections = new WeakMap<Leases, Locks>();
 
 /** All `Kv` objects of one connection get the same object. */
-export function locksOf({ commands, leases }: { readonly commands: Commands; readonly leases: Leases }): Locks {
+export function locksOf({ commands, leases }: LockParts<unknown>): Locks {
   const locks = connections.get(leases) ?? new Locks(commands, leases);
   connections.set(leases, locks);
   return locks;
+}
+
+const SLASH = 0x2f;
+const prefixOf = (scope: Scope<unknown>, name: Key): Uint8Array => concat([scope.key(name), Uint8Array.of(SLASH)]);
+
+/** Waits until this client has the lock or the leadership. */
+export async function waitFor(
+  parts: LockParts<unknown>,
+  name: Key,
+  options: LockOptions & { readonly value?: Uint8Array },
+): Promise<Holding> {
+  const holding = await locksOf(parts).take({
+    value: EMPTY,
+    ...options,
+    prefix: prefixOf(parts.scope, name),
+    waits: true,
+  });
+  assert(holding, "who waits gets the lock");
+  return holding;
+}
+
+export async function tryLock(parts: LockParts<unknown>, name: Key, options: LockOptions): Promise<Lock | null> {
+  const holding = await locksOf(parts).take({
+    ...options,
+    value: EMPTY,
+    prefix: prefixOf(parts.scope, name),
+    waits: false,
+  });
+  return holding && new Lock(...holding);
+}
+
+/** Returns the entry of the client that is the leader of this election, or null if there is none. */
+export async function leaderOf<T>(
+  { commands, scope }: LockParts<T>,
+  name: Key,
+  options: ReadOptions,
+): Promise<Entry<T> | null> {
+  const [first] = await readQueue(commands, prefixOf(scope, name), options);
+  if (first === undefined) return null;
+  const get = () => getAtCommand(WHOLE, first.key, first.revision);
+  const { entry } = await commands.read(options, get, entryAtOf);
+  return entry && scope.entry(entry);
 }
 
 class Locks {

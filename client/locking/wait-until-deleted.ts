@@ -1,8 +1,8 @@
 /** Waits until a key is deleted: a waiter for the key before its own, and the holder of a lock for its own key. Any number may wait. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
+import { pause } from "../base/cancelling.ts";
 import { bytes } from "../base/codecs.ts";
-import { pause } from "../base/pause.ts";
 import type { Commands } from "../commands/commands.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { Scope } from "../commands/scope.ts";

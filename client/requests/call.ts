@@ -2,13 +2,14 @@
  * A caller's command (`Call`), and the request that carries it (`InFlight`). `Calls` keeps the callers' promises, and settles each promise
  * exactly once. It also removes the abort listener of a settled call, and reduces the number of open calls in the request.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
+import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { RequestKind } from "../../protocol/ordering/request.ts";
 import { onAbort } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import type { RequestProof } from "../connections/credentials.ts";
 import type { Votes } from "./quorum.ts";
-import type { ReplicaReply } from "./replica-reply.ts";
 
 /**
  * How a command is sent.
@@ -39,6 +40,16 @@ export const LANE_KINDS: Readonly<Record<Lane, RequestKind>> = {
 
 /** The value of `InFlight.spared` if no member is left out. */
 export const NOBODY: readonly number[] = [];
+
+/** The reply of one replica to a command. It is proven to come from this replica, but only a quorum of equal replies is an answer. */
+export interface ReplicaReply {
+  readonly replica: number;
+  readonly status: ReplyStatus;
+  /** SHA-256 of the results of the request that carried the command. Two replicas with equal digests have equal results. */
+  readonly digest: string;
+  /** This command's result, if the replica sent it and it matches the digest. */
+  readonly result: Uint8Array | null;
+}
 
 /** One command and its caller's promise. `done` is true once the promise is settled. */
 export interface Call {

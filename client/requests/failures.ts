@@ -1,19 +1,11 @@
 /** Creates the errors with which calls reject. All functions here are pure. */
+
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { blockedText } from "../base/blocked.ts";
 import { ASK_OUTCOME, type RequestId, UnknownOutcomeError } from "../base/errors.ts";
+import type { Reach } from "../connections/replicas.ts";
 import type { Call } from "./call.ts";
 import type { EndStatus } from "./verdict.ts";
-
-/** What the session knows about the cluster when a call fails. */
-export interface Reach {
-  /** How many replicas are connected. */
-  readonly have: number;
-  /** How many replicas form a quorum. */
-  readonly need: number;
-  /** One line about the replicas that are not connected, or "". */
-  readonly missing: string;
-}
 
 function requestIdOf(call: Call): RequestId | null {
   const { entry, index } = call;

@@ -4,15 +4,15 @@
  * client to send the request again.
  */
 
+import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type CollectedReply, REPLY_STATUSES, type Reply } from "../../protocol/gateway/client-frames.ts";
 import { isExpiryReport } from "../../protocol/gateway/expiry-report.ts";
 import { decodeResults, type Resolution } from "../../protocol/store/commands.ts";
-import { type Call, type InFlight, isUnordered } from "./call.ts";
+import { type Call, type InFlight, isUnordered, type ReplicaReply } from "./call.ts";
 import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";
 import { RepeatedResult } from "./repeated-result.ts";
-import { heardIn } from "./replica-reply.ts";
 import type { Requests, RequestsOptions } from "./requests.ts";
 import { allowanceMs } from "./retry-policy.ts";
 import { type EndStatus, judgeLocal, judgeOrdered, judgeUnordered, type Verdict } from "./verdict.ts";
@@ -268,4 +268,13 @@ export class Replies {
 
 function isObserved(call: Call): boolean {
   return call.onReply !== null && !call.done;
+}
+
+/** Returns a function that takes the position of a command in the request, and returns the replica's reply to that command. */
+function heardIn(crypto: Crypto, reply: Reply): (index: number) => ReplicaReply {
+  const { replica, status, resultDigest } = reply;
+  const digest = hex(bytesOf(resultDigest));
+  const full = status === "OK" && reply.body === "full" && crypto.sha256(reply.result) === resultDigest;
+  const results = full ? decoded(() => decodeResults(reply.result)) : [];
+  return (index) => ({ replica, status, digest, result: isRejection(results) ? null : (results[index] ?? null) });
 }

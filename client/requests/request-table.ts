@@ -10,7 +10,8 @@
  */
 
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
-import { LOCAL_READ } from "../../protocol/ordering/request.ts";
+import { LOCAL_READ, type ResolveTarget } from "../../protocol/ordering/request.ts";
+import type { Resolution } from "../../protocol/store/commands.ts";
 import { type InFlight, isUnordered, LANE_KINDS } from "./call.ts";
 
 export class RequestTable {
@@ -114,5 +115,31 @@ export class RequestTable {
     if (entry.lane !== "write" && entry.lane !== "read") return;
     this.#live += sign;
     this.#liveBytes += sign * entry.bytes.length;
+  }
+}
+
+const OUTCOMES_MAX = 1_024;
+
+const nameOf = ({ session, sequence }: ResolveTarget): string => `${session}.${sequence}`;
+
+/** The newest outcomes of finished requests whose callers stopped waiting, for `outcome()`. */
+export class Outcomes {
+  readonly #byName = new Map<string, Resolution>();
+
+  get empty(): boolean {
+    return this.#byName.size === 0;
+  }
+
+  get(target: ResolveTarget): Resolution | undefined {
+    return this.#byName.get(nameOf(target));
+  }
+
+  set(target: ResolveTarget, resolution: Resolution): void {
+    this.#byName.set(nameOf(target), resolution);
+    if (this.#byName.size <= OUTCOMES_MAX) return;
+    for (const oldest of this.#byName.keys()) {
+      this.#byName.delete(oldest);
+      return;
+    }
   }
 }

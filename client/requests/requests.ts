@@ -26,9 +26,8 @@ import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./
 import { asExecuted, cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
 import { LaneQueue } from "./lane-queue.ts";
 import type { Collector } from "./leader-route.ts";
-import { Outcomes } from "./outcomes.ts";
 import type { ReadQuorum } from "./read-route.ts";
-import { RequestTable } from "./request-table.ts";
+import { Outcomes, RequestTable } from "./request-table.ts";
 import { ALLOWED_BYTES_MAX, allowanceMs, type RetryPolicy } from "./retry-policy.ts";
 import type { Sender } from "./sender.ts";
 import type { SessionOpening } from "./session-opening.ts";

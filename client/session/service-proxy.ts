@@ -14,7 +14,7 @@ import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts
 import type { QuorumListener } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
-import type { ReplicaReply } from "../requests/replica-reply.ts";
+import type { ReplicaReply } from "../requests/call.ts";
 import type { Wanted } from "../watch/stream.ts";
 import type { Subscription } from "../watch/watches.ts";
 import type { Session, SubmitOptions } from "./session.ts";

@@ -8,7 +8,7 @@ import type { Clock, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
-import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";

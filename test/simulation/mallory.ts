@@ -7,7 +7,7 @@
 import type { Clock } from "../../client/base/ports.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
-import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { decodeClientFrame, encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
 import { AUTHENTICATOR_BYTES, decodeEnvelope, encodeEnvelope } from "../../protocol/ordering/request.ts";

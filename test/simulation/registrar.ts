@@ -3,7 +3,7 @@
  * again, with the production SDK. Correct clients are founding ones and keep all rights.
  */
 import { Administration } from "../../client/admin/administration.ts";
-import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";

@@ -3,10 +3,10 @@
  * of the past, counts, deletions by prefix, keys under leases, and watches. It uses the connection of its client, and chance of its own.
  */
 
+import type { Lease } from "../../client/base/lease.ts";
 import type { Condition, Operation } from "../../client/commands/txn-types.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { compare, op } from "../../client/kv/operations.ts";
-import type { Lease } from "../../client/leases/leases.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { decodeStoreResult, encodeStoreCommand } from "../../protocol/store/store-commands.ts";

@@ -5,7 +5,7 @@
 
 import type { Transport } from "../../client/base/ports.ts";
 import { open } from "../../client/open.ts";
-import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { decodeClientFrame } from "../../protocol/gateway/client-frames.ts";
 import { altered } from "./altered-transport.ts";

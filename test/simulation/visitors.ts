@@ -5,7 +5,7 @@
  */
 import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
-import { SessionNumbers } from "../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import { Violation } from "./contract.ts";

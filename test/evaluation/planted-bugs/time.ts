@@ -55,9 +55,9 @@ export const TIME_BUGS: readonly Mutation[] = [
   {
     name: "refused-session-number-kept",
     rule: "3: after a session that lies too far ahead, the next one follows the clock",
-    changes: [{ file: "client/requests/session-numbers.ts", find: "    this.#last = 0;\n", replace: "" }],
+    changes: [{ file: "client/requests/session-opening.ts", find: "    this.#last = 0;\n", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/client/requests/session-numbers.test.ts"],
+    tests: ["test/unit/client/requests/session-opening.test.ts"],
   },
   unit("clocks-set-back-stop-writes", "4: while agreed time is ahead of the clocks, it is allowed to go on", {
     find: "this.#limitMs = Math.max(wallMs + options.clockDriftMs, allowedMs);",

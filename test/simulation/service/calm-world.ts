@@ -3,7 +3,7 @@
 import type { Transport } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
-import { SessionNumbers } from "../../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";

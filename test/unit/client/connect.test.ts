@@ -9,7 +9,7 @@ import { systemClock } from "../../../client/base/clock.ts";
 import { connect as connectBrowser } from "../../../client/browser.ts";
 import { connect, newIdentity } from "../../../client/connect.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
-import { SessionNumbers } from "../../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { keyFileText } from "../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
 import { DIAL_EACH_ADDRESS } from "../../../protocol/gateway/dialling.ts";

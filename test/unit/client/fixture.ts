@@ -2,7 +2,7 @@
 import { type Codec, utf8 } from "../../../client/base/codecs.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { type ConnectionOptions, open } from "../../../client/open.ts";
-import { SessionNumbers } from "../../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
 import type { Service } from "../../../server/service/contract.ts";
 import { crypto, FakeClock, FakeCluster } from "./fake-replicas.ts";

@@ -5,7 +5,7 @@ import type { BytesKv } from "../../../../cli/cluster/session.ts";
 import { type LockTask, runHolding } from "../../../../cli/commands/lock.ts";
 import { readTxn } from "../../../../cli/commands/txn.ts";
 import { interruptible } from "../../../../cli/terminal/interrupt.ts";
-import { Lease } from "../../../../client/leases/leases.ts";
+import { Lease } from "../../../../client/base/lease.ts";
 import { Lock } from "../../../../client/locking/lock.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";

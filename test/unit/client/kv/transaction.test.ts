@@ -2,8 +2,7 @@
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { json } from "../../../../client/base/codecs.ts";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
-import type { Deleted, Entry, KeyEntry, Page, Written } from "../../../../client/base/kv-types.ts";
-import type { DeletedRange } from "../../../../client/base/store-types.ts";
+import type { Deleted, DeletedRange, Entry, KeyEntry, Page, Written } from "../../../../client/base/kv-types.ts";
 import type { Condition, Counted, TxnResult } from "../../../../client/commands/txn-types.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX } from "../../../../protocol/base/limits.ts";

@@ -1,7 +1,7 @@
 /** Leases that a client keeps: renewals, and when their signals abort (docs/internals/store.md, "Leases"). */
 import { describe, expect, test } from "vitest";
+import type { Lease } from "../../../../client/base/lease.ts";
 import { GROUP_LEASES_MAX } from "../../../../client/leases/lease-group.ts";
-import type { Lease } from "../../../../client/leases/leases.ts";
 import { behaviours } from "../fake-replicas.ts";
 import { answerOf, connectedToStore, errorOf, opened } from "../fixture.ts";
 

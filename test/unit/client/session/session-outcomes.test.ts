@@ -1,7 +1,7 @@
 /** Giving up, unknown outcomes, RESOLVE, sessions (protocol section 3), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { QuorateError, type RequestId, UnknownOutcomeError } from "../../../../client/base/errors.ts";
-import { SessionNumbers } from "../../../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../../../client/requests/session-opening.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { behaviours, FakeClock, type FakeCluster } from "../fake-replicas.ts";
 import { answerOf, connected, errorOf } from "../fixture.ts";

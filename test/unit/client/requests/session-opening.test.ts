@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { SessionNumbers } from "../../../../client/requests/session-numbers.ts";
+import { SessionNumbers } from "../../../../client/requests/session-opening.ts";
 import { FakeClock } from "../fake-replicas.ts";
 
 const MINUTE_US = 60_000_000;
