@@ -11,7 +11,7 @@ import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Synchronization } from "./leader-change/synchronization.ts";
 import type { Ordering } from "./ordering/ordering.ts";
-import type { Recollection } from "./ordering/vote-recovery.ts";
+import type { VoteRecovery } from "./ordering/vote-recovery.ts";
 import type { CoreContext } from "./state/context.ts";
 import type { OfferFacts } from "./state/contract.ts";
 import type { Regency } from "./state/regency.ts";
@@ -24,7 +24,7 @@ export class Serving {
   readonly #context: CoreContext;
   readonly #regency: Regency;
   readonly #ordering: Ordering;
-  readonly #recollection: Recollection;
+  readonly #voteRecovery: VoteRecovery;
   readonly #synchronization: Synchronization;
   readonly #offeredUs = new Map<ReplicaId, number>();
   readonly #served = new Map<ReplicaId, { readonly digest: Digest; readonly atUs: number }>();
@@ -33,13 +33,13 @@ export class Serving {
     context: CoreContext,
     regency: Regency,
     ordering: Ordering,
-    recollection: Recollection,
+    voteRecovery: VoteRecovery,
     synchronization: Synchronization,
   ) {
     this.#context = context;
     this.#regency = regency;
     this.#ordering = ordering;
-    this.#recollection = recollection;
+    this.#voteRecovery = voteRecovery;
     this.#synchronization = synchronization;
   }
 
@@ -107,7 +107,7 @@ export class Serving {
   #offer(to: ReplicaId, { rootsFrom }: MessageOf<"FETCH_OFFER">): void {
     const { nowUs } = this.#context;
     if (nowUs - (this.#offeredUs.get(to) ?? Number.NEGATIVE_INFINITY) < OFFER_INTERVAL_US) return;
-    const remembered = this.#recollection.factsFor(to);
+    const remembered = this.#voteRecovery.factsFor(to);
     if (!remembered) return;
     this.#offeredUs.set(to, nowUs);
     this.#context.emit({ type: "offer", to, rootsFrom, facts: { ...this.offerFacts, ...remembered } });

@@ -367,7 +367,7 @@ function runningStatus({ replica, executor, gateway }: Running) {
     historyDigest: hex(bytesOf(executor.applied.digest)),
     level: executor.level,
     holding,
-    careful: replica.core.queue.careful,
+    careful: replica.core.queue.cautious,
     timeAheadMs: Math.max(0, replica.core.time.aheadMs),
     clockErrorMs: 0 - replica.core.time.clockCorrectionMs,
     queues: {

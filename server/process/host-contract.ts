@@ -43,7 +43,7 @@ export interface Kept {
   readonly executor: Executor;
   /** The votes in the old view that this replica may have forgotten. Null if they do not matter in the next view. */
   readonly forgotten: Forgotten | null;
-  readonly carefulUntilUs: number;
+  readonly cautiousUntilUs: number;
 }
 
 export type StageEnding =

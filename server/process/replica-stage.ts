@@ -89,10 +89,10 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     if (removalsUpTo(views.chain, view).has(self)) retireWhenDone(replica, view, clock);
     const ending = await replica.ended;
     if (ending.type !== "view") return ending;
-    const { forgotten: before, carefulUntilUs } = replica.core;
+    const { forgotten: before, cautiousUntilUs } = replica.core;
     const after = forgottenAfter(executor.applied.instance, before);
     if (before && !after) await storage.journal.append([{ type: "remembered" }]);
-    return { type: "view", kept: { executor, forgotten: after, carefulUntilUs } };
+    return { type: "view", kept: { executor, forgotten: after, cautiousUntilUs } };
   } finally {
     await gateway?.close();
     await links?.close();
@@ -174,8 +174,8 @@ function driverOf(
     clock,
     verifier,
     openIntakeStage: parts.openIntakeStage ?? inThreadStage,
-    // A replica that is careful as a leader stays careful in the next view.
-    carefulUntilUs: kept?.carefulUntilUs ?? Number.NEGATIVE_INFINITY,
+    // A replica that is cautious as a leader stays cautious in the next view.
+    cautiousUntilUs: kept?.cautiousUntilUs ?? Number.NEGATIVE_INFINITY,
     diskFull: (error) => {
       disk.filled(error, "only answers reads");
       disk.await(replica);

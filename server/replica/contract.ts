@@ -49,8 +49,8 @@ export interface ReplicaParts {
   readonly observer: DriverObserver;
   /** P, the number of instances between two checkpoints. */
   readonly checkpointPeriod: number;
-  /** The time until which this replica is careful as a leader (consensus/forwarding/caution.ts). */
-  readonly carefulUntilUs: number;
+  /** The time until which this replica is cautious as a leader (consensus/forwarding/caution.ts). */
+  readonly cautiousUntilUs: number;
   /** UPGRADEs that a new cluster orders before anything else, so that it begins with a newer level. */
   readonly foundingUpgrades: readonly Request[];
   /** Called when the disk is full. This replica then only answers reads until `leaveFullDisk`. */

@@ -11,7 +11,7 @@ import type { Position } from "../../protocol/base/position.ts";
 import { holdsUpgrade } from "../../protocol/ordering/batch.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
-import { Care } from "../consensus/forwarding/caution.ts";
+import { Caution } from "../consensus/forwarding/caution.ts";
 import { Forwarding } from "../consensus/forwarding/forwarding.ts";
 import { Relay } from "../consensus/forwarding/relay.ts";
 import { Vouching } from "../consensus/forwarding/vouching.ts";
@@ -20,9 +20,9 @@ import { Synchronization } from "../consensus/leader-change/synchronization.ts";
 import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
 import type { ElapsedTime } from "../consensus/ordering/elapsed-time.ts";
 import { Ordering } from "../consensus/ordering/ordering.ts";
-import { Recollection } from "../consensus/ordering/vote-recovery.ts";
+import { VoteRecovery } from "../consensus/ordering/vote-recovery.ts";
 import { WakeTime } from "../consensus/ordering/wake-time.ts";
-import { Voices } from "../consensus/queue/holders.ts";
+import { Holders } from "../consensus/queue/holders.ts";
 import { RequestQueue } from "../consensus/queue/request-queue.ts";
 import { Serving } from "../consensus/serving.ts";
 import { type ContextOptions, CoreContext } from "../consensus/state/context.ts";
@@ -81,9 +81,9 @@ export class Core {
   readonly #forwarding: Forwarding;
   readonly #relay: Relay;
   readonly #vouching: Vouching;
-  readonly #care: Care;
+  readonly #caution: Caution;
   readonly #wakeTime: WakeTime;
-  readonly #recollection: Recollection;
+  readonly #voteRecovery: VoteRecovery;
   readonly #serving: Serving;
   readonly #provenEnd: ProvenEnd;
   #statusAtUs = Number.NEGATIVE_INFINITY;
@@ -103,7 +103,7 @@ export class Core {
     this.#regency = new Regency(start);
     const regency = this.#regency;
     const milestones = new Milestones(start);
-    this.#recollection = new Recollection(context, milestones, regency, start, {
+    this.#voteRecovery = new VoteRecovery(context, milestones, regency, start, {
       onAllowed: () => this.#onAllowed(),
       onWanted: (wanted) => this.#synchronization.want(wanted),
     });
@@ -112,7 +112,7 @@ export class Core {
       this.queue,
       regency,
       milestones,
-      this.#recollection,
+      this.#voteRecovery,
       this.#suspicion,
       start,
       {
@@ -123,10 +123,15 @@ export class Core {
         onViewLink: () => this.#onViewLink(),
       },
     );
-    const voices = new Voices(context.view);
-    this.#vouching = new Vouching(context, this.queue, regency, voices, this.#ordering);
-    this.#care = new Care(context, this.queue, this.#vouching, options.carefulUntilUs ?? Number.NEGATIVE_INFINITY);
-    this.#forwarding = new Forwarding(context, this.queue, regency, voices, this.#ordering, this.#vouching);
+    const holders = new Holders(context.view);
+    this.#vouching = new Vouching(context, this.queue, regency, holders, this.#ordering);
+    this.#caution = new Caution(
+      context,
+      this.queue,
+      this.#vouching,
+      options.cautiousUntilUs ?? Number.NEGATIVE_INFINITY,
+    );
+    this.#forwarding = new Forwarding(context, this.queue, regency, holders, this.#ordering, this.#vouching);
     this.#relay = new Relay(context, this.queue, regency, this.#ordering);
     this.#catchUp = new CatchUp({
       view: context.view,
@@ -157,7 +162,7 @@ export class Core {
       this.queue,
       regency,
       this.#ordering,
-      this.#care,
+      this.#caution,
       this.#catchUp,
       start,
       (failed) => this.#leaderWatch.regencyInstalled(failed),
@@ -168,11 +173,11 @@ export class Core {
       ordering: this.#ordering,
       synchronization: this.#synchronization,
       vouching: this.#vouching,
-      care: this.#care,
+      caution: this.#caution,
       wakeTime: this.#wakeTime,
       catchUp: this.#catchUp,
     });
-    this.#serving = new Serving(context, regency, this.#ordering, this.#recollection, this.#synchronization);
+    this.#serving = new Serving(context, regency, this.#ordering, this.#voteRecovery, this.#synchronization);
     this.#provenEnd = new ProvenEnd(context, this.#ordering, this.#synchronization, this.#catchUp);
     this.#resume(start);
   }
@@ -181,7 +186,7 @@ export class Core {
   #resume(start: Start): void {
     if (start.eraseCleanStop) this.#context.journal([{ type: "started" }], () => this.#onCleanStopErased());
     this.#ordering.resume(start);
-    this.#recollection.resume();
+    this.#voteRecovery.resume();
     this.#synchronization.resume(start.resend);
   }
 
@@ -198,8 +203,8 @@ export class Core {
       abstainingUntil: this.#ordering.permission.abstainingUntil,
       holding: this.#ordering.holding,
       catchingUp: this.#catchUp.active,
-      forgotten: this.#recollection.forgotten !== null,
-      heard: this.#recollection.heard,
+      forgotten: this.#voteRecovery.forgotten !== null,
+      heard: this.#voteRecovery.heard,
       pendingRequests: this.queue.pending,
       pendingBytes: this.queue.pendingBytes,
       bufferedMessages: this.#ordering.bufferedMessages,
@@ -241,7 +246,7 @@ export class Core {
    * True if this replica has executed everything that it had executed before it lost its journal. Also true if it did not lose its journal.
    */
   get current(): boolean {
-    return this.#recollection.current;
+    return this.#voteRecovery.current;
   }
 
   /** Returns the newest STATUS that a member sent. It is only a claim of that member. */
@@ -315,7 +320,7 @@ export class Core {
         this.#context.tellClock(this.#regency.durable, input.peer);
         this.#synchronization.resend(input.peer);
         this.#ordering.resend(input.peer);
-        this.#recollection.connected(input.peer);
+        this.#voteRecovery.connected(input.peer);
         return;
       case "viewLink":
         this.#viewOver();
@@ -361,7 +366,7 @@ export class Core {
     switch (message.type) {
       case "WRITE":
       case "ACCEPT":
-        this.#recollection.sawVote(from, message);
+        this.#voteRecovery.sawVote(from, message);
         return this.#ordering.receive(from, message);
       case "PROPOSE":
       case "SIGNED_ACCEPT":
@@ -398,7 +403,7 @@ export class Core {
       case "SYNC":
         return this.#synchronization.onSync(from, message);
       case "OFFER":
-        this.#recollection.onOffer(from, message);
+        this.#voteRecovery.onOffer(from, message);
         return null;
       case "ROOT":
         this.#context.emit({ type: "root", from, message });
@@ -429,7 +434,7 @@ export class Core {
    */
   #viewOver(): void {
     this.#context.viewOver();
-    this.#recollection.viewOver();
+    this.#voteRecovery.viewOver();
   }
 
   /** Takes a fetched batch. If this replica is a synchronizer that waited for this batch, it can now continue. */
@@ -439,9 +444,9 @@ export class Core {
     return rejection;
   }
 
-  /** The time until which this replica is careful as a leader (consensus/forwarding/caution.ts). */
-  get carefulUntilUs(): number {
-    return this.#care.untilUs;
+  /** The time until which this replica is cautious as a leader (consensus/forwarding/caution.ts). */
+  get cautiousUntilUs(): number {
+    return this.#caution.untilUs;
   }
 
   /** True if W other members have decided many more instances than this replica. */
@@ -451,7 +456,7 @@ export class Core {
 
   /** The instances and regencies in which this replica may have sent votes that it has forgotten. Null if it has forgotten no vote. */
   get forgotten(): Forgotten | null {
-    return this.#recollection.forgotten;
+    return this.#voteRecovery.forgotten;
   }
 
   /**
@@ -471,7 +476,7 @@ export class Core {
       this.#statusAtUs = nowUs;
       this.#statusInstance = this.lastDecided;
       this.#context.broadcast(this.#status());
-      if (due) this.#care.heartbeat();
+      if (due) this.#caution.heartbeat();
       if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.wantEmptyBatch();
     }
     if (this.#context.clocks.isDue(nowUs)) this.#context.tellClock(this.#regency.durable);
@@ -487,7 +492,7 @@ export class Core {
   /** True if something is unfinished, so that the timers must be checked. */
   get #waiting(): boolean {
     const { proposedSinceUs, permission } = this.#ordering;
-    const { heard, forgotten } = this.#recollection;
+    const { heard, forgotten } = this.#voteRecovery;
     const recalling = !heard || forgotten !== null;
     const unfinished =
       !this.#regency.isSynced || proposedSinceUs !== null || permission.abstainingUntil > 0 || recalling;
@@ -501,13 +506,13 @@ export class Core {
   #timers(): void {
     const { nowUs } = this.#context;
     this.#timersAtUs = nowUs;
-    this.#recollection.tick();
+    this.#voteRecovery.tick();
     this.#catchUp.tick();
     this.#ordering.tick();
     this.#forwarding.tick(this.#suspicion.timeoutUs, this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs));
     this.#relay.tick();
     if (this.#ordering.unprovenClients.length > 0) this.#vouching.ask();
-    if (this.queue.keptOutByUnseen(nowUs)) this.#care.deceived();
+    if (this.queue.keptOutByUnseen(nowUs)) this.#caution.begin();
     this.#leaderWatch.tick();
     this.#synchronization.tick(this.#suspicion.timeoutUs);
   }
@@ -543,7 +548,7 @@ export class Core {
    * and executes the last batch.
    */
   #onViewLink(): void {
-    if (!this.#recollection.heard) this.#viewOver();
+    if (!this.#voteRecovery.heard) this.#viewOver();
   }
 
   #status(): MessageOf<"STATUS"> {

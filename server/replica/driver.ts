@@ -101,7 +101,7 @@ export class Driver {
         options: parts.options,
         firstInstance: views.chain.firstInstanceOf(cluster.view.id),
         viewAt: (instance) => views.chain.at(instance),
-        carefulUntilUs: parts.carefulUntilUs,
+        cautiousUntilUs: parts.cautiousUntilUs,
         levelNewest: executor.levelNewest,
         level: () => executor.level,
         wakeMs: () => executor.wakeMs,
@@ -217,8 +217,8 @@ export class Driver {
     const { id: view, faultModel, rotation } = this.#parts.cluster.view;
     const { regency, leads, behind, queue } = this.core;
     const able = this.recovered && !behind && !this.draining && !this.room.diskFull;
-    // If the leader is careful, or has too many requests, the clients must send their requests to the other replicas as well.
-    const collects = leads && able && !queue.careful && !queue.crowded && faultModel !== "malicious" && rotation === 0;
+    // If the leader is cautious, or has too many requests, the clients must send their requests to the other replicas as well.
+    const collects = leads && able && !queue.cautious && !queue.crowded && faultModel !== "malicious" && rotation === 0;
     return { view, regency, collects, full: this.room.refusesSome };
   }
 

@@ -57,7 +57,7 @@ export interface ClusterOptions {
   /** Instances per leader: the malicious fault model. */
   readonly rotation?: number;
   /** Do replicas ask what the others remember of them, before they vote? Default: no. */
-  readonly recollect?: boolean;
+  readonly recoversVotes?: boolean;
   /** Who may sign statements: nobody by default. */
   readonly administrators?: readonly Uint8Array[];
   /** The newest level that a replica knows; this release's by default. */
@@ -133,7 +133,7 @@ export class CoreCluster {
       return verdict && !this.replicas[slot]?.demoted.has(request.client) ? "authentic" : "unproven";
     };
     const requestTimeoutMs = this.#options.requestTimeoutMs ?? 1_000;
-    const hear = this.#options.recollect ? this.view.consulted : 0;
+    const hear = this.#options.recoversVotes ? this.view.consulted : 0;
     const levelNewest = this.#options.levelNewest?.(id) ?? LEVEL_NEWEST;
     const { level = FOUNDING_LEVEL } = this.#options;
     const foundingUpgrades = this.#options.foundingUpgrades?.(id) ?? [];

@@ -42,8 +42,8 @@ export interface OddOptions {
   readonly checkable?: (at: number, odd: number) => readonly number[];
   /** The same sequence of one client at every replica, each with another payload, or with one for the leader and one for the rest. */
   readonly payloads?: "different" | "leader-differs";
-  /** The first odd requests are such that replicas become careful, whatever comes after them. */
-  readonly carefulFirst?: boolean;
+  /** The first odd requests are such that replicas become cautious, whatever comes after them. */
+  readonly cautiousFirst?: boolean;
   readonly liars?: readonly number[];
   readonly liar?: (lie: Lie) => readonly Message[];
   /** Crashed from the start. */
@@ -196,8 +196,8 @@ export class OddClients {
   }
 
   #callOdd(): void {
-    const { targets, burst = 1, payloads, carefulFirst = false } = this.#options;
-    if (payloads && !(carefulFirst && this.#oddSent === 0)) {
+    const { targets, burst = 1, payloads, cautiousFirst = false } = this.#options;
+    if (payloads && !(cautiousFirst && this.#oddSent === 0)) {
       this.#callWithPayloads(payloads);
       return;
     }

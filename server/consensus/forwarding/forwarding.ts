@@ -14,7 +14,7 @@ import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/o
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import { costOf, type PendingRequest, type Source } from "../queue/client-queue.ts";
-import type { Voices } from "../queue/holders.ts";
+import type { Holders } from "../queue/holders.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
@@ -63,21 +63,21 @@ export class Forwarding {
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #vouching: Vouching;
-  readonly #voices: Voices;
+  readonly #holders: Holders;
   readonly #members: ReadonlyMap<ReplicaId, Correspondent>;
 
   constructor(
     context: CoreContext,
     queue: RequestQueue,
     regency: Regency,
-    voices: Voices,
+    holders: Holders,
     ordering: Ordering,
     vouching: Vouching,
   ) {
     this.#context = context;
     this.#queue = queue;
     this.#regency = regency;
-    this.#voices = voices;
+    this.#holders = holders;
     this.#ordering = ordering;
     this.#vouching = vouching;
     this.#members = new Map(context.view.members.map(({ id }) => [id, new Correspondent()]));
@@ -91,9 +91,9 @@ export class Forwarding {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
     const { digest } = request;
-    this.#voices.take(digest, (replica, kind) => this.#queue.voice(digest, replica, kind));
+    this.#holders.take(digest, (replica, kind) => this.#queue.voice(digest, replica, kind));
     const entry = this.#queue.authentic(digest);
-    if (entry && entry.voices.size + 1 >= this.#context.view.witnesses) entry.witnessedUs = this.#context.nowUs;
+    if (entry && entry.holders.size + 1 >= this.#context.view.witnesses) entry.witnessedUs = this.#context.nowUs;
     this.#vouching.proven(digest);
     // If this replica holds a proposal because of this request, it may now be able to vote for that proposal.
     this.#ordering.vouched(digest);
@@ -115,9 +115,9 @@ export class Forwarding {
     }
     const { digest } = request;
     const pending = this.#queue.find(request.key);
-    if (pending && !this.#givesWay(pending, digest, from)) {
+    if (pending && !this.#isReplaced(pending, digest, from)) {
       this.#queue.voice(digest, from);
-      if (pending.voices.size + 1 >= view.witnesses) pending.witnessedUs ??= this.#context.nowUs;
+      if (pending.holders.size + 1 >= view.witnesses) pending.witnessedUs ??= this.#context.nowUs;
       // This tells the members that sent an ASK (vouching.ts) that this replica has the request, too.
       if (pending.request.digest === digest) this.#vouching.proven(digest);
       return null;
@@ -130,13 +130,13 @@ export class Forwarding {
       if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
       return null;
     }
-    this.#voices.add({ replica: from, kind: "forwarded" }, digest);
+    this.#holders.add({ replica: from, kind: "forwarded" }, digest);
     const add = (): void => {
       const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot: 0 };
       if (this.#queue.room(wanted, "replica")) this.add(request, message.envelope, envelope.replier, "replica");
     };
     const verdict = this.#context.authenticate(request, message.envelope);
-    const vouched = this.#voices.count(digest) >= view.weakQuorum && this.#mayPropose(message.envelope);
+    const vouched = this.#holders.count(digest) >= view.weakQuorum && this.#mayPropose(message.envelope);
     if (verdict === "authentic" || vouched) add();
     else if (verdict !== "unproven") this.#verify(member, verdict, add);
     return null;
@@ -152,13 +152,13 @@ export class Forwarding {
 
   /**
    * A client may send a different request with the same sequence to each replica. If too few members have the pending request, and W other
-   * members have the new one, this function removes the pending request and returns true. If the pending request stayed, a careful leader
+   * members have the new one, this function removes the pending request and returns true. If the pending request stayed, a cautious leader
    * would order neither of the two.
    */
-  #givesWay({ state, request }: PendingRequest, digest: Digest, from: ReplicaId): boolean {
+  #isReplaced({ state, request }: PendingRequest, digest: Digest, from: ReplicaId): boolean {
     if (state !== "unseen" || request.digest === digest) return false;
-    this.#voices.add({ replica: from, kind: "forwarded" }, digest);
-    if (this.#voices.count(digest) < this.#context.view.weakQuorum) return false;
+    this.#holders.add({ replica: from, kind: "forwarded" }, digest);
+    if (this.#holders.count(digest) < this.#context.view.weakQuorum) return false;
     this.#queue.forget(request.key);
     return true;
   }

@@ -9,13 +9,13 @@
  *     origin itself.
  *  2. A replica votes for every request for which it said HAVE, even if it has forgotten the request itself since then.
  *  3. A HAVE is never a reason to blame a leader for a late request. Only FORWARDs are (lateness.ts).
- *  4. While no proposal is held and no replica is careful (care.ts), vouching causes no messages.
+ *  4. While no proposal is held and no replica is cautious (caution.ts), vouching causes no messages.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../ordering/ordering.ts";
-import { remember, type Voices } from "../queue/holders.ts";
+import { type Holders, remember } from "../queue/holders.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
@@ -44,7 +44,7 @@ export class Vouching {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
-  readonly #voices: Voices;
+  readonly #holders: Holders;
   readonly #ordering: Ordering;
   readonly #asking = new Map<ReplicaId, Asker>();
   /** The time at which each member last answered an ASK. */
@@ -54,11 +54,11 @@ export class Vouching {
   readonly #news = new Set<Digest>();
   #askedUs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, voices: Voices, ordering: Ordering) {
+  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, holders: Holders, ordering: Ordering) {
     this.#context = context;
     this.#queue = queue;
     this.#regency = regency;
-    this.#voices = voices;
+    this.#holders = holders;
     this.#ordering = ordering;
   }
 
@@ -109,8 +109,8 @@ export class Vouching {
         this.#queue.voice(digest, from, "named");
         continue;
       }
-      this.#voices.add(voice, digest);
-      if (this.#voices.count(digest) >= view.weakQuorum) this.#ordering.vouched(digest);
+      this.#holders.add(voice, digest);
+      if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.vouched(digest);
     }
   }
 
@@ -158,7 +158,7 @@ export class Vouching {
   }
 
   #isVouched(digest: Digest): boolean {
-    return this.#said.has(digest) || this.#voices.count(digest) >= this.#context.view.weakQuorum;
+    return this.#said.has(digest) || this.#holders.count(digest) >= this.#context.view.weakQuorum;
   }
 
   /**

@@ -4,7 +4,7 @@
  * file tells `synchronization.ts` to ask for the next regency. A leader that will soon stop also asks for the next regency.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { Care } from "../forwarding/caution.ts";
+import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
@@ -22,7 +22,7 @@ export interface Watched {
   readonly ordering: Ordering;
   readonly synchronization: Synchronization;
   readonly vouching: Vouching;
-  readonly care: Care;
+  readonly caution: Caution;
   readonly wakeTime: WakeTime;
   /** `behind` is true if W other members have decided many more instances than this replica. */
   readonly catchUp: { readonly behind: boolean };
@@ -124,8 +124,8 @@ export class LeaderWatch {
    * unless this replica is far behind or clients deceived the leader.
    */
   regencyInstalled(failed: ReplicaId): void {
-    const { catchUp, care, regency, ordering } = this.#parts;
-    const blamed = catchUp.behind || care.begins ? null : failed;
+    const { catchUp, caution, regency, ordering } = this.#parts;
+    const blamed = catchUp.behind || caution.begins ? null : failed;
     this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });
   }

@@ -45,11 +45,11 @@ export class Stops {
    * kept the members from voting.
    */
   namedBy(count: number): Digest[] {
-    const voices = new Map<Digest, number>();
+    const counts = new Map<Digest, number>();
     for (const { named } of this.#newest.values()) {
-      for (const client of new Set(named)) voices.set(client, (voices.get(client) ?? 0) + 1);
+      for (const client of new Set(named)) counts.set(client, (counts.get(client) ?? 0) + 1);
     }
-    return [...voices]
+    return [...counts]
       .filter(([, number]) => number >= count)
       .map(([client]) => client)
       .sort();

@@ -5,7 +5,7 @@
  *
  * Invariants
  *  0. A replica sends a STOP only once the regency that it asks for is in its journal. So if a regency was installed, Q members remember it
- *     even after a crash, and can tell it to a replica that lost its journal (recollection.ts).
+ *     even after a crash, and can tell it to a replica that lost its journal (vote-recovery.ts).
  *  1. A replica installs a regency after Q STOPs, after W signed STATUS that report it, or after a SYNC with n-f valid STOPDATAs for it.
  *  2. The regency is on disk before the replica sends a STOPDATA, a SYNC or a vote in it.
  *  3. A replica acts on only one SYNC of a regency, and only if the SYNC contains n-f valid STOPDATAs and the batch that they select.
@@ -19,7 +19,7 @@ import { STOP_CLIENTS_MAX } from "../../../protocol/base/limits.ts";
 import { batchDigestOf } from "../../../protocol/ordering/batch.ts";
 import { type Message, type MessageOf, statusStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { Care } from "../forwarding/caution.ts";
+import type { Caution } from "../forwarding/caution.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
@@ -46,7 +46,7 @@ export class Synchronization {
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #queue: RequestQueue;
-  readonly #care: Care;
+  readonly #caution: Caution;
   readonly #history: HistorySource;
   readonly #onInstalled: RegencyInstalled;
   readonly #stops = new Stops();
@@ -68,7 +68,7 @@ export class Synchronization {
     queue: RequestQueue,
     regency: Regency,
     ordering: Ordering,
-    care: Care,
+    caution: Caution,
     history: HistorySource,
     start: Pick<Start, "wanted">,
     onInstalled: RegencyInstalled,
@@ -78,7 +78,7 @@ export class Synchronization {
     this.#regency = regency;
     this.#ordering = ordering;
     this.#queue = queue;
-    this.#care = care;
+    this.#caution = caution;
     this.#history = history;
     this.#onInstalled = onInstalled;
     this.#gathering = new Gathering(context, regency, ordering, history, () => this.progress());
@@ -138,7 +138,7 @@ export class Synchronization {
     this.#want(this.#regency.number + 1);
   }
 
-  /** Asks for this regency. Call this when this replica may vote only in this regency and in higher ones (recollection.ts). */
+  /** Asks for this regency. Call this when this replica may vote only in this regency and in higher ones (vote-recovery.ts). */
   want(regency: number): void {
     this.#want(regency);
   }
@@ -217,7 +217,7 @@ export class Synchronization {
   #install(number: number): void {
     if (number <= this.#regency.number) return;
     const failed = this.#ordering.acting;
-    if (this.#ordering.unprovenClients.length > 0) this.#care.deceived();
+    if (this.#ordering.unprovenClients.length > 0) this.#caution.begin();
     this.#regency.install(number);
     this.#lookWhy();
     this.#wanted = Math.max(this.#wanted, number);
@@ -233,11 +233,11 @@ export class Synchronization {
   }
 
   /**
-   * Checks whether the members asked for this regency because clients deceived the earlier leader (care.ts). STOPs that arrive after the
+   * Checks whether the members asked for this regency because clients deceived the earlier leader (caution.ts). STOPs that arrive after the
    * new regency is installed also count.
    */
   #lookWhy(): void {
-    if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#care.deceived();
+    if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#caution.begin();
   }
 
   /**

@@ -51,7 +51,7 @@ import {
   unquestioned,
 } from "./proposal.ts";
 import { ViewEnd } from "./view-end.ts";
-import type { Recollection } from "./vote-recovery.ts";
+import type { VoteRecovery } from "./vote-recovery.ts";
 import { Voting } from "./voting.ts";
 
 /** So much of T counts against a leader although it may have lacked the request. It is half of what makes a leader slow. */
@@ -81,7 +81,7 @@ export interface OrderingPort {
   onHandedOver(): void;
   /**
    * The last instance of the view is decided, and the view link is complete. A replica that still asks the others which of its votes they
-   * remember does not need the answers any more. The core then calls `CoreContext.viewOver` and `Recollection.viewOver`.
+   * remember does not need the answers any more. The core then calls `CoreContext.viewOver` and `VoteRecovery.viewOver`.
    */
   onViewLink(): void;
 }
@@ -109,7 +109,7 @@ export class Ordering {
     queue: RequestQueue,
     regency: Regency,
     milestones: Milestones,
-    recollection: Recollection,
+    voteRecovery: VoteRecovery,
     suspicion: Suspicion,
     start: Start,
     port: OrderingPort,
@@ -129,8 +129,8 @@ export class Ordering {
       onDecided: (decided, candidate, below) => this.#onDecided(decided, candidate, below),
       onAccepted: (certificate) => this.#onAccepted(certificate),
     });
-    this.permission = new Permission(context, regency, this.chain, this.#viewEnd, recollection, start);
-    this.#own = new OwnMessages(context, this.chain, this.#viewEnd, this.permission, recollection);
+    this.permission = new Permission(context, regency, this.chain, this.#viewEnd, voteRecovery, start);
+    this.#own = new OwnMessages(context, this.chain, this.#viewEnd, this.permission, voteRecovery);
     this.#voting = new Voting(
       context,
       this.chain,

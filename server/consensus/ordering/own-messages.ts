@@ -20,14 +20,14 @@ import { isOrderingMessage, type OrderingMessage } from "./future-messages.ts";
 import type { Permission } from "./permission.ts";
 import { unquestioned } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
-import type { Recollection } from "./vote-recovery.ts";
+import type { VoteRecovery } from "./vote-recovery.ts";
 
 export class OwnMessages {
   readonly #context: CoreContext;
   readonly #chain: Chain;
   readonly #viewEnd: ViewEnd;
   readonly #permission: Permission;
-  readonly #recollection: Recollection;
+  readonly #voteRecovery: VoteRecovery;
   /** This replica's ACCEPT for the last decided instance. Others may still need it. */
   #lastAccept: Accept | null = null;
   /** Its PROPOSE and WRITE for that instance. A member that missed them may be the last one whose ACCEPT the others lack. */
@@ -40,13 +40,13 @@ export class OwnMessages {
     chain: Chain,
     viewEnd: ViewEnd,
     permission: Permission,
-    recollection: Recollection,
+    voteRecovery: VoteRecovery,
   ) {
     this.#context = context;
     this.#chain = chain;
     this.#viewEnd = viewEnd;
     this.#permission = permission;
-    this.#recollection = recollection;
+    this.#voteRecovery = voteRecovery;
   }
 
   // ---- while running
@@ -56,11 +56,11 @@ export class OwnMessages {
    * has forgotten a vote.
    */
   writeSent(place: { readonly instance: number; readonly regency: number }): void {
-    this.#recollection.accountFor(place);
+    this.#voteRecovery.accountFor(place);
   }
 
   acceptSent({ instance }: RunningInstance, accept: Accept): void {
-    if (this.#context.view.mode === "cft") this.#recollection.accountFor(accept);
+    if (this.#context.view.mode === "cft") this.#voteRecovery.accountFor(accept);
     if (instance === this.#chain.lastDecided.instance) this.#lastAccept = accept;
   }
 

@@ -10,7 +10,7 @@
  *  3. In those instances, this replica may send ACCEPTs, because the record of an ACCEPT is on disk before the ACCEPT is sent. In cft mode
  *     there is no WRITE, so only a leader has to abstain. The cluster does not have to decide more instances before this replica may vote
  *     again.
- *  4. A replica whose journal is lost sends no vote, proposal or SYNC as long as recollection.ts forbids it.
+ *  4. A replica whose journal is lost sends no vote, proposal or SYNC as long as vote-recovery.ts forbids it.
  *  5. This replica sends nothing in a regency before the regency is in its journal, or after it has installed a higher one.
  */
 
@@ -20,14 +20,14 @@ import type { Start } from "../state/restart.ts";
 import type { Ballot, RunningInstance } from "../state/running-instance.ts";
 import type { Chain } from "./chain.ts";
 import type { ViewEnd } from "./view-end.ts";
-import type { Recollection } from "./vote-recovery.ts";
+import type { VoteRecovery } from "./vote-recovery.ts";
 
 export class Permission {
   readonly #context: CoreContext;
   readonly #regency: Regency;
   readonly #chain: Chain;
   readonly #viewEnd: ViewEnd;
-  readonly #recollection: Recollection;
+  readonly #voteRecovery: VoteRecovery;
   readonly #until: number;
   readonly #startRegency: number;
   /** True if this replica did not stop cleanly before this start. Then it does not know what it sent up to instance `#until`. */
@@ -43,14 +43,14 @@ export class Permission {
     regency: Regency,
     chain: Chain,
     viewEnd: ViewEnd,
-    recollection: Recollection,
+    voteRecovery: VoteRecovery,
     start: Start,
   ) {
     this.#context = context;
     this.#regency = regency;
     this.#chain = chain;
     this.#viewEnd = viewEnd;
-    this.#recollection = recollection;
+    this.#voteRecovery = voteRecovery;
     this.#until = start.abstainUntil;
     this.#startRegency = start.regency;
     // This replica has forgotten nothing in two cases: after a clean stop, and if the view began in this process. In the second case it has
@@ -68,7 +68,7 @@ export class Permission {
 
   /** If this is false, this replica votes on no new proposal, and proposes no batch itself. */
   get mayVote(): boolean {
-    return this.#started && this.#chain.settled && this.#recollection.heard;
+    return this.#started && this.#chain.settled && this.#voteRecovery.heard;
   }
 
   /** Returns true if this replica may propose a batch for the running instance when it is the leader. */
@@ -101,7 +101,7 @@ export class Permission {
 
   /** True if this replica may send a STOPDATA, which tells the synchronizer what this replica has accepted. */
   get mayTestify(): boolean {
-    return this.#recollection.testifies && !this.#context.observes;
+    return this.#voteRecovery.testifies && !this.#context.observes;
   }
 
   /** True if this replica may send the SYNC of the installed regency when it is the synchronizer. */
@@ -128,7 +128,7 @@ export class Permission {
    */
   obstructs(running: RunningInstance): boolean {
     if (this.forgetful && running.instance <= this.#until) return true;
-    const { forgotten, heard } = this.#recollection;
+    const { forgotten, heard } = this.#voteRecovery;
     const until = forgotten?.until ?? Number.POSITIVE_INFINITY;
     return heard && running.instance >= until - 1 && this.#silent(running);
   }
@@ -140,7 +140,7 @@ export class Permission {
   get abstainingUntil(): number {
     const over = this.#chain.executedUpTo >= this.#until || this.#regency.number !== this.#startRegency;
     const { mode } = this.#context.view;
-    return Math.max(over || mode === "cft" ? 0 : this.#until, this.#recollection.abstainingUntil);
+    return Math.max(over || mode === "cft" ? 0 : this.#until, this.#voteRecovery.abstainingUntil);
   }
 
   /**
@@ -166,6 +166,6 @@ export class Permission {
    * nothing at all in this ballot, not even an ACCEPT.
    */
   #silent(running: RunningInstance): boolean {
-    return this.#recollection.silent(running.instance, running.ballot.regency);
+    return this.#voteRecovery.silent(running.instance, running.ballot.regency);
   }
 }

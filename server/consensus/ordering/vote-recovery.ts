@@ -65,8 +65,8 @@ interface Testimony {
   readonly write: WrittenVote | null;
 }
 
-/** The events that `Recollection` reports to the core. */
-export interface RecollectionPort {
+/** The events that `VoteRecovery` reports to the core. */
+export interface VoteRecoveryPort {
   /**
    * This replica may vote now, or it may vote in more instances or regencies than before. The core then calls `Ordering.progress` and
    * `Synchronization.allowed`.
@@ -79,11 +79,11 @@ export interface RecollectionPort {
   onWanted(regency: number): void;
 }
 
-export class Recollection {
+export class VoteRecovery {
   readonly #context: CoreContext;
   readonly #milestones: Pick<Milestones, "executedUpTo" | "newestAccepted">;
   readonly #regency: Pick<Regency, "number">;
-  readonly #port: RecollectionPort;
+  readonly #port: VoteRecoveryPort;
   readonly #consulted: number;
   /** This replica knows its own votes up to this instance and this regency: the journal has them, or this process has sent them. */
   #horizon: { readonly instance: number; readonly regency: number };
@@ -105,7 +105,7 @@ export class Recollection {
     milestones: Pick<Milestones, "executedUpTo" | "newestAccepted">,
     regency: Pick<Regency, "number">,
     start: Start,
-    port: RecollectionPort,
+    port: VoteRecoveryPort,
   ) {
     this.#context = context;
     this.#milestones = milestones;

@@ -9,7 +9,7 @@ import { requestCost, type Standing } from "./admission.ts";
 import type { Lane } from "./round-robin.ts";
 
 /**
- * A queue has separate limits for four kinds of pending requests (rooms.ts). `client` is for requests that come directly from clients, and
+ * A queue has separate limits for four kinds of pending requests (queue-limits.ts). `client` is for requests that come directly from clients, and
  * `replica` is for forwarded requests. `reserved` (for RESOLVEs) and `statement` are for requests that must always get through.
  */
 export type Source = "client" | "replica" | "reserved" | "statement";
@@ -46,7 +46,7 @@ export interface PendingRequest {
   /** True if the client sent the request again, so the client still waits for the answer. */
   asked: boolean;
   /** Members that forwarded this request. */
-  voices: ReadonlySet<ReplicaId>;
+  holders: ReadonlySet<ReplicaId>;
   /** Members that forwarded this request, or sent a HAVE for it. */
   had: ReadonlySet<ReplicaId>;
 }

@@ -20,7 +20,7 @@ export interface Voice {
 
 type Heard = Readonly<Record<VoiceKind, Set<Digest>>>;
 
-export class Voices {
+export class Holders {
   readonly #members: ReadonlyMap<ReplicaId, Heard>;
 
   constructor(view: View) {

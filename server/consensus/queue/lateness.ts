@@ -161,7 +161,7 @@ export class Lateness {
       if (entry.state === "unseen") continue;
       const queue = this.#clients.get(entry.request.client);
       if (!queue?.debtor || queue.oldest === entry) left--;
-      if (entry.state === "barred" || entry.voices.size + 1 < witnesses) continue;
+      if (entry.state === "barred" || entry.holders.size + 1 < witnesses) continue;
       yield entry;
     }
   }

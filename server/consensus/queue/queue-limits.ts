@@ -33,7 +33,7 @@ const BOUNDS: Readonly<Record<Source, ReturnType<typeof bounds>>> = {
   statement: bounds(PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX, PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX),
 };
 
-export class Rooms {
+export class QueueLimits {
   readonly #fills: Readonly<Record<Source, { count: number; bytes: number }>> = {
     client: { count: 0, bytes: 0 },
     replica: { count: 0, bytes: 0 },

@@ -5,8 +5,8 @@
  *
  * An entry is in one of these states:
  *  - `waiting`: a batch can take it.
- *  - `unseen`: this replica is careful, and too few other members have the request. Its state becomes `waiting` again once enough members
- *    have it, or when this replica is not careful any more (unseen.ts, care.ts).
+ *  - `unseen`: this replica is cautious, and too few other members have the request. Its state becomes `waiting` again once enough members
+ *    have it, or when this replica is not cautious any more (unseen.ts, caution.ts).
  *  - `barred`: its client must sign its requests, and this copy has no signature. A signed copy replaces it.
  *  - `proposed`: this replica has taken it into a batch. If the regency changes before the decision, its state becomes `waiting` again.
  *  - `decided`: a decided batch contains the request, or the entry was dropped.
@@ -41,7 +41,7 @@ import type { VoiceKind } from "./holders.ts";
 import { blamedSinceUs, type Judging, Lateness } from "./lateness.ts";
 import { OverdueRequests } from "./overdue-requests.ts";
 import { OverdueUpgrades } from "./overdue-upgrades.ts";
-import { Rooms } from "./queue-limits.ts";
+import { QueueLimits } from "./queue-limits.ts";
 import { Unseen } from "./unseen.ts";
 
 export type { PendingRequest };
@@ -76,7 +76,7 @@ export class RequestQueue {
   #alone: PendingRequest | null = null;
   /** Clients whose requests must be signed. Their requests without a signature are barred. */
   readonly #mustSign = new Set<Digest>();
-  /** The requests that too few other members have, while this replica is careful. */
+  /** The requests that too few other members have, while this replica is cautious. */
   readonly #unseen = new Unseen();
   /** The number of entries in the state `waiting`. */
   #waiting = 0;
@@ -91,7 +91,7 @@ export class RequestQueue {
   /** Says which pending requests are late, and since when. */
   readonly lateness = new Lateness(this.#arrivals, this.#clients);
   readonly overdueUpgrades = new OverdueUpgrades();
-  readonly #rooms = new Rooms();
+  readonly #limits = new QueueLimits();
   readonly #shares = new Shares();
   readonly #overdue = new OverdueRequests({
     arrivals: this.#arrivals,
@@ -131,11 +131,11 @@ export class RequestQueue {
   }
 
   get pendingBytes(): number {
-    return this.#rooms.bytes + this.#unseen.bytes;
+    return this.#limits.bytes + this.#unseen.bytes;
   }
 
   /**
-   * The number of clients with pending requests. While this replica is careful, only requests that enough other members have are counted.
+   * The number of clients with pending requests. While this replica is cautious, only requests that enough other members have are counted.
    */
   get clients(): number {
     return this.#clientsSeen;
@@ -164,7 +164,7 @@ export class RequestQueue {
     const own = queue?.rooms[source] ?? { count: 0, bytes: 0 };
     // This refusal concerns only this client. It does not show that the queue is crowded, so `turnedAway` is not called.
     if (source === "client" && own.count >= DEBTOR_PENDING_MAX && this.#debts.owes(wanted.client)) return false;
-    if (!this.#rooms.fits(source, wanted.bytes, own) || (source === "client" && !this.#admits(wanted, queue))) {
+    if (!this.#limits.fits(source, wanted.bytes, own) || (source === "client" && !this.#admits(wanted, queue))) {
       this.#overdue.turnedAway();
       return false;
     }
@@ -222,7 +222,7 @@ export class RequestQueue {
       relayedUs: null,
       witnessedUs: null,
       asked: false,
-      voices: NOBODY,
+      holders: NOBODY,
       had: NOBODY,
     };
     this.#byKey.set(request.key, entry);
@@ -241,7 +241,7 @@ export class RequestQueue {
    */
   #tally(entry: PendingRequest, sign: 1 | -1): void {
     const { cost, request } = entry;
-    this.#rooms.count(entry, sign);
+    this.#limits.count(entry, sign);
     this.#seen += sign;
     this.#cost += sign * cost;
     const queue = this.#clients.get(request.client);
@@ -256,7 +256,7 @@ export class RequestQueue {
   }
 
   /** True if batches take only requests that other members have, too. */
-  get careful(): boolean {
+  get cautious(): boolean {
     return this.#unseen.needed > 1;
   }
 
@@ -464,7 +464,7 @@ export class RequestQueue {
   voice(digest: Digest, replica: ReplicaId, kind: VoiceKind = "forwarded"): void {
     const entry = this.#byDigest.get(digest);
     if (!entry) return;
-    if (kind === "forwarded" && !entry.voices.has(replica)) entry.voices = new Set([...entry.voices, replica]);
+    if (kind === "forwarded" && !entry.holders.has(replica)) entry.holders = new Set([...entry.holders, replica]);
     if (entry.had.has(replica)) return;
     entry.had = new Set([...entry.had, replica]);
     this.#show(entry);
@@ -482,10 +482,10 @@ export class RequestQueue {
 
   /**
    * Returns true if other clients are refused because the queue is full of requests that no other member has. Then this replica should
-   * become careful.
+   * become cautious.
    */
   keptOutByUnseen(nowUs: number): boolean {
-    return !this.careful && this.#overdue.mostlyUnseen(nowUs, this.pending);
+    return !this.cautious && this.#overdue.mostlyUnseen(nowUs, this.pending);
   }
 
   /** Removes a request, because another request with the same sequence replaces it. */

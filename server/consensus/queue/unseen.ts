@@ -1,5 +1,5 @@
 /**
- * Pending requests that too few other members have, while this replica is careful (protocol section 4, "Careful leaders").
+ * Pending requests that too few other members have, while this replica is cautious (protocol section 4, "Cautious leaders").
  *
  * Invariant: these requests never take room from other requests. Their number and size have separate limits. When a limit is reached, the
  * oldest request is dropped. When this replica computes each client's share of the queue (admission.ts), it ignores these requests.

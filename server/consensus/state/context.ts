@@ -36,8 +36,8 @@ export interface ContextOptions {
   readonly firstInstance: number;
   /** Returns the view in which an instance is ordered, as far as this replica knows the chain of views. */
   readonly viewAt: (instance: number) => View;
-  /** This replica is careful until this time (care.ts). The value comes from the previous view. */
-  readonly carefulUntilUs?: number;
+  /** This replica is cautious until this time (caution.ts). The value comes from the previous view. */
+  readonly cautiousUntilUs?: number;
   /** The newest level that this replica knows. It is the newest level of this release, unless a test sets another one. */
   readonly levelNewest?: number;
   /**
@@ -154,7 +154,7 @@ export class CoreContext {
 
   /**
    * Delays all journal records except those of the type `forgotten`. After each start, this replica compares the end of its journal with
-   * the votes that other members have received from it (recollection.ts). If the replica crashes before `releaseJournal`, the next start
+   * the votes that other members have received from it (vote-recovery.ts). If the replica crashes before `releaseJournal`, the next start
    * needs the same end of the journal for this comparison.
    */
   holdJournal(): void {

@@ -36,7 +36,7 @@ export type CoreRecord =
   | { readonly type: "regency"; readonly view: number; readonly regency: number }
   /**
    * Written to the journal before this replica asks for this regency. A replica that has lost its journal asks the others for this number,
-   * to find out which regencies it may have installed (recollection.ts).
+   * to find out which regencies it may have installed (vote-recovery.ts).
    */
   | { readonly type: "wanted"; readonly view: number; readonly regency: number }
   /**

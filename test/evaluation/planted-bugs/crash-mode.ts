@@ -5,7 +5,7 @@ const PERMISSION = "server/consensus/ordering/permission.ts";
 const CERTIFICATE = "protocol/ordering/certificate.ts";
 const CONSENSUS_TEST = ["test/unit/consensus/crash-mode.test.ts"];
 const PROPOSAL = "server/consensus/ordering/proposal.ts";
-const RECOLLECTION = "server/consensus/ordering/vote-recovery.ts";
+const VOTE_RECOVERY = "server/consensus/ordering/vote-recovery.ts";
 const RECOVERY_TEST = ["test/unit/recovery/crash-mode.test.ts"];
 const REPLICA_STAGE = "server/process/replica-stage.ts";
 const RESTART = "server/consensus/state/restart.ts";
@@ -147,7 +147,7 @@ export const CRASH_MODE_BUGS: readonly Mutation[] = [
     rule: "4, crash mode: a lost journal takes more answers than a start",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "return this.#forgotten?.until === null ? this.#context.view.rememberers : this.#consulted;",
         replace: "return this.#consulted;",
       },
@@ -158,14 +158,14 @@ export const CRASH_MODE_BUGS: readonly Mutation[] = [
   {
     name: "crash-mode-floor-of-the-lowest",
     rule: "4, crash mode: the floor of a lost journal is the highest regency that anybody wants",
-    changes: [{ file: RECOLLECTION, find: "if (this.#crashOnly) return wanted.at(-1) ?? 0;", replace: "" }],
+    changes: [{ file: VOTE_RECOVERY, find: "if (this.#crashOnly) return wanted.at(-1) ?? 0;", replace: "" }],
     suite: "unit",
     tests: CONSENSUS_TEST,
   },
   {
     name: "crash-mode-accepts-not-remembered",
     rule: "4, crash mode: the newest ACCEPT of each other member is remembered",
-    changes: [{ file: RECOLLECTION, find: '(this.#crashOnly ? "ACCEPT" : "WRITE")', replace: '"WRITE"' }],
+    changes: [{ file: VOTE_RECOVERY, find: '(this.#crashOnly ? "ACCEPT" : "WRITE")', replace: '"WRITE"' }],
     suite: "unit",
     tests: CONSENSUS_TEST,
   },
@@ -174,7 +174,7 @@ export const CRASH_MODE_BUGS: readonly Mutation[] = [
     rule: "4, crash mode: an ACCEPT above the journal's end shows that the disk is older",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "const ahead = this.#crashOnly || start.fresh ? 0 : 1;",
         replace: "const ahead = 1;",
       },

@@ -5,7 +5,7 @@ const ADMISSION = "server/consensus/queue/admission.ts";
 const LATENESS = "server/consensus/queue/lateness.ts";
 const QUEUE = "server/consensus/queue/request-queue.ts";
 const OVERDUE = "server/consensus/queue/overdue-requests.ts";
-const ROOMS = "server/consensus/queue/queue-limits.ts";
+const QUEUE_LIMITS = "server/consensus/queue/queue-limits.ts";
 const SESSIONS = "server/network/gateway/client-session.ts";
 const INTAKE = "server/requests/intake.ts";
 const STAGE = "server/requests/intake-stage/in-thread.ts";
@@ -186,7 +186,7 @@ export const LOAD_BUGS: readonly Mutation[] = [
   {
     name: "forwarded-fill-everything",
     rule: "8: what replicas forward of one client is bounded",
-    changes: [{ file: ROOMS, find: "own.bytes + bytes <= most.bytesEach", replace: "own.bytes >= 0" }],
+    changes: [{ file: QUEUE_LIMITS, find: "own.bytes + bytes <= most.bytesEach", replace: "own.bytes >= 0" }],
     suite: "unit",
     tests: QUEUE_TESTS,
   },
@@ -197,7 +197,7 @@ export const LOAD_BUGS: readonly Mutation[] = [
       {
         file: OVERDUE,
         find: 'this.#crowded && isIdle(entry) && entry.source === "client" && !entry.asked',
-        replace: "this.#crowded && entry.voices.size < 0",
+        replace: "this.#crowded && entry.holders.size < 0",
       },
     ],
     suite: "unit",

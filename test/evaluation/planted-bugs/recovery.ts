@@ -15,14 +15,14 @@ const JOURNAL = "storage/journal/journal.ts";
 const LOG_FETCH = "server/recovery/log-fetch.ts";
 const LOG_SERVER = "server/archive/log-server.ts";
 const OFFERS = "server/recovery/offers.ts";
-const RECOLLECTION = "server/consensus/ordering/vote-recovery.ts";
+const VOTE_RECOVERY = "server/consensus/ordering/vote-recovery.ts";
 const ROOTS = "server/archive/roots.ts";
 const SYNCHRONIZATION = "server/consensus/leader-change/synchronization.ts";
 const TRANSFER = "server/recovery/state-transfer.ts";
 const TRIAL = "server/recovery/trial.ts";
 const WITNESSES = "server/recovery/witnesses.ts";
 
-const RECOLLECTION_TEST = ["test/unit/consensus/ordering/vote-recovery.test.ts"];
+const VOTE_RECOVERY_TEST = ["test/unit/consensus/ordering/vote-recovery.test.ts"];
 const TRANSFER_TESTS = ["test/unit/recovery"];
 const ARCHIVE_TESTS = ["test/unit/archive"];
 const STORAGE_TESTS = ["test/unit/storage/directory/disk.test.ts"];
@@ -32,15 +32,15 @@ const FORGETTING_BUGS: readonly Mutation[] = [
     name: "votes-before-heard",
     rule: "4, lost journal: no vote before n-Q+f others said what they remember",
     changes: [
-      { file: RECOLLECTION, find: "if (!this.#heard) return true;", replace: "" },
+      { file: VOTE_RECOVERY, find: "if (!this.#heard) return true;", replace: "" },
       {
         file: PERMISSION,
-        find: "this.#chain.settled && this.#recollection.heard;",
+        find: "this.#chain.settled && this.#voteRecovery.heard;",
         replace: "this.#chain.settled;",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
     redundant:
       "nothing but what was said before is sent before it is journaled, or its regency is, and before the others were heard nothing is journaled; the restart rules cover the instance above the journal",
   },
@@ -49,33 +49,33 @@ const FORGETTING_BUGS: readonly Mutation[] = [
     rule: "4, lost journal: we may have voted in the instance above the newest certificate",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "const until = this.#certifiedBy(testimonies) + 1;",
         replace: "const until = this.#certifiedBy(testimonies);",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "forgetful-testimony",
     rule: "4, lost journal: no STOPDATA before a certificate above what was forgotten is held",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "return this.#forgotten === null || (until !== null && (this.#milestones.newestAccepted?.instance ?? 0) > until);",
         replace: "return this.#forgotten === null || until !== null;",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "floor-ignored",
     rule: "4, lost journal: no vote in a regency below the one that others may have heard of",
-    changes: [{ file: RECOLLECTION, find: " || regency < forgotten.regency;", replace: ";" }],
+    changes: [{ file: VOTE_RECOVERY, find: " || regency < forgotten.regency;", replace: ";" }],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "accept-while-silent",
@@ -88,7 +88,7 @@ const FORGETTING_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "a-liar-makes-doubt-the-own-history",
@@ -141,20 +141,20 @@ const FORGETTING_BUGS: readonly Mutation[] = [
     rule: "4, lost journal: a vote newer than the journal shows that the disk is older than we were",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "return write.instance > this.#horizon.instance || write.regency > this.#horizon.regency;",
         replace: "return write.instance < 0;",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "own-votes-are-evidence",
     rule: "4, lost journal: a vote of this run proves nothing, whoever shows it",
-    changes: [{ file: OWN_MESSAGES, find: "this.#recollection.accountFor(place)", replace: "void place" }],
+    changes: [{ file: OWN_MESSAGES, find: "this.#voteRecovery.accountFor(place)", replace: "void place" }],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "journal-outgrows-evidence",
@@ -162,14 +162,14 @@ const FORGETTING_BUGS: readonly Mutation[] = [
     changes: [
       { file: CORE, find: "context.holdJournal();", replace: "" },
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: `      this.#context.holdJournal();
       this.#context.journalNow([{ type: "forgotten", ...forgotten }], () => undefined);`,
         replace: "",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "clean-stop-while-held",
@@ -182,7 +182,7 @@ const FORGETTING_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "held-journal-lost",
@@ -195,13 +195,13 @@ const FORGETTING_BUGS: readonly Mutation[] = [
     rule: "4, lost journal: the silence of one that forgot is no memory",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "if (until !== undefined && (until === null || known < until)) return null;",
         replace: "void [until, known];",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
 ];
 
@@ -509,13 +509,13 @@ const STORE_BUGS: readonly Mutation[] = [
     rule: "4, lost journal: what the bound covered is no news once nothing is forgotten",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "this.accountFor({ instance: forgotten.until ?? 0, regency: forgotten.regency });",
         replace: "",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "certificate-kept-without-its-batch",
@@ -542,7 +542,7 @@ const STORE_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "stop-forgotten-by-a-restart",
@@ -551,7 +551,7 @@ const STORE_BUGS: readonly Mutation[] = [
       { file: SYNCHRONIZATION, find: "this.#askedFor = start.wanted;", replace: "this.#askedFor = 0 * start.wanted;" },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "asked-before-not-again",
@@ -564,20 +564,20 @@ const STORE_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "forgotten-accept-unsaid",
     rule: "4, lost journal: who forgot bounds the votes of others only with a certificate that covers what it forgot",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "const known = Math.min(this.#milestones.executedUpTo, newest?.instance ?? 0);",
         replace: "const known = this.#milestones.executedUpTo;",
       },
     ],
     suite: "unit",
-    tests: RECOLLECTION_TEST,
+    tests: VOTE_RECOVERY_TEST,
   },
   {
     name: "silence-taken-for-nothing-newer",

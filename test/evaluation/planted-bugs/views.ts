@@ -5,7 +5,7 @@ const DRIVER = "server/replica/driver.ts";
 const CORE = "server/replica/core.ts";
 const REPLICA_STAGE = "server/process/replica-stage.ts";
 const EXECUTION = "server/replica/execution.ts";
-const RECOLLECTION = "server/consensus/ordering/vote-recovery.ts";
+const VOTE_RECOVERY = "server/consensus/ordering/vote-recovery.ts";
 const RESTART = "server/consensus/state/restart.ts";
 const NEXT_VIEW = "protocol/membership/next-view.ts";
 const VIEW_CHAIN = "protocol/membership/view-chain.ts";
@@ -24,7 +24,7 @@ const TESTS = {
   gateway: ["test/unit/network/gateway/gateway.test.ts"],
   world: ["test/unit/simulation/views.test.ts"],
   start: ["test/unit/consensus/ordering/next-view-start.test.ts"],
-  recollection: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
+  voteRecovery: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
   views: ["test/unit/membership/views.test.ts"],
   presentation: ["test/unit/network/links/presentation.test.ts"],
 } as const;
@@ -126,13 +126,13 @@ export const VIEW_BUGS: readonly Mutation[] = [
     rule: "4: a replica that is no member has no vote that a peer could show it",
     changes: [
       {
-        file: RECOLLECTION,
+        file: VOTE_RECOVERY,
         find: "    const member = memberOf(view, self);\n    if (!member) return null;\n",
         replace: "    memberOf(view, self);\n    const member = this.#context.member(self);\n",
       },
     ],
     suite: "unit",
-    tests: TESTS.recollection,
+    tests: TESTS.voteRecovery,
   },
   {
     name: "change-of-another-view-taken",
@@ -551,7 +551,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     name: "bound-below-the-view",
     rule: "4, 7: in the first instance of a view votes leave before there is any certificate in it",
     changes: [
-      { file: RECOLLECTION, find: "Math.max(this.#context.firstInstance - 1, own", replace: "Math.max(0, own" },
+      { file: VOTE_RECOVERY, find: "Math.max(this.#context.firstInstance - 1, own", replace: "Math.max(0, own" },
     ],
     suite: "unit",
     tests: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
@@ -572,7 +572,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
   {
     name: "own-link-leaves-the-journal-held",
     rule: "7: the last batch of a view is journaled, whatever others remember",
-    changes: [{ file: CORE, find: "if (!this.#recollection.heard) this.#viewOver();", replace: "" }],
+    changes: [{ file: CORE, find: "if (!this.#voteRecovery.heard) this.#viewOver();", replace: "" }],
     suite: "unit",
     tests: TESTS.world,
   },

@@ -172,8 +172,8 @@ export const VOTING_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: PERMISSION,
-        find: "return this.#started && this.#chain.settled && this.#recollection.heard;",
-        replace: "return this.#started && this.#recollection.heard;",
+        find: "return this.#started && this.#chain.settled && this.#voteRecovery.heard;",
+        replace: "return this.#started && this.#voteRecovery.heard;",
       },
     ],
     suite: "targeted",

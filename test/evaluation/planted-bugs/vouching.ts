@@ -3,7 +3,7 @@ import type { Mutation } from "./mutation.ts";
 
 const LEADER_WATCH = "server/consensus/leader-change/leader-watch.ts";
 const VOUCHING = "server/consensus/forwarding/vouching.ts";
-const CARE = "server/consensus/forwarding/caution.ts";
+const CAUTION = "server/consensus/forwarding/caution.ts";
 const UNSEEN = "server/consensus/queue/unseen.ts";
 const QUEUE = "server/consensus/queue/request-queue.ts";
 const OVERDUE = "server/consensus/queue/overdue-requests.ts";
@@ -15,11 +15,11 @@ const LINK_TESTS = ["test/unit/network/links/vocabulary.test.ts"];
 
 export const VOUCHING_BUGS: readonly Mutation[] = [
   {
-    name: "careful-with-a-weak-quorum",
-    rule: "4: a careful leader proposes only what 2f others have; W may be f liars and the leader",
+    name: "cautious-with-a-weak-quorum",
+    rule: "4: a cautious leader proposes only what 2f others have; W may be f liars and the leader",
     changes: [
       {
-        file: CARE,
+        file: CAUTION,
         find: "this.#queue.demandMembers(enough ? view.witnesses : 1);",
         replace: "this.#queue.demandMembers(enough ? view.weakQuorum : 1);",
       },
@@ -33,12 +33,12 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: VOUCHING,
-        find: "if (this.#voices.count(digest) >= view.weakQuorum) this.#ordering.vouched(digest);",
-        replace: "if (this.#voices.count(digest) > view.n) this.#ordering.vouched(digest);",
+        find: "if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.vouched(digest);",
+        replace: "if (this.#holders.count(digest) > view.n) this.#ordering.vouched(digest);",
       },
       {
         file: VOUCHING,
-        find: "return this.#said.has(digest) || this.#voices.count(digest) >= this.#context.view.weakQuorum;",
+        find: "return this.#said.has(digest) || this.#holders.count(digest) >= this.#context.view.weakQuorum;",
         replace: "return this.#said.has(digest);",
       },
     ],
@@ -58,16 +58,16 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: QUEUE,
-        find: 'if (kind === "forwarded" && !entry.voices.has(replica))',
-        replace: "if (kind && !entry.voices.has(replica))",
+        find: 'if (kind === "forwarded" && !entry.holders.has(replica))',
+        replace: "if (kind && !entry.holders.has(replica))",
       },
     ],
     suite: "unit",
     tests: QUEUE_TESTS,
   },
   {
-    name: "signed-requests-escape-care",
-    rule: "4: a careful leader proposes signed requests as well only when 2f others have them",
+    name: "signed-requests-escape-caution",
+    rule: "4: a cautious leader proposes signed requests as well only when 2f others have them",
     changes: [
       {
         file: QUEUE,
@@ -79,12 +79,12 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     tests: ODD_TESTS,
   },
   {
-    name: "only-those-that-held-are-careful",
-    rule: "4: a replica is careful, too, when W others named clients in their STOPs",
+    name: "only-those-that-held-are-cautious",
+    rule: "4: a replica is cautious, too, when W others named clients in their STOPs",
     changes: [
       {
         file: "server/consensus/leader-change/synchronization.ts",
-        find: "if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#care.deceived();",
+        find: "if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#caution.begin();",
         replace: "",
       },
     ],
@@ -155,11 +155,11 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
   },
   {
     name: "deceived-leader-on-probation",
-    rule: "5: a leader that clients deceived before it was careful has not failed",
+    rule: "5: a leader that clients deceived before it was cautious has not failed",
     changes: [
       {
         file: LEADER_WATCH,
-        find: "catchUp.behind || care.begins ? null : failed",
+        find: "catchUp.behind || caution.begins ? null : failed",
         replace: "catchUp.behind ? null : failed",
       },
     ],
@@ -188,11 +188,11 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
   },
   {
     name: "parked-requests-unnoticed",
-    rule: "4: a replica that turns clients away because of what nobody else has becomes careful",
+    rule: "4: a replica that turns clients away because of what nobody else has becomes cautious",
     changes: [
       {
         file: "server/replica/core.ts",
-        find: "if (this.queue.keptOutByUnseen(nowUs)) this.#care.deceived();",
+        find: "if (this.queue.keptOutByUnseen(nowUs)) this.#caution.begin();",
         replace: "",
       },
     ],

@@ -117,7 +117,7 @@ export function judgeService(world: CalmWorld, plan: ServicePlan): Promise<numbe
       for (; step; steps++) await step();
     };
     repeat().catch((error: unknown) => world.scheduler.fail(error));
-    // One change of the leader is allowed here: the next leader is careful (protocol section 4, "Careful leaders").
+    // One change of the leader is allowed here: the next leader is cautious (protocol section 4, "Cautious leaders").
     const replaced = plan.leader !== null || plan.client === "deceives the leader";
     if (replaced) await world.writeRate(sessions, plan.leader ? REPLACED_US : SECOND_US);
     const seconds = plan.client === "shows the leader its requests late" ? 6 : 2.5;

@@ -1,7 +1,7 @@
 /** Crash mode (protocol section 4, "Crash mode"): one test per rule. Agreement and "nobody votes twice" are checked at every step. */
 import { describe, expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import { Recollection } from "../../../server/consensus/ordering/vote-recovery.ts";
+import { VoteRecovery } from "../../../server/consensus/ordering/vote-recovery.ts";
 import { CoreContext } from "../../../server/consensus/state/context.ts";
 import type { ConsensusOptions } from "../../../server/consensus/state/contract.ts";
 import { acceptRecord } from "../../../server/consensus/state/records.ts";
@@ -33,7 +33,7 @@ function replica(cluster: CoreCluster, id: number): SimulatedReplica {
 }
 
 function started(n: number, options: Partial<ConstructorParameters<typeof CoreCluster>[0]> = {}): CoreCluster {
-  const cluster = new CoreCluster({ n, mode: "cft", seed: 1, recollect: true, ...options });
+  const cluster = new CoreCluster({ n, mode: "cft", seed: 1, recoversVotes: true, ...options });
   for (const { id: a } of cluster.replicas) {
     for (const { id: b } of cluster.replicas) {
       if (a >= b) continue;
@@ -231,7 +231,7 @@ describe("section 4: restarts in crash mode", () => {
   });
 
   it.each(SIZES)("n = $n: nobody votes before n-f-1 others said what they remember of it", ({ n }) => {
-    const cluster = new CoreCluster({ n, mode: "cft", seed: 1, recollect: true });
+    const cluster = new CoreCluster({ n, mode: "cft", seed: 1, recoversVotes: true });
     for (const { id: a } of cluster.replicas) for (const { id: b } of cluster.replicas) if (a < b) cluster.cut(a, b);
     cluster.settle(6);
     expect(cluster.replicas.some(({ core }) => core.state.heard)).toBe(false);
@@ -315,7 +315,7 @@ describe("section 4: restarts in crash mode", () => {
     const start = startOf({ ...durable, ...lost }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const asked: number[] = [];
     const milestones = { executedUpTo: 0, newestAccepted: null };
-    const recollection = new Recollection(context, milestones, { number: 0 }, start, {
+    const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start, {
       onAllowed: nobody,
       onWanted: (regency) => asked.push(regency),
     });
@@ -327,14 +327,14 @@ describe("section 4: restarts in crash mode", () => {
       [2, 0],
       [3, 0],
     ] as const) {
-      recollection.onOffer(from, { type: "OFFER", ...facts, ...nothing, wanted });
+      voteRecovery.onOffer(from, { type: "OFFER", ...facts, ...nothing, wanted });
       for (const effect of context.takeEffects()) if (effect.type === "verify") context.verified(effect.ticket, []);
     }
     context.nowUs = 5_000_000;
-    recollection.tick();
+    voteRecovery.tick();
     for (const effect of context.takeEffects()) if (effect.type === "journal") context.journaled(effect.ticket);
-    recollection.tick();
-    expect(recollection.forgotten).toEqual({ until: 1, regency: 3 });
+    voteRecovery.tick();
+    expect(voteRecovery.forgotten).toEqual({ until: 1, regency: 3 });
     expect(asked).toContain(3);
   });
 });

@@ -1,7 +1,7 @@
-/** When a replica asks before it proposes (protocol section 4, "Careful leaders"). */
+/** When a replica asks before it proposes (protocol section 4, "Cautious leaders"). */
 import { expect, it } from "vitest";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
-import { Care } from "../../../../server/consensus/forwarding/caution.ts";
+import { Caution } from "../../../../server/consensus/forwarding/caution.ts";
 import type { Vouching } from "../../../../server/consensus/forwarding/vouching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import type { CoreContext } from "../../../../server/consensus/state/context.ts";
@@ -13,42 +13,42 @@ function replica({ untilUs = Number.NEGATIVE_INFINITY, mode = "bft" as Mode } = 
   const context = { nowUs: 0, view: coreView(4, 1, mode) };
   const others = { enoughAnswer: true, asked: 0, ask: () => void others.asked++ };
   const queue = new RequestQueue();
-  const care = new Care(context as CoreContext, queue, others as unknown as Vouching, untilUs);
-  const carefulAt = (seconds: number): boolean => {
+  const caution = new Caution(context as CoreContext, queue, others as unknown as Vouching, untilUs);
+  const cautiousAt = (seconds: number): boolean => {
     context.nowUs = seconds * SECOND_US;
-    care.heartbeat();
-    return queue.careful;
+    caution.heartbeat();
+    return queue.cautious;
   };
-  return { care, others, carefulAt };
+  return { caution, others, cautiousAt };
 }
 
 it("lasts for ten minutes after the last deception", () => {
-  const { care, carefulAt } = replica();
-  expect(carefulAt(1)).toBe(false);
-  care.deceived();
-  expect([carefulAt(2), carefulAt(300)]).toEqual([true, true]);
-  care.deceived();
-  expect([carefulAt(899), carefulAt(901)]).toEqual([true, false]);
+  const { caution, cautiousAt } = replica();
+  expect(cautiousAt(1)).toBe(false);
+  caution.begin();
+  expect([cautiousAt(2), cautiousAt(300)]).toEqual([true, true]);
+  caution.begin();
+  expect([cautiousAt(899), cautiousAt(901)]).toEqual([true, false]);
 });
 
 it("goes on in the next view", () => {
-  const { care } = replica();
-  care.deceived();
-  const { carefulAt, others } = replica({ untilUs: care.untilUs });
-  expect([carefulAt(10), others.asked, carefulAt(601)]).toEqual([true, 1, false]);
+  const { caution } = replica();
+  caution.begin();
+  const { cautiousAt, others } = replica({ untilUs: caution.untilUs });
+  expect([cautiousAt(10), others.asked, cautiousAt(601)]).toEqual([true, 1, false]);
 });
 
 it("pauses while fewer than 2f others answer: a leader must not wait for members that cannot", () => {
-  const { care, others, carefulAt } = replica();
-  care.deceived();
+  const { caution, others, cautiousAt } = replica();
+  caution.begin();
   others.enoughAnswer = false;
-  expect([carefulAt(0.5), carefulAt(2)]).toEqual([true, false]);
+  expect([cautiousAt(0.5), cautiousAt(2)]).toEqual([true, false]);
   others.enoughAnswer = true;
-  expect(carefulAt(3)).toBe(true);
+  expect(cautiousAt(3)).toBe(true);
 });
 
 it("is not for crash mode", () => {
-  const { care, others, carefulAt } = replica({ mode: "cft" });
-  care.deceived();
-  expect([carefulAt(1), others.asked]).toEqual([false, 0]);
+  const { caution, others, cautiousAt } = replica({ mode: "cft" });
+  caution.begin();
+  expect([cautiousAt(1), others.asked]).toEqual([false, 0]);
 });

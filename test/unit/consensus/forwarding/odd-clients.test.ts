@@ -1,5 +1,5 @@
 /**
- * No client stops others, whatever it proves to whom (protocol section 4, "Who vouches" and "Careful leaders"). T is 1 s, and a
+ * No client stops others, whatever it proves to whom (protocol section 4, "Who vouches" and "Cautious leaders"). T is 1 s, and a
  * message, a write and a check take 2 ms each.
  */
 import { describe, expect, it } from "vitest";
@@ -56,9 +56,9 @@ describe("a client that proves itself to some replicas only", () => {
     }
   });
 
-  it("the same while replicas are careful: no second change of leader", () => {
+  it("the same while replicas are cautious: no second change of leader", () => {
     for (const payloads of ["different", "leader-differs"] as const) {
-      const options = { seconds: 12, everyMs: 500, payloads, carefulFirst: true };
+      const options = { seconds: 12, everyMs: 500, payloads, cautiousFirst: true };
       const { unanswered, slowestMs, regency, suspicions } = run(options);
       expect([unanswered, regency]).toEqual([0, 1]);
       expect(suspicions).not.toContain("REQUEST_OVERDUE");
@@ -69,7 +69,7 @@ describe("a client that proves itself to some replicas only", () => {
   it.each([
     ["a follower", [3], 2 * T_MS],
     ["the next leader", [1], 2 * T_MS],
-  ])("%s is dead meanwhile: the others stay careful", (_who, dead, mostMs) => {
+  ])("%s is dead meanwhile: the others stay cautious", (_who, dead, mostMs) => {
     const { unanswered, slowestMs, regency } = run({ seconds: 10, everyMs: 500, dead });
     expect(unanswered).toBe(0);
     expect(slowestMs).toBeLessThan(mostMs);
@@ -101,13 +101,13 @@ describe("a client that proves itself to some replicas only", () => {
   });
 });
 
-describe("care", () => {
+describe("caution", () => {
   it("ends after ten minutes, and begins again when such clients come back", () => {
     const world = new OddClients({ seconds: 5, everyMs: 500 });
     expect(world.run().regency).toBe(1);
-    expect(world.correct.map(({ core }) => core.queue.careful)).toEqual([true, true, true, true]);
+    expect(world.correct.map(({ core }) => core.queue.cautious)).toEqual([true, true, true, true]);
     world.pause(601);
-    expect(world.correct.map(({ core }) => core.queue.careful)).toEqual([false, false, false, false]);
+    expect(world.correct.map(({ core }) => core.queue.cautious)).toEqual([false, false, false, false]);
     const { unanswered, slowestMs, regency } = world.run();
     expect([unanswered, regency]).toEqual([0, 2]);
     expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
@@ -127,7 +127,7 @@ describe("with liars beside them", () => {
     expect(regency).toBeLessThanOrEqual(1 + liars.length);
   });
 
-  it("one that never answers an ASK does not keep the others from being careful", () => {
+  it("one that never answers an ASK does not keep the others from being cautious", () => {
     const liar = ({ message }: Lie): readonly Message[] => (message.type === "HAVE" ? [] : [message]);
     const { unanswered, slowestMs, regency } = run({ seconds: 8, everyMs: 500, liars: [3], liar });
     expect([unanswered, regency]).toEqual([0, 1]);

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { type Message, type MessageOf, writeStatement } from "../../../../protocol/ordering/messages.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
-import { Recollection } from "../../../../server/consensus/ordering/vote-recovery.ts";
+import { VoteRecovery } from "../../../../server/consensus/ordering/vote-recovery.ts";
 import { type ContextOptions, CoreContext } from "../../../../server/consensus/state/context.ts";
 import type { Input } from "../../../../server/consensus/state/contract.ts";
 import { type Forgotten, type Start, startOf } from "../../../../server/consensus/state/restart.ts";
@@ -34,7 +34,7 @@ interface StartOptions {
 }
 
 function started({ n, mode = "bft", seed = 1, requestTimeoutMs = 1_000, liar }: StartOptions): CoreCluster {
-  const common = { n, mode, seed, requestTimeoutMs, recollect: true };
+  const common = { n, mode, seed, requestTimeoutMs, recoversVotes: true };
   const cluster = new CoreCluster(liar ? { ...common, liar } : common);
   for (const a of cluster.replicas) for (const b of cluster.replicas) if (a.id < b.id) reconnect(cluster, a.id, b.id);
   cluster.settle(10);
@@ -60,7 +60,7 @@ const PLACE = { view: 0, regency: 0 } as const;
 
 describe("section 4: what a replica may have forgotten", () => {
   it("nobody votes before enough others said what they remember of it", () => {
-    const cluster = new CoreCluster({ n: 4, seed: 1, recollect: true });
+    const cluster = new CoreCluster({ n: 4, seed: 1, recoversVotes: true });
     for (const id of OTHERS) cluster.cut(3, id);
     for (const id of [0, 1]) cluster.cut(2, id);
     cluster.settle(6);
@@ -195,7 +195,7 @@ describe("section 4: what a replica may have forgotten", () => {
       if (["PROPOSE", "WRITE", "ACCEPT", "SYNC", "STOPDATA"].includes(message.type)) said.push(message.type);
       return [message];
     };
-    const cluster = new CoreCluster({ n: 4, seed: 1, recollect: true, liar: watch });
+    const cluster = new CoreCluster({ n: 4, seed: 1, recoversVotes: true, liar: watch });
     for (const id of OTHERS) cluster.cut(3, id);
     for (const id of [0, 1]) cluster.cut(2, id);
     cluster.request();
@@ -259,23 +259,23 @@ describe("section 4: what a replica may have forgotten", () => {
     const forgotten = { until: 5, regency: 3 };
     const start = startOf({ ...NOTHING, forgotten, hear: 0 }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const milestones = { executedUpTo: 9, newestAccepted: null };
-    const recollection = new Recollection(new CoreContext(optionsOf()), milestones, { number: 2 }, start, {
+    const voteRecovery = new VoteRecovery(new CoreContext(optionsOf()), milestones, { number: 2 }, start, {
       onAllowed: () => undefined,
       onWanted: () => undefined,
     });
-    const silent = (instance: number, regency: number) => recollection.silent(instance, regency);
+    const silent = (instance: number, regency: number) => voteRecovery.silent(instance, regency);
     expect([silent(5, 3), silent(6, 2), silent(6, 3)]).toEqual([true, true, false]);
   });
 
   it("a vote that the bound covered is no news once nothing is forgotten", () => {
     const at = { forgotten: { until: 5, regency: 0 }, certified: 6 };
-    const { context, recollection } = alone(at);
-    recollection.tick();
+    const { context, voteRecovery } = alone(at);
+    voteRecovery.tick();
     completeWrites(context);
-    expect(recollection.forgotten).toBeNull();
+    expect(voteRecovery.forgotten).toBeNull();
     expect(shown(alone({ ...at, forgotten: null }), 5), "else it proves that the disk is older").toBe(true);
-    expect(shown({ context, recollection }, 5)).toBe(false);
-    expect(shown({ context, recollection }, 7), "what lies above the bound was never covered").toBe(true);
+    expect(shown({ context, voteRecovery }, 5)).toBe(false);
+    expect(shown({ context, voteRecovery }, 7), "what lies above the bound was never covered").toBe(true);
   });
 
   it("a regency that was asked for is remembered by who asked, though it restarted since, and asked for again with others", () => {
@@ -321,16 +321,16 @@ describe("section 4: what a replica may have forgotten", () => {
 
   it("what a replica forgot speaks for others only through a certificate that is as new", () => {
     const at = { forgotten: { until: 5, regency: 0 }, executed: 9 };
-    expect(alone({ ...at, certified: 4 }).recollection.factsFor(0)).toBeNull();
-    expect(alone({ ...at, certified: 5 }).recollection.factsFor(0)).toMatchObject({ newest: { instance: 5 } });
-    expect(alone({ ...at, forgotten: null, certified: 4 }).recollection.factsFor(0)).not.toBeNull();
+    expect(alone({ ...at, certified: 4 }).voteRecovery.factsFor(0)).toBeNull();
+    expect(alone({ ...at, certified: 5 }).voteRecovery.factsFor(0)).toMatchObject({ newest: { instance: 5 } });
+    expect(alone({ ...at, forgotten: null, certified: 4 }).voteRecovery.factsFor(0)).not.toBeNull();
   });
 
   it("who is no member has no vote that anybody could show it", () => {
-    const { context, recollection } = alone({ self: 9, forgotten: null, certified: 6 });
-    recollection.onOffer(0, offered(9, 7));
+    const { context, voteRecovery } = alone({ self: 9, forgotten: null, certified: 6 });
+    voteRecovery.onOffer(0, offered(9, 7));
     completeChecks(context);
-    expect(recollection.forgotten).toBeNull();
+    expect(voteRecovery.forgotten).toBeNull();
     expect(context.takeEffects()).toContainEqual({ type: "misbehaved", replica: 0, code: "OFFER_WRITE" });
   });
 
@@ -441,14 +441,14 @@ describe("section 4: what a replica may have forgotten", () => {
   });
 
   it("in the first instance of a view votes may be forgotten, though nobody has a certificate of that view", () => {
-    const { context, recollection } = alone({
+    const { context, voteRecovery } = alone({
       forgotten: { until: null, regency: 0 },
       certified: 0,
       firstInstance: 10,
       hear: 2,
     });
     const { yourWrite: _, ...nothing } = offered(3, 1);
-    for (const from of OTHERS) recollection.onOffer(from, { ...nothing, yourWrite: null });
+    for (const from of OTHERS) voteRecovery.onOffer(from, { ...nothing, yourWrite: null });
     completeChecks(context);
     const records = context.takeEffects().flatMap((effect) => (effect.type === "journal" ? effect.records : []));
     expect(records).toEqual([{ type: "forgotten", until: 10, regency: 0 }]);
@@ -496,7 +496,7 @@ const NOTHING = {
 
 interface Alone {
   readonly context: CoreContext;
-  readonly recollection: Recollection;
+  readonly voteRecovery: VoteRecovery;
 }
 
 /** What one replica remembers that holds a certificate of this instance. */
@@ -514,11 +514,11 @@ function alone(at: {
   const start = startOf({ ...NOTHING, forgotten, hear }, { instance: 0, digest: GENESIS, timestampMs: 0 });
   const newest = { ...PLACE, instance: certified, digest: GENESIS, votes: [] };
   const milestones = { executedUpTo: executed, newestAccepted: newest };
-  const recollection = new Recollection(context, milestones, { number: 0 }, start, {
+  const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start, {
     onAllowed: () => undefined,
     onWanted: () => undefined,
   });
-  return { context, recollection };
+  return { context, voteRecovery };
 }
 
 /** Replica 0 shows `self` its vote, signed with its key. */
@@ -530,10 +530,10 @@ function offered(self: number, instance: number): MessageOf<"OFFER"> {
 }
 
 /** Does the replica take its own vote of this instance for one that its disk should know of? */
-function shown({ context, recollection }: Alone, instance: number): boolean {
-  recollection.onOffer(0, offered(3, instance));
+function shown({ context, voteRecovery }: Alone, instance: number): boolean {
+  voteRecovery.onOffer(0, offered(3, instance));
   completeChecks(context);
-  return recollection.forgotten !== null;
+  return voteRecovery.forgotten !== null;
 }
 
 function completeChecks(context: CoreContext): void {

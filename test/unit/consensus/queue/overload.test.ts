@@ -27,16 +27,16 @@ describe("overload (section 8)", () => {
     expect(overloaded.forwarded, "replicas let in the same").toBe(0);
   });
 
-  it("the same while replicas are careful: as much is served, nothing is forwarded, and no leader is late", () => {
+  it("the same while replicas are cautious: as much is served, nothing is forwarded, and no leader is late", () => {
     const peak = sum(run(each(8, { type: "closed", underWay: 32, bytes: 100 })).served);
     const overload = each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 });
-    const careful = run(overload, { careful: true });
-    expect(sum(careful.served)).toBeGreaterThan(0.9 * sum(run(overload).served));
-    expect(careful.forwarded).toBe(0);
-    expect(careful.overdueUsMax).toBe(0);
-    const withoutOne = run(overload, { careful: true, dead: 3 });
+    const cautious = run(overload, { cautious: true });
+    expect(sum(cautious.served)).toBeGreaterThan(0.9 * sum(run(overload).served));
+    expect(cautious.forwarded).toBe(0);
+    expect(cautious.overdueUsMax).toBe(0);
+    const withoutOne = run(overload, { cautious: true, dead: 3 });
     expect(sum(withoutOne.served), "each of the others must have what is taken").toBeGreaterThan(
-      0.9 * sum(careful.served),
+      0.9 * sum(cautious.served),
     );
   });
 

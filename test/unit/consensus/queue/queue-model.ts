@@ -50,7 +50,7 @@ export interface ModelOptions {
   /** Which replicas a client's request reaches; by default all. */
   readonly reaches?: (client: number, sequence: number) => readonly number[];
   /** Replicas take only what 2f others have, and say to each other what they have. */
-  readonly careful?: boolean;
+  readonly cautious?: boolean;
   /** Nothing reaches this replica, and it says nothing. */
   readonly dead?: number;
 }
@@ -103,7 +103,7 @@ export class QueueModel {
   readonly #heard = Array.from({ length: REPLICAS }, () => new Map<string, number[]>());
 
   constructor(options: ModelOptions) {
-    if (options.careful) for (const queue of this.#queues) queue.demandMembers(WITNESSES);
+    if (options.cautious) for (const queue of this.#queues) queue.demandMembers(WITNESSES);
     this.#options = options;
     this.#batching = new Batching(this.#leader, { ...OPTIONS, requestTimeoutMs: this.#timeoutMs }, 0);
     this.#served = options.clients.map(() => 0);
@@ -161,9 +161,9 @@ export class QueueModel {
     });
   }
 
-  /** While careful: this replica says to all others that it has a request, and counts those that said so before. */
+  /** While cautious: this replica says to all others that it has a request, and counts those that said so before. */
   #have(replica: number, request: Request): void {
-    if (!this.#options.careful) return;
+    if (!this.#options.cautious) return;
     for (const from of this.#heard[replica]?.get(request.key) ?? []) {
       this.#queues[replica]?.voice(request.digest, from, "named");
     }
