@@ -1,10 +1,8 @@
 /**
- * Answers the requests of other replicas for data (protocol sections 4 and 6): batches, log, checkpoints, and the votes of the
- * asking replica that this replica remembers. Every replica that may connect gets answers, whatever view it is in: present, former and
- * future members. membership/audience.ts limits what former members get.
+ * Answers other replicas' requests for batches, log, checkpoints and their own votes (protocol sections 4 and 6).
+ * Former and future members get answers too; membership/audience.ts limits them.
  *
- * Invariant: a replica does not get the same answer more often than a correct replica would ask for it, because a question is small and its
- * answer is large.
+ * Invariant: nobody gets the same answer more often than a correct replica would ask, because answers are large.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
@@ -17,7 +15,6 @@ import type { OfferFacts } from "./state/contract.ts";
 import type { Regency } from "./state/regency.ts";
 import { BATCH_FETCH_RETRY_US } from "./state/running-instance.ts";
 
-/** The shortest time between two OFFERs to the same replica. */
 const OFFER_INTERVAL_US = 100_000;
 
 export class Serving {
@@ -43,7 +40,7 @@ export class Serving {
     this.#synchronization = synchronization;
   }
 
-  /** The content of an OFFER to a replica that is not a member. */
+  /** For an OFFER to a non-member. */
   get offerFacts(): OfferFacts {
     const { id: view } = this.#context.view;
     const { number: regency } = this.#regency;
@@ -51,13 +48,13 @@ export class Serving {
     return { view, regency, wanted: this.#synchronization.askedFor, decided: this.#decided, newest, yourWrite: null };
   }
 
-  /** The last instance that this replica sends to others. Only instances that this replica's journal has as decided are sent. */
+  /** Only journaled decisions are served. */
   get #decided(): number {
     const { lastDecided, durableUpTo } = this.#ordering.chain;
     return Math.min(lastDecided.instance, durableUpTo);
   }
 
-  /** Answers a message that asks for data. Returns false if the message is of another kind. */
+  /** False if the message asks for no data. */
   receive(from: ReplicaId, message: Message): boolean {
     switch (message.type) {
       case "FETCH_BATCH":

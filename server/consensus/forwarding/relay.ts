@@ -47,7 +47,6 @@ export class Relay {
     if (proposal) this.#instanceUs = this.#context.nowUs - proposal.sinceUs + executionUs;
   }
 
-  /** A request has come from its client. */
   arrived({ session, key }: PendingRequest["request"]): void {
     const entry = this.#untilUs.has(session) ? this.#queue.find(key) : undefined;
     if (entry && this.#follows) this.#toLeader(entry);

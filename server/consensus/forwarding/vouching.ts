@@ -1,15 +1,13 @@
 /**
- * Requests that not every replica can check (protocol section 4, "Who vouches"). A client may prove the origin of a request to some
- * replicas only. If a replica holds a proposal because of such a request, it asks the other members which requests they would vote for
- * (ASK). They answer with HAVE.
+ * Requests that not every replica can check (protocol section 4, "Who vouches"). A replica that holds a proposal
+ * because of one asks the members which requests they would vote for (ASK), and they answer with HAVE.
  *
  * Invariants
- *  1. A replica says HAVE only for requests whose origin it has checked, or for which W other members vouch. If W members vouch for a
- *     request, at least one of them is correct. So the first correct replica that says HAVE cannot rely on others, and has checked the
- *     origin itself.
- *  2. A replica votes for every request for which it said HAVE, even if it has forgotten the request itself since then.
- *  3. A HAVE is never a reason to blame a leader for a late request. Only FORWARDs are (lateness.ts).
- *  4. While no proposal is held and no replica is cautious (caution.ts), vouching causes no messages.
+ * 1. HAVE names only requests that were checked here, or for which W other members vouch. So the first correct replica
+ *    that names a request has checked it itself.
+ * 2. A replica votes for every request that it named, even if it has dropped the request since.
+ * 3. Only FORWARDs, never HAVEs, are a reason to blame a leader (lateness.ts).
+ * 4. While no proposal is held and no replica is cautious, vouching causes no messages.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
@@ -21,19 +19,14 @@ import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Proposal } from "../state/running-instance.ts";
 
-/** The time after an ASK during which its sender is also told about newly proven requests. */
+/** For this long after its ASK, a member is told of newly proven requests. */
 const ASK_LASTS_US = 1_000_000;
-/** After a member has answered an ASK, it counts for this long as a member that answers. */
 const ANSWER_LASTS_US = 1_000_000;
-/** A member gets at most one answer about the same proposal in this time. An ASK is short, but its answer is a long list. */
+/** A rate limit for answers about one proposal, because an ASK is short and its answer long. */
 const ANSWERS_APART_US = 25_000;
-/**
- * This replica votes for every request for which it said HAVE. It remembers at most this many of them. Beyond that it forgets the oldest
- * one.
- */
+/** Named requests that are remembered (invariant 2); the oldest is evicted. */
 const SAID_MAX = 4 * HAVE_DIGESTS_MAX;
 
-/** A member that sent an ASK: the time of its last ASK, the time of the last answer, and the proposal of that answer. */
 interface Asker {
   readonly askedUs: number;
   readonly answeredUs: number;
@@ -47,10 +40,9 @@ export class Vouching {
   readonly #holders: Holders;
   readonly #ordering: Ordering;
   readonly #asking = new Map<ReplicaId, Asker>();
-  /** The time at which each member last answered an ASK. */
   readonly #answered = new Map<ReplicaId, number>();
   readonly #said = new Set<Digest>();
-  /** The requests that were proven since the last tick. In the next tick, this replica names them to the members that sent an ASK. */
+  /** Proven since the last tick. */
   readonly #news = new Set<Digest>();
   #askedUs = Number.NEGATIVE_INFINITY;
 
@@ -62,10 +54,7 @@ export class Vouching {
     this.#ordering = ordering;
   }
 
-  /**
-   * True if 2f other members answer this replica's ASKs. Together with this replica they are 2f+1 members, so at least W correct ones say
-   * what they would vote for.
-   */
+  /** With this replica 2f+1 members answer, so W correct ones do. */
   get enoughAnswer(): boolean {
     const sinceUs = this.#context.nowUs - ANSWER_LASTS_US;
     let answering = 1;
@@ -79,11 +68,7 @@ export class Vouching {
     this.#context.broadcast({ type: "ASK", view: view.id, regency: this.#regency.number });
   }
 
-  /**
-   * Answers an ASK. The answer is sent even if its list is empty, so that the asking replica knows which members answer. It lists the
-   * proven requests of the running proposal. If the member has not asked within the last second, the answer also lists all pending
-   * requests. Later requests follow in `tick`.
-   */
+  /** Even an empty answer is sent, to show who answers. A first answer lists all pending requests too. */
   onAsk(from: ReplicaId): void {
     const { nowUs } = this.#context;
     const about = this.#ordering.proposal?.candidate.digest ?? null;
@@ -114,10 +99,7 @@ export class Vouching {
     }
   }
 
-  /**
-   * Call this when a proposal was examined. If other members already vouch for an unproven request, it counts as proven from now on. If
-   * unproven requests remain, this replica asks the other members about them.
-   */
+  /** Requests for which others vouch already count as proven. The members are asked about the rest. */
   examined(proposal: Proposal): void {
     const { unproven, candidate } = proposal;
     for (const digest of unproven) if (this.#isVouched(digest)) unproven.delete(digest);
@@ -128,23 +110,15 @@ export class Vouching {
     }
   }
 
-  /**
-   * Call this when the origin of a request is proven, so that this replica would vote for the request. The members that sent an ASK then
-   * get a HAVE for it.
-   */
   proven(digest: Digest): void {
     if (this.#asking.size > 0) this.#news.add(digest);
   }
 
-  /**
-   * Call this when there is a new link to a member. Messages on the old link may be lost, so the answer to the next ASK lists all pending
-   * requests again.
-   */
+  /** Earlier answers may be lost, so the next one lists all pending requests again. */
   connected(peer: ReplicaId): void {
     this.#asking.delete(peer);
   }
 
-  /** Names the newly proven requests to the members that sent an ASK. Called in each tick. */
   tick(): void {
     if (this.#asking.size === 0) return;
     const listening = [...this.#asking.keys()].filter((member) => this.#listens(member));
@@ -161,10 +135,7 @@ export class Vouching {
     return this.#said.has(digest) || this.#holders.count(digest) >= this.#context.view.weakQuorum;
   }
 
-  /**
-   * Returns the proven requests of the running proposal. If the batch came with a SYNC, this replica has not checked the requests for this
-   * proposal. Then the function returns only the requests that this replica itself has received and checked.
-   */
+  /** The requests of a selected batch were not examined, so only those that are pending here count. */
   #provenInProposal(): Digest[] {
     const proposal = this.#ordering.proposal;
     if (!proposal) return [];

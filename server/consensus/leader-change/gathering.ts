@@ -1,10 +1,9 @@
 /**
- * What this replica does as the synchronizer of the installed regency (protocol section 5): it collects STOPDATAs, selects the
- * batch with which the replicas must continue, and sends the SYNC.
+ * The synchronizer's part of a leader change: collect STOPDATAs, select the batch, send the SYNC (protocol section 5).
  *
  * Invariants
- *  1. This replica sends at most one SYNC in a regency, and only with n-f valid STOPDATAs and the batch that they select.
- *  2. This replica sends no SYNC if it may have sent a different one before a restart (`Permission.maySync`).
+ * 1. At most one SYNC is sent in a regency, and only with n-f valid STOPDATAs and the batch that they select.
+ * 2. None is sent if another one may have been sent before a restart (`Permission.maySync`).
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, type Rejection, reject } from "../../../protocol/base/errors.ts";
@@ -21,13 +20,10 @@ import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 import { checkable, keepersOf, selected, synchronizerOf } from "../state/selection.ts";
 
-/**
- * The shortest time between two SYNCs that this replica sends to the same member. It also limits the SYNCs for higher regencies that this
- * replica receives: if two of them come from the same member within this time, the second one is ignored.
- */
+/** The rate limit of SYNCs to one member, and of those for higher regencies from one member. */
 export const SYNC_INTERVAL_US = 200_000;
 
-/** A SYNC whose STOPDATAs are verified: the accept record that they select (null if they contain none), and the batch in the SYNC. */
+/** `selection` is null if the STOPDATAs have no accept record. */
 export interface VerifiedSync {
   readonly regency: number;
   readonly selection: Certificate | null;
@@ -35,38 +31,28 @@ export interface VerifiedSync {
   readonly envelopes: readonly Uint8Array[];
 }
 
-/** The part of the core that fetches the history before the instance of a SYNC: `CatchUp` in recovery/catch-up.ts. */
+/** Implemented by recovery/catch-up.ts. */
 export interface HistorySource {
-  /**
-   * Call this when a certificate for this instance is verified. The certificate proves the history up to this instance. `batchDigest` is
-   * the digest of the batch of this instance.
-   */
+  /** A verified certificate proves the history up to this instance. */
   anchor(anchor: { readonly instance: number; readonly digest: Digest; readonly batchDigest: Digest }): void;
-  /** Call this when batches below `instance` are missing here. The members in `sources` can send all of them. */
+  /** `sources` have all batches below `instance`. */
   historyAt(instance: number, sources: readonly ReplicaId[]): void;
 }
 
 interface Gathered {
   readonly stopData: Map<ReplicaId, StopData>;
-  /** Members whose STOPDATA is being verified. Until that ends, further STOPDATAs from them are ignored. */
   readonly verifying: Set<ReplicaId>;
-  /**
-   * Members that reported a record whose batch no member sends. Their STOPDATAs are not used, because there are enough STOPDATAs of other
-   * members.
-   */
+  /** Members that reported a batch that nobody sends. */
   readonly excluded: Set<ReplicaId>;
   selectedAtUs: number | null;
 }
 
-/**
- * Returns this replica's STOPDATA for a synchronizer, with its newest accept record. Returns null if this replica is not a member, may have
- * forgotten a record, or has an accept record of this regency.
- */
+/** Null for a non-member, and for a replica that may have forgotten a record. */
 export function ownStopData(context: CoreContext, regency: Regency, ordering: Ordering): StopData | null {
   const { view, self, cluster, signer } = context;
   if (!ordering.permission.mayTestify) return null;
   const record = ordering.chain.newestAccepted;
-  // An accept record of this regency shows that the SYNC of the regency was sent long ago. So the synchronizer needs no STOPDATA any more.
+  // A record of this regency shows that its SYNC was sent long ago.
   if (record && record.regency >= regency.number) return null;
   const statement = stopDataStatement(cluster, { view: view.id, regency: regency.number, replica: self }, record);
   return { replica: self, record, signature: signer(statement) };
@@ -78,17 +64,13 @@ export class Gathering {
   readonly #ordering: Ordering;
   readonly #history: HistorySource;
   readonly #onGathered: () => void;
-  /**
-   * The STOPDATAs that this replica has collected as the synchronizer. Null if it is not the synchronizer, or if it has already sent its
-   * SYNC.
-   */
+  /** Null unless this replica is the synchronizer and has not sent its SYNC. */
   #gathered: Gathered | null = null;
-  /** STOPDATAs for regencies that this replica has not installed yet. Only the newest one of each member is kept. */
+  /** The newest of each member, for regencies that are not installed yet. */
   readonly #early = new Map<ReplicaId, MessageOf<"STOPDATA">>();
   #ownSync: MessageOf<"SYNC"> | null = null;
   readonly #syncSentUs = new Map<ReplicaId, number>();
 
-  /** `onGathered` is called when one more STOPDATA is valid. A SYNC may be possible then. */
   constructor(
     context: CoreContext,
     regency: Regency,
@@ -103,12 +85,10 @@ export class Gathering {
     this.#onGathered = onGathered;
   }
 
-  /** The SYNC that this replica sent as synchronizer of the installed regency. */
   get ownSync(): MessageOf<"SYNC"> | null {
     return this.#ownSync;
   }
 
-  /** Call this at the start with the SYNC that this replica sent before a clean stop. That SYNC still counts. */
   restore(sync: MessageOf<"SYNC">): void {
     this.#ownSync = sync;
   }
@@ -118,13 +98,11 @@ export class Gathering {
     this.#gathered = null;
   }
 
-  /** Begins to collect STOPDATAs. Call this when the installed regency is on disk and this replica is its synchronizer. */
   begin(): void {
     this.#gathered = { stopData: new Map(), verifying: new Set(), excluded: new Set(), selectedAtUs: null };
     this.#bringOwn(this.#gathered);
   }
 
-  /** Handles the STOPDATAs that came before their regency was on disk at this replica. */
   takeEarly(): void {
     for (const [from, message] of [...this.#early]) {
       if (message.regency > this.#regency.number) continue;
@@ -149,8 +127,8 @@ export class Gathering {
     if (!gathered || gathered.stopData.has(from) || gathered.verifying.has(from)) return null;
     const data: StopData = { replica: from, record, signature };
     const [found] = checkable(view, regency, [data]);
-    // A signature with a point of small order is refused, too. No correct replica makes such a signature, and some versions of Node.js
-    // refuse it. So members that run an earlier release might refuse a SYNC that contains it.
+    // Some versions of Node.js refuse a signature with a point of small order, so a member of an earlier release might
+    // refuse the whole SYNC. No correct replica makes one.
     if (!found || isSmallOrder(signature)) return reject("ignore", "STOPDATA_INVALID");
     gathered.verifying.add(from);
     this.#context.verify(found.checks, (valid) => {
@@ -164,7 +142,7 @@ export class Gathering {
     return null;
   }
 
-  /** Sends the SYNC again to a member that installed this regency late. A SYNC is large, so the rate is limited. */
+  /** For a member that installed the regency late. */
   #repeatSync(to: ReplicaId, sync: MessageOf<"SYNC">): void {
     const { nowUs } = this.#context;
     if (nowUs - (this.#syncSentUs.get(to) ?? Number.NEGATIVE_INFINITY) < SYNC_INTERVAL_US) return;
@@ -172,10 +150,7 @@ export class Gathering {
     this.#context.send(to, sync);
   }
 
-  /**
-   * Sends the SYNC once this replica has n-f STOPDATAs and the batch that they select. Returns the content of the SYNC, or null if none was
-   * sent.
-   */
+  /** Null until there are n-f STOPDATAs and the batch that they select. */
   trySync(): VerifiedSync | null {
     const { view, self, nowUs } = this.#context;
     const gathered = this.#gathered;
@@ -197,7 +172,6 @@ export class Gathering {
     return { regency, selection, batch, envelopes };
   }
 
-  /** Adds this replica's own STOPDATA, unless it is there already or this replica may not send one yet. */
   #bringOwn(gathered: Gathered): void {
     const own = gathered.stopData.has(this.#context.self)
       ? null
@@ -209,18 +183,14 @@ export class Gathering {
     return this.#ordering.chain.lastDecided.instance < this.#context.firstInstance ? this.#ordering.freeBatch() : null;
   }
 
-  /**
-   * Returns the batch of the selected record. If this replica does not have this batch, the function returns null and fetches what is
-   * missing: first the history before the batch, then the batch. It asks the members that may have them.
-   */
+  /** Null while it is missing. The history below it is fetched first, then the batch. */
   #selectedBatch(
     selection: Certificate,
     chosen: readonly StopData[],
   ): { batch: Uint8Array; envelopes: Uint8Array[] } | null {
     const { instance, digest } = selection;
     const candidate = this.#ordering.chain.candidate(instance, digest);
-    // This replica cannot vote for an UPGRADE to a level that its release does not know. So it sends no SYNC with this batch. Another
-    // synchronizer may have a newer release, and can continue with the batch.
+    // An UPGRADE to an unknown level is left to a synchronizer with a newer release.
     if (candidate && !candidate.votable) return null;
     if (candidate) return { batch: candidate.bytes, envelopes: [] };
     const holders = chosen.filter(({ record }) => record?.instance === instance && record.digest === digest);
@@ -234,8 +204,7 @@ export class Gathering {
   }
 
   /**
-   * The STOPDATAs select a batch. If no member sends this batch within `patienceUs`, this replica ignores the STOPDATAs that name it. It
-   * does this only if there are n-f other STOPDATAs.
+   * If nobody sends the selected batch in time, ignores the STOPDATAs that name it, provided that n-f others remain.
    */
   giveUpSelection(patienceUs: number): void {
     const { view, nowUs } = this.#context;

@@ -1,16 +1,15 @@
 /**
- * The change of the leader (protocol section 5). The steps are: STOP, the regency on disk, signed STOPDATA, and SYNC. With the
- * SYNC, the new synchronizer shows with which batch the replicas must continue. Every replica verifies the whole SYNC, and selects the
- * batch again itself.
+ * The leader change: STOP, the regency on disk, signed STOPDATA, SYNC (protocol section 5). The SYNC shows with which
+ * batch to continue; every replica verifies it and repeats the selection.
  *
  * Invariants
- *  0. A replica sends a STOP only once the regency that it asks for is in its journal. So if a regency was installed, Q members remember it
- *     even after a crash, and can tell it to a replica that lost its journal (vote-recovery.ts).
- *  1. A replica installs a regency after Q STOPs, after W signed STATUS that report it, or after a SYNC with n-f valid STOPDATAs for it.
- *  2. The regency is on disk before the replica sends a STOPDATA, a SYNC or a vote in it.
- *  3. A replica acts on only one SYNC of a regency, and only if the SYNC contains n-f valid STOPDATAs and the batch that they select.
- *  4. After a restart without a clean stop, a replica sends no SYNC for the regency in which it stopped, because it may have sent another
- *     SYNC there. After a clean stop, it sends no SYNC before the clean-stop record is erased.
+ * 0. A STOP is sent only once its regency is in the journal. So Q members remember an installed regency even after a
+ *    crash, and can tell a replica that lost its journal (vote-recovery.ts).
+ * 1. A regency is installed after Q STOPs, W signed STATUS that report it, or a SYNC with n-f valid STOPDATAs.
+ * 2. The regency is on disk before a STOPDATA, SYNC or vote is sent in it.
+ * 3. Only one SYNC of a regency is acted on, and only with n-f valid STOPDATAs and the batch that they select.
+ * 4. After a crash a replica sends no SYNC for the regency in which it stopped: it may have sent another one. After a
+ *    clean stop it sends none before the clean-stop record is erased.
  */
 
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
@@ -29,10 +28,7 @@ import { checkable, selected, synchronizerOf } from "../state/selection.ts";
 import { Gathering, type HistorySource, ownStopData, SYNC_INTERVAL_US, type VerifiedSync } from "./gathering.ts";
 import { Stops } from "./stops.ts";
 
-/**
- * After an invalid SYNC of a member, that member's SYNCs for higher regencies are ignored for this long, because verifying them takes much
- * CPU time.
- */
+/** SYNCs are costly to verify, so a member that sent an invalid one is ignored for this long. */
 const INVALID_SYNC_PAUSE_US = 1_000_000;
 
 /**
@@ -51,13 +47,12 @@ export class Synchronization {
   readonly #onInstalled: RegencyInstalled;
   readonly #stops = new Stops();
   #wanted = 0;
-  /** The highest regency that this replica asked for, as recorded on disk. */
+  /** As recorded on disk. */
   #askedFor: number;
   #stopSentUs = 0;
-  /** Collects STOPDATA messages and makes the SYNC when this replica is the synchronizer. */
   readonly #gathering: Gathering;
   #stopDataSentUs = 0;
-  /** A verified SYNC that waits until its regency is on disk, or until this replica has the history before the instance of the SYNC. */
+  /** Waits for its regency to reach the disk, or for the history below its instance. */
   #verified: VerifiedSync | null = null;
   readonly #verifying = new Map<ReplicaId, number>();
   readonly #pausedUntilUs = new Map<ReplicaId, number>();
@@ -84,20 +79,16 @@ export class Synchronization {
     this.#gathering = new Gathering(context, regency, ordering, history, () => this.progress());
   }
 
-  /** The regency that this replica asks for. If it asks for none, this is the installed regency. */
   get wanted(): number {
     return Math.max(this.#wanted, this.#regency.number);
   }
 
-  /** The highest regency that this replica ever asked for. Others may have installed it. */
+  /** The highest regency ever asked for. Others may have installed it. */
   get askedFor(): number {
     return Math.max(this.#askedFor, this.wanted);
   }
 
-  /**
-   * True if this replica has received and verified the SYNC of the installed regency. Then the synchronizer has done its part, even if this
-   * replica still lacks the history before the instance of the SYNC.
-   */
+  /** The synchronizer has done its part, even if this replica still lacks history. */
   get delivered(): boolean {
     return this.#regency.isSynced || this.#verified?.regency === this.#regency.number;
   }
@@ -106,10 +97,7 @@ export class Synchronization {
     return synchronizerOf(this.#context.view, this.#regency.number);
   }
 
-  /**
-   * Continues after a start. A SYNC that this replica sent before a clean stop still counts, and is sent again. An unfinished
-   * synchronization goes on.
-   */
+  /** A SYNC that was sent before a clean stop still counts, and is sent again. */
   resume(messages: readonly Message[]): void {
     for (const message of messages) {
       if (message.type !== "SYNC" || message.regency !== this.#regency.number) continue;
@@ -121,10 +109,7 @@ export class Synchronization {
     if (number > 0 && !isSynced && !this.#ordering.permission.forgetful) this.#onDisk();
   }
 
-  /**
-   * Returns the messages for the clean-stop record: this replica's own SYNC, if it sent one. An accept record of the same regency takes the
-   * place of the SYNC: it also shows after a restart that there was a SYNC.
-   */
+  /** For the clean-stop record. An accept record of the same regency proves the SYNC as well, and replaces it. */
   stop(): readonly Message[] {
     const accepted = this.#ordering.chain.newestAccepted?.regency === this.#regency.number;
     const { ownSync } = this.#gathering;
@@ -133,20 +118,16 @@ export class Synchronization {
 
   // ---- STOP
 
-  /** Asks for the next regency. This replica repeats its STOP until that regency is installed. */
+  /** The STOP is repeated until the next regency is installed. */
   leaveRegency(): void {
     this.#want(this.#regency.number + 1);
   }
 
-  /** Asks for this regency. Call this when this replica may vote only in this regency and in higher ones (vote-recovery.ts). */
   want(regency: number): void {
     this.#want(regency);
   }
 
-  /**
-   * Call this when this replica may send STOPDATA messages, which tell the synchronizer what this replica has accepted. This function sends
-   * one if the synchronizer still waits for it.
-   */
+  /** Vote recovery now allows the STOPDATA for which the synchronizer may be waiting. */
   allowed(): void {
     if (!this.#regency.journaled) return;
     if (!this.#regency.isSynced && this.#regency.number > 0 && this.#synchronizer !== this.#context.self) {
@@ -165,8 +146,7 @@ export class Synchronization {
     else {
       this.#context.journal([{ type: "wanted", view: view.id, regency }], () => {
         this.#askedFor = Math.max(this.#askedFor, regency);
-        // This replica sends its STOP here, unless it already wants a higher regency. It sends the STOP even if it has installed the
-        // regency during the write, because other members may still need this STOP.
+        // Also if the regency was installed during the write: others may still need this STOP.
         if (this.#wanted === regency && regency >= this.#regency.number) this.#sendStop();
       });
     }
@@ -192,12 +172,11 @@ export class Synchronization {
       if (news) this.#lookWhy();
       return;
     }
-    // If the leader itself sends a STOP, this replica immediately sends one, too. Where leaders take turns, the leader may have sent its
-    // first STOP before its turn. So this replica also follows a repeated STOP of the leader, unless a batch is already proposed.
+    // A leader's own STOP is followed at once. Where leaders take turns, its first STOP may have come before its turn,
+    // so a repeated one counts too, unless a batch is proposed.
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();
-    // If this replica asked for the regency of this STOP before a restart, it asks for that regency again now. The sender still needs this
-    // replica's STOP.
+    // The sender may still need a STOP that this replica sent before a restart.
     this.#want(Math.min(message.regency, this.#askedFor));
     if (news) this.#countStops();
   }
@@ -232,18 +211,11 @@ export class Synchronization {
     });
   }
 
-  /**
-   * Checks whether the members asked for this regency because clients deceived the earlier leader (caution.ts). STOPs that arrive after the
-   * new regency is installed also count.
-   */
+  /** Did partly authenticated requests cause this change (caution.ts)? Late STOPs count too. */
   #lookWhy(): void {
     if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#caution.begin();
   }
 
-  /**
-   * Called when the installed regency is on disk. From now on this replica may vote in it. This replica also sends its STOPDATA, or
-   * collects the STOPDATAs if it is the synchronizer.
-   */
   #onDisk(): void {
     this.#ordering.regencyOpened();
     if (this.#synchronizer === this.#context.self) this.#gathering.begin();
@@ -262,10 +234,7 @@ export class Synchronization {
     this.#context.send(this.#synchronizer, { type: "STOPDATA", view: view.id, regency, record, signature });
   }
 
-  /**
-   * Installs a higher regency if W signed STATUS messages report it. At least one of them comes from a correct replica, which has installed
-   * that regency.
-   */
+  /** Installs a regency that W signed STATUS report, because a correct replica has installed it. */
   onStatuses(statuses: ReadonlyMap<ReplicaId, MessageOf<"STATUS">>): void {
     const { view, cluster } = this.#context;
     if (this.#checkingStatuses) return;
@@ -357,7 +326,6 @@ export class Synchronization {
     this.progress();
   }
 
-  /** Takes every step of the change of the leader that has become possible. It is called when a regency is on disk, and after decisions. */
   progress(): void {
     if (!this.#regency.journaled) return;
     const own = this.#verified ? null : this.#gathering.trySync();
@@ -378,23 +346,18 @@ export class Synchronization {
     this.#ordering.regencyOpened();
   }
 
-  /**
-   * Votes for the batch of a SYNC. The SYNC takes the place of the PROPOSE in its instance. If this replica has already decided that
-   * instance, it votes again for the same batch, because other members may still need its vote to decide the instance.
-   */
+  /** The SYNC takes the place of a PROPOSE. A decided instance is voted on again, because others may need the vote. */
   #vote(
     { selection, batch, envelopes }: VerifiedSync,
     at: { readonly instance: number; readonly decided: number; readonly digest: Digest },
   ): Rejection | null {
     if (at.decided > at.instance) return null;
     if (!selection) {
-      // If the instance is already decided, there is nothing to vote for. This happens if a replica receives the SYNC again after a restart
-      // in this regency.
+      // The instance is decided already if the SYNC comes again after a restart.
       return at.decided < this.#context.firstInstance ? this.#ordering.voteOnFree(batch, envelopes) : null;
     }
     if (at.decided === at.instance) {
-      // A SYNC for another batch than the decided one is rejected. A faulty synchronizer may send two valid SYNCs, and the instance may be
-      // decided after the first one. This replica must not halt because of the second one.
+      // A faulty synchronizer may send two valid SYNCs. The second one must not halt this replica.
       if (selection.digest !== at.digest) return reject("ignore", "SYNC_CONTRADICTS");
       const candidate = this.#ordering.chain.candidate(at.instance, at.digest);
       if (candidate) this.#ordering.voteOnSelected(at.instance, candidate);
@@ -409,10 +372,7 @@ export class Synchronization {
 
   // ---- time
 
-  /**
-   * Sends messages again that may have been lost. The synchronizer may lack the batch that it must put into the SYNC. If no member sends
-   * this batch, the synchronizer selects again without the STOPDATAs that name it, if there are enough others.
-   */
+  /** Repeats messages that may be lost. A synchronizer gives up a selected batch that nobody sends. */
   tick(timeoutUs: number): void {
     const { nowUs } = this.#context;
     if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= timeoutUs) this.#sendStop();
@@ -423,7 +383,6 @@ export class Synchronization {
     } else if (nowUs - this.#stopDataSentUs >= timeoutUs) this.#sendStopData();
   }
 
-  /** Sends this replica's STOP, SYNC and STOPDATA again, as far as they still matter, to a replica whose connection was interrupted. */
   resend(to: ReplicaId): void {
     if (this.#wanted > this.#regency.number) this.#sendStop(to);
     if (!this.#regency.journaled) return;

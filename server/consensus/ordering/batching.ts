@@ -1,12 +1,8 @@
 /**
- * This file decides when the leader proposes a batch, and what the batch contains (protocol section 4.1). If the cluster is idle,
- * the leader proposes a request immediately. Under load it waits for more requests, so that there are fewer and larger instances. Clients
- * that got their answers together send their next requests at about the same time. So the leader waits until most of the sessions, and most
- * of the clients, of the last two batches have sent requests again. The leader waits at most twice the duration of the last instance, so
- * that the latency does not grow too much. It waits up to four times this duration while such waits fill the batches, unless the replicas
- * lead in turn: then the other replicas blame a leader whose instances take much longer than usual (leader-record.ts).
- *
- * The request queue takes requests from all clients in turn.
+ * When the leader proposes, and what (protocol section 4.1). An idle leader proposes at once. Under load it waits for
+ * most sessions and clients of the last two batches, because clients that were answered together come back together. It
+ * waits at most two durations of an instance, or up to four while that fills the batches; but not where leaders take
+ * turns, because others would blame it (leader-record.ts).
  */
 
 import { FOUNDING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
@@ -19,10 +15,7 @@ import { lowerMedian } from "../state/median.ts";
 import { Founding, type Taken } from "./founding.ts";
 import { Returning } from "./returning.ts";
 
-/**
- * The leader waits at most this many times the duration of the last instance. The number grows by `WAIT_STEP` with each full
- * batch, and becomes smaller by `WAIT_STEP` with each batch that is not full after the wait.
- */
+/** The longest wait, in durations of the last instance. It grows by a step with a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
 const WAIT_INSTANCES_MAX = 4;
 const WAIT_STEP = 0.25;
@@ -38,7 +31,6 @@ export class Batching {
   readonly #returning: Returning;
   /** How long after the last decision all clients but one were back; null while they are not. */
   #othersBackUs: number | null = null;
-  /** How long clients took to come back for the last batches. */
   #backUs: number[] = [];
   #decidedUs = 0;
   #proposedUs = 0;
@@ -46,7 +38,7 @@ export class Batching {
   #waitInstances = WAIT_INSTANCES_MIN;
   #emptyWanted = false;
 
-  /** `rotation` is that of the view; 0 means that the leader does not change without a reason. */
+  /** `rotation` is 0 unless leaders take turns. */
   constructor(queue: RequestQueue, options: ConsensusOptions, rotation: number, founding = new Founding([], 0)) {
     this.#queue = queue;
     this.#returning = new Returning(queue);
@@ -55,40 +47,29 @@ export class Batching {
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
   }
 
-  /**
-   * After this call, the leader proposes a batch even if no request waits. For example, a member that abstains needs more decided instances
-   * before it can vote again.
-   */
   wantEmpty(): void {
     this.#emptyWanted = true;
   }
 
-  /**
-   * Call this when another regency begins. The duration of earlier instances is forgotten, because the pace of the new leader is not known
-   * yet.
-   */
+  /** The pace of a new leader is not known yet. */
   forget(): void {
     this.#founding.leaderChanged();
     this.#proposedUs = 0;
     this.#instanceUs = 0;
   }
 
-  /**
-   * Call this when an instance is decided. If this replica proposed the instance, its duration limits how long the leader waits for more
-   * requests before the next batch.
-   */
   decided(requests: readonly Request[], nowUs: number): void {
     this.#founding.decided(requests);
     this.#returning.decided(requests);
     this.#decidedUs = nowUs;
     this.#othersBackUs = null;
     this.#instanceUs = this.#proposedUs === 0 ? 0 : nowUs - this.#proposedUs;
-    // Another leader's batch was decided. That is as good as the empty batch that was wanted from this replica.
+    // Another leader's batch is as good as the empty one that was wanted.
     if (this.#proposedUs === 0) this.#emptyWanted = false;
     this.#proposedUs = 0;
   }
 
-  /** Returns the time at which this replica should propose a batch; 0 means immediately. Returns null if there is nothing to propose. */
+  /** When to propose: 0 means now, null that there is nothing. */
   due(nowUs: number, sinceUs: number): number | null {
     if (this.#founding.waits) return 0;
     const readyUs = this.#queue.readyUs(nowUs);
@@ -120,7 +101,6 @@ export class Batching {
     if (this.#backUs.length > RETURNS_KEPT) this.#backUs.shift();
   }
 
-  /** Returns the batch for this instance and timestamp, its requests, and their envelopes in the same order. `level` is that of the instance. */
   take(at: Pick<Batch, "instance" | "timestampMs" | "elapsedMs">, nowUs: number, level = FOUNDING_LEVEL): Taken {
     this.#emptyWanted = false;
     this.#proposedUs = nowUs;

@@ -1,14 +1,13 @@
 /**
- * This replica's history of decided batches (protocol sections 4.4 to 4.7). This file keeps the last decided instance, the running
- * instance that follows it, and their batches. It also passes decisions on to this replica's journal and to execution.
+ * The decided history and the running instance that follows it (protocol sections 4.4 to 4.7). Decisions go from here
+ * to the journal and to execution.
  *
  * Invariants
- *  1. The driver gets each decision exactly once, and in the order of the instances. Instances are written to the journal in the same
- *     order.
- *  2. An accept record is never replaced by a record that only says that the same batch is decided.
- *  3. `settled` is true only while the last decided batch is in this replica's journal.
- *  4. Once an UPGRADE is decided, nothing more is decided before it is executed. An UPGRADE to a level that this release does not know is
- *     not decided at all.
+ * 1. The driver gets each decision once and in order, and the journal gets the instances in that order.
+ * 2. An accept record is never replaced by a record that only says that the same batch is decided.
+ * 3. `settled` is true only while the last decided batch is in the journal.
+ * 4. Nothing is decided between an UPGRADE's decision and its execution. An UPGRADE to a level that this release does
+ *    not know is not decided at all.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -40,24 +39,20 @@ import { LastBatch } from "./last-batch.ts";
 import { candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
-/** A decided batch from the log of other replicas. This log proves that the batch is decided. */
+/** A batch that the log of other replicas proves to be decided. */
 export interface LearnedBatch {
   readonly instance: number;
   readonly digest: Digest;
   readonly bytes: Uint8Array;
-  /** The digests that this replica has computed from `bytes`. */
   readonly digests?: BatchDigests;
 }
 
 export interface ChainPort {
-  /**
-   * Called after a decision: `decided` is the last decided instance, and a new instance is running. `below` is the digest of the history
-   * before `decided`.
-   */
+  /** The next instance is already running. `below` is the history digest before `decided`. */
   onDecided(decided: RunningInstance, candidate: Candidate, below: Digest): void;
-  /** Called when an accept record is on disk and its certificate is valid. */
+  /** An accept record is on disk, and its certificate valid. */
   onAccepted(certificate: Certificate): void;
-  /** Called when a batch has arrived, or when the journal or the execution has made progress. More steps may be possible then. */
+  /** A batch has arrived, or the journal or the execution has advanced. */
   progress(): void;
 }
 
@@ -68,10 +63,7 @@ export class Chain {
   readonly #milestones: Milestones;
   readonly #viewEnd: ViewEnd;
   readonly #port: ChainPort;
-  /**
-   * The newest instance i that the journal had when the replica started. The batches of all instances up to i+1 may have been proposed
-   * before the start. So their timestamps may be much earlier than the present time.
-   */
+  /** Batches up to one above this may have been proposed before the start, so their timestamps may be old. */
   readonly #journaledAtStart: number;
   #running: RunningInstance;
   #previous: RunningInstance | null;
@@ -79,7 +71,6 @@ export class Chain {
   readonly agreedTime: AgreedTime;
   readonly elapsedTime: ElapsedTime;
   #executionUs = 0;
-  /** The last decided instance with an UPGRADE. */
   #upgradedAt = 0;
 
   constructor(
@@ -114,12 +105,11 @@ export class Chain {
     return this.#running;
   }
 
-  /** The last decided instance, or null if its batch is not known. */
+  /** The last decided instance; null if its batch is not known. */
   get previous(): RunningInstance | null {
     return this.#previous;
   }
 
-  /** The leader of the running instance. */
   get leader(): ReplicaId {
     return leaderOf(this.#context.view, this.#regency.number, this.#running.instance);
   }
@@ -128,7 +118,6 @@ export class Chain {
     return this.#milestones.lastDecided;
   }
 
-  /** The certificate of the newest accept record in all regencies of this view. */
   get newestAccepted(): Certificate | null {
     return this.#milestones.newestAccepted;
   }
@@ -141,10 +130,7 @@ export class Chain {
     return this.#milestones.executedUpTo;
   }
 
-  /**
-   * How long this replica took to execute the last batch. The leader needs about the same time to execute that batch, so the leader's next
-   * proposal comes later by this time.
-   */
+  /** Of the last batch. The leader needs about as long, which delays its next proposal. */
   get executionUs(): number {
     return this.#executionUs;
   }
@@ -153,29 +139,22 @@ export class Chain {
     return this.#milestones.settled;
   }
 
-  /** True if an UPGRADE is decided but not executed yet. Until it is executed, the level of the next instance is not known. */
+  /** The level of the next instance is not known before the UPGRADE is executed. */
   get upgrading(): boolean {
     return this.#upgradedAt > this.executedUpTo;
   }
 
-  /**
-   * True if too many decided batches wait for execution, or if an UPGRADE waits for execution. Then this replica sends no proposals and no
-   * WRITEs.
-   */
+  /** No proposals and no WRITEs are sent while this is true. */
   get executionLags(): boolean {
     return this.upgrading || this.#milestones.executionLag > this.#context.options.executionLagMax;
   }
 
-  /** Returns true if this replica accepts the timestamp of this proposal as the next agreed time, and its elapsed time. */
   isTimely({ sinceWallMs }: RunningInstance, { candidate }: Proposal): boolean {
     if (!this.elapsedTime.allows(candidate.batch, this.lastDecided.timestampMs)) return false;
     return this.agreedTime.allows(candidate.batch.timestampMs, { sinceWallMs, leader: this.leader });
   }
 
-  /**
-   * Returns the last instance that was decided before the start, because a SYNC may be about this instance. Returns null if the journal
-   * does not have its record.
-   */
+  /** A SYNC may be about the last instance that was decided before the start. */
   #previousOf({ lastRecord, lastDecided, regency }: Start): RunningInstance | null {
     if (!lastRecord) return null;
     const { instance, timestampMs } = lastDecided;
@@ -191,19 +170,17 @@ export class Chain {
 
   // ---- batches
 
-  /** Checks only whether these bytes are a well-formed batch for the running instance. It does not store the batch. */
   candidateOf(bytes: Uint8Array, known?: Known): Candidate | Rejection {
     return candidateOf(this.#context, this.#queue, this.#milestones.lastDecided, bytes, known);
   }
 
-  /** Stores a batch if it is well formed and continues this replica's history. The running instance may decide this batch. */
+  /** Keeps a well-formed batch as a candidate of the running instance. */
   hold(bytes: Uint8Array, own?: readonly Request[]): Candidate | Rejection {
     const candidate = this.candidateOf(bytes, { own });
     if (!isRejection(candidate)) this.#running.candidates.set(candidate.digest, candidate);
     return candidate;
   }
 
-  /** Returns the batch of the running or the last decided instance, or null if it is not in memory. */
   candidate(instance: number, digest: Digest): Candidate | null {
     for (const running of [this.#running, this.#previous]) {
       if (running?.instance === instance) return running.candidates.get(digest) ?? null;
@@ -211,7 +188,7 @@ export class Chain {
     return instance === this.lastDecided.instance ? this.#lastBatch.find(digest) : null;
   }
 
-  /** Fetches a missing batch of the running or the last decided instance. It asks the replicas in `sources` one after the other. */
+  /** For the running or the last decided instance. `sources` are asked in turn. */
   fetchBatch(instance: number, digest: Digest, sources: readonly ReplicaId[]): void {
     const running = this.#running;
     const regency = this.#regency.number;
@@ -228,10 +205,7 @@ export class Chain {
     this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
   }
 
-  /**
-   * Takes a batch that this replica asked for. The batch may come from any replica: its digest proves that it is the batch for which the
-   * members voted.
-   */
+  /** Any replica may send the batch, because its digest proves it. */
   onBatch(message: MessageOf<"BATCH">): Rejection | null {
     const { instance, fetch } = this.#running;
     if (message.instance !== instance || fetch?.digest !== message.digest) return null;
@@ -243,20 +217,13 @@ export class Chain {
     return null;
   }
 
-  /**
-   * Takes a part of another replica's log. Returns true if it contains the batch of the last decided instance. This replica may need that
-   * batch for a SYNC.
-   */
+  /** True if the message brought the last decided batch, which a SYNC may need. */
   onHistory(message: MessageOf<"HISTORY">): boolean {
     return this.#lastBatch.onHistory(message, this.lastDecided);
   }
 
-  // ---- decisions
 
-  /**
-   * Decides the running instance with this batch. `certificate` is a verified certificate for exactly this batch, if other replicas sent
-   * one together with the batch. Otherwise `certificate` is null.
-   */
+  /** `certificate` is verified, and came with the batch from other replicas. */
   decide(candidate: Candidate, certificate: Certificate | null = null): void {
     const decided = this.#running;
     const { digest, batch } = candidate;
@@ -273,7 +240,7 @@ export class Chain {
     this.agreedTime.decided(timestampMs, this.#movesTime(leader) ? leader : null);
     this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self });
     this.#queue.decided(batch.requests, this.#context.nowUs);
-    // The driver executes the batch only after the effect `durable` (`#durable`).
+    // Execution waits for the effect `durable`.
     const { proposal } = decided.ballot;
     const envelopes = proposal?.candidate.digest === digest ? proposal.envelopes : [];
     this.#context.emit({ type: "decide", decision: { instance, digest, batch, envelopes } });
@@ -289,9 +256,8 @@ export class Chain {
   }
 
   /**
-   * Returns true if this leader must advance agreed time even while agreed time is ahead of the clocks. A member that runs the first
-   * release does not do that. There are two signs that a member runs a later release: the member has told the time on its clock, or the
-   * level is above 0 (`FOUNDING_LEVEL`). Above level 0, members that run the first release cannot vote.
+   * Must this leader advance agreed time while that is ahead of the clocks? The first release does not. A later one
+   * tells its clock, and above level 0 the first release cannot vote.
    */
   #movesTime(leader: ReplicaId): boolean {
     const { self, clocks, level } = this.#context;
@@ -299,11 +265,9 @@ export class Chain {
   }
 
   /**
-   * Decides these batches in order. The log of other replicas proves that they are decided. This function gives each batch to the journal
-   * before it examines the next one. There are two reasons. First, records must be appended in the order of their instances. Second, this
-   * replica may have stored messages for the next instance, and these messages may decide that instance immediately. If `certificate`
-   * belongs to one of the batches, the record of that batch becomes an accept record. If this replica has lost its journal, this accept
-   * record replaces the lost ones, because it is newer than all of them.
+   * Each batch goes to the journal before the next is examined: records must be in order, and stored messages may
+   * decide the next instance at once. `certificate` turns the record of its batch into an accept record, which replaces
+   * all those of a lost journal because it is newer.
    */
   learn(batches: readonly LearnedBatch[], certificate: Certificate | null = null): void {
     for (const { instance, digest, bytes, digests } of batches) {
@@ -319,7 +283,7 @@ export class Chain {
     this.#port.progress();
   }
 
-  /** Handles the end of an execution. Returns true if the instance contained an UPGRADE. */
+  /** True if the instance was an UPGRADE. */
   executed({ instance, tookUs, timestampMs, costs }: InputOf<"executed">): boolean {
     this.#executionUs = tookUs;
     const requests = this.#milestones.executed(instance);
@@ -330,7 +294,6 @@ export class Chain {
 
   // ---- this replica's journal
 
-  /** Writes the decided batch to the journal, unless the journal has an accept record of the same batch. */
   #journalDecided(running: RunningInstance, candidate: Candidate, certificate: Certificate | null): void {
     const { lastRecord } = running;
     if (lastRecord?.certified && lastRecord.digest === candidate.digest) {
@@ -350,10 +313,7 @@ export class Chain {
     this.journaled(running);
   }
 
-  /**
-   * Call this when a record of this instance is on disk. If it is the record of the decided batch, the batch may be executed, and this
-   * replica may vote in the next instance.
-   */
+  /** A record is on disk. If it holds the decided batch, that may be executed, and the next instance voted on. */
   journaled(running: RunningInstance): void {
     const { instance, digest } = this.#milestones.lastDecided;
     const { lastRecord } = running;
@@ -368,10 +328,7 @@ export class Chain {
     this.#port.progress();
   }
 
-  /**
-   * Call this if the certificate of a batch is invalid. If the batch is decided already, this function writes its record again without the
-   * certificate.
-   */
+  /** A decided batch is written again, without the invalid certificate. */
   certificateFailed(running: RunningInstance, digest: Digest): void {
     const candidate = running.candidates.get(digest);
     if (!candidate || running.instance > this.#milestones.lastDecided.instance) return;

@@ -54,7 +54,7 @@ export class ElapsedTime {
     return this.#counts ? this.#overdueSinceUs : null;
   }
 
-  /** True if this replica, as the leader, should report missing time without waiting for another reason to propose. */
+  /** A leader should then report the missing time without waiting for another reason to propose. */
   get lags(): boolean {
     return this.overdueSinceUs !== null;
   }

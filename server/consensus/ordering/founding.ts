@@ -1,14 +1,13 @@
 /**
- * What the leader of a new cluster proposes before anything else (protocol section 9): UPGRADEs, one after the other. They are not
- * in the request queue, so no leader is blamed if they cannot be decided. After `leadersMax` changes of the leader, these UPGRADEs are not
- * proposed any more, and the level in force stays the same.
+ * The UPGRADEs that a new cluster's leader proposes before anything else (protocol section 9). They are not in the
+ * queue, so no leader is blamed for them. After `leadersMax` leader changes they are given up, and the level stays.
  */
 
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 
-/** A batch, its requests, and their envelopes in the same order. */
+/** `envelopes` are in the order of `requests`. */
 export interface Taken {
   readonly batch: Uint8Array;
   readonly requests: readonly Request[];
@@ -19,7 +18,7 @@ export class Founding {
   #left: readonly Request[];
   #leadersLeft: number;
 
-  /** `upgrades` are the UPGRADEs that are not decided yet. They are proposed only as long as nothing else is decided. */
+  /** `upgrades` are proposed only as long as nothing else is decided. */
   constructor(upgrades: readonly Request[], leadersMax: number) {
     this.#left = upgrades;
     this.#leadersLeft = leadersMax;
@@ -29,10 +28,7 @@ export class Founding {
     return this.#left.length > 0;
   }
 
-  /**
-   * Returns the batch with the next UPGRADE for this instance and timestamp, or null if no UPGRADE waits. An UPGRADE is proven by its own
-   * signatures and needs no envelope.
-   */
+  /** An UPGRADE carries its own signatures, and needs no envelope. */
   take(at: { readonly instance: number; readonly timestampMs: number }): Taken | null {
     const [next] = this.#left;
     if (!next) return null;

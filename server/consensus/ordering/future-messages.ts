@@ -1,7 +1,6 @@
 /**
- * Stores ordering messages (PROPOSE, WRITE and ACCEPT) for instances or regencies that this replica has not reached yet, with a limit per
- * sender (protocol section 4.6). If a sender has reached its limit, its messages for the lowest instance are dropped first, because
- * this replica can fetch that instance from the logs of others.
+ * Buffers messages for instances or regencies that are not reached yet, with a limit per sender (protocol section 4.6).
+ * The lowest instance is evicted first, because the logs of others have it.
  */
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../../protocol/base/limits.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
@@ -31,9 +30,7 @@ function sizeOf(message: OrderingMessage): number {
 }
 
 export class FutureMessages {
-  /**
-   * The stored messages by instance. The instances are not sorted: there are only a few of them, and only the lowest one is ever searched.
-   */
+  /** Unsorted: there are few instances. */
   readonly #byInstance = new Map<number, Held[]>();
   readonly #shares = new Map<ReplicaId, Share>();
 
@@ -55,7 +52,6 @@ export class FutureMessages {
     share.bytes += held.bytes;
   }
 
-  /** Removes and returns the messages for this instance. */
   take(instance: number): readonly { readonly from: ReplicaId; readonly message: OrderingMessage }[] {
     if (this.#byInstance.size === 0) return [];
     const held = this.#byInstance.get(instance);
@@ -64,7 +60,6 @@ export class FutureMessages {
     return held;
   }
 
-  /** Drops all messages for instances below this one. */
   dropBelow(instance: number): void {
     for (const other of this.#byInstance.keys()) if (other < instance) this.#remove(other, () => true);
   }

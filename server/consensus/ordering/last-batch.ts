@@ -1,7 +1,6 @@
 /**
- * Fetches the batch of the last decided instance. A replica does not have this batch if its state came from a checkpoint. A SYNC that
- * selects that instance has to carry the batch (protocol section 5). The batch comes with the history digest of the instance before
- * it. The hash of both must be h(i), the history digest of the last decided instance. Otherwise this batch was not decided.
+ * Fetches the last decided batch, which a replica lacks if its state came from a checkpoint, and which a SYNC may have
+ * to carry (protocol section 5). With the history digest before it, it must hash to the decided digest.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
@@ -24,12 +23,10 @@ export class LastBatch {
     this.#queue = queue;
   }
 
-  /** Returns the batch with this history digest, or null if it has not been fetched. */
   find(digest: Digest): Candidate | null {
     return this.#candidate?.digest === digest ? this.#candidate : null;
   }
 
-  /** Asks the replicas in `sources` for the batch, one after the other. */
   ask({ instance, digest }: Position, regency: number, sources: readonly ReplicaId[]): void {
     const { nowUs, self, view } = this.#context;
     const next = nextFetch(this.#fetch, { digest, sources, self, nowUs });
@@ -39,10 +36,7 @@ export class LastBatch {
     this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
   }
 
-  /**
-   * Takes the answer to `ask`. Returns true if the answer contained the batch of the last decided instance, `last`. Then `find` returns
-   * this batch.
-   */
+  /** True if the answer had the batch. */
   onHistory(message: MessageOf<"HISTORY">, last: Position): boolean {
     const { instance, digest } = last;
     const [bytes] = message.batches;

@@ -1,15 +1,14 @@
 /**
- * This file orders one instance after the other (protocol section 4). It receives messages, judges proposals, and makes proposals
- * if this replica is the leader. `progress` shows the order of the steps. `permission.ts` says what this replica may send. `voting.ts`
- * takes a ballot from the proposal to the ACCEPT. `chain.ts` keeps the history of decisions. `synchronization.ts` installs regencies.
+ * The normal case of Mod-SMaRt: PROPOSE, WRITE, ACCEPT, one instance at a time (protocol section 4). `progress` shows
+ * the order of the steps. permission.ts says what may be sent, voting.ts takes a ballot from proposal to ACCEPT, and
+ * chain.ts keeps the decisions.
  *
  * Invariants
- *  1. This replica sends no vote and no proposal in instance i+1 before its journal has instance i with the decided digest. If the batch of
- *     i is an UPGRADE, this replica must also have executed it.
- *  2. Only votes of the installed regency count, and only for the running instance or for the instance of this regency's SYNC.
- *  3. A PROPOSE counts only if it comes from the leader of its instance, and if this instance is above the instance of the regency's SYNC.
- *     View, regency and instance determine the leader. Where leaders take turns, the next leader takes over as soon as the last instance of
- *     a turn is decided.
+ * 1. No vote or proposal is sent in instance i+1 before the journal has i with the decided digest, and before i is
+ *    executed if it is an UPGRADE.
+ * 2. Only votes of the installed regency count, and only for the running instance or that of the regency's SYNC.
+ * 3. A PROPOSE counts only from the leader of its instance, and only above the instance of the SYNC. View, regency and
+ *    instance determine the leader.
  */
 
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
@@ -98,10 +97,9 @@ export class Ordering {
   readonly #viewEnd: ViewEnd;
   readonly #own: OwnMessages;
   readonly #voting: Voting;
-  /** The running instance, and the history of decided instances before it. */
   readonly chain: Chain;
   readonly permission: Permission;
-  /** True if the SYNC of this regency is about the last decided instance. Then this replica votes in that instance again. */
+  /** The SYNC is about the last decided instance, which is therefore voted on again. */
   #revoting = false;
 
   constructor(
@@ -145,25 +143,19 @@ export class Ordering {
     return this.chain.running;
   }
 
-  /** The member that must do the next step: the leader, or the synchronizer while the SYNC of the regency is missing. */
+  /** The member that must do the next step: the leader, or the synchronizer until its SYNC. */
   get acting(): ReplicaId {
     const { number, isSynced } = this.#regency;
     return isSynced ? this.chain.leader : synchronizerOf(this.#context.view, number);
   }
 
-  /**
-   * Returns true if this member is the acting replica, or if it leads the next instance. Other replicas may have reached the next instance
-   * already.
-   */
+  /** Includes the leader of the next instance, which others may have reached already. */
   acts(replica: ReplicaId): boolean {
     const next = leaderOf(this.#context.view, this.#regency.number, this.#running.instance + 1);
     return replica === this.acting || replica === next;
   }
 
-  /**
-   * True if this replica is the acting replica, but must not do the next step. It may have done that step before a restart and forgotten
-   * it.
-   */
+  /** This replica must act, but may have done so before a restart and forgotten it. */
   get obstructs(): boolean {
     return this.acting === this.#context.self && this.permission.obstructs(this.#running);
   }
@@ -172,16 +164,12 @@ export class Ordering {
     return this.#future.size;
   }
 
-  /**
-   * True if this replica holds a proposal, because a request's origin is not proven or because the proposal's timestamp is too early or too
-   * late.
-   */
+  /** A proposal is *held* while the origin of a request is unproven or the timestamp is out of range. */
   get holding(): boolean {
     const { proposal, answered } = this.#running.ballot;
     return proposal !== null && !answered && !approved(proposal, this.chain.isTimely(this.#running, proposal));
   }
 
-  /** True if this replica has accepted or decided a batch that ends the view. */
   get ending(): boolean {
     if (this.#viewEnd.ended) return true;
     const { ballot, candidates, lastRecord } = this.#running;
@@ -189,15 +177,12 @@ export class Ordering {
     return accepted !== undefined && (candidates.get(accepted)?.next ?? null) !== null;
   }
 
-  /** Takes the view link to the next view from another replica. This replica has already decided the instance of that view link. */
+  /** For a link whose instance is decided here. */
   takeViewLink(link: Link): void {
     this.#viewEnd.take(link);
   }
 
-  /**
-   * Returns the clients whose requests keep this replica from voting for the running proposal, because too few members vouch for these
-   * requests.
-   */
+  /** The clients whose requests make this replica hold the proposal. */
   get unprovenClients(): readonly Digest[] {
     const { proposal } = this.#running.ballot;
     return proposal && this.holding && !proposal.verifying ? unprovenClients(proposal) : [];
@@ -207,29 +192,23 @@ export class Ordering {
     return this.#running.ballot.proposal;
   }
 
-  /** The time since which a proposal has waited for its decision; null if there is no proposal. */
   get proposedSinceUs(): number | null {
     return this.#running.ballot.proposal?.sinceUs ?? null;
   }
 
   // ---- starting and stopping
 
-  /** Sends this replica's messages from before the start again, if they still count. */
   resume(start: Start): void {
     this.#own.resume(start);
   }
 
-  /** Returns the messages for the clean-stop record; null if no clean-stop record may be written. */
+  /** For the clean-stop record; null if none may be written. */
   stop(): readonly OrderingMessage[] | null {
     return this.#own.atStop(this.#voted());
   }
 
   // ---- regencies
 
-  /**
-   * Call this when another regency is installed. The ballots of the new regency start empty. Messages of the old regency are not sent any
-   * more, and do not count any more.
-   */
   regencyInstalled(): void {
     this.#running.ballot = new Ballot(this.#regency.number);
     this.#revoting = false;
@@ -238,19 +217,15 @@ export class Ordering {
     this.#batching.forget();
   }
 
-  /**
-   * Call this when this replica may do more in the installed regency, for example because the regency is on disk. This function then
-   * handles the messages that arrived too early.
-   */
+  /** More is allowed in the installed regency, so early messages may count now. */
   regencyOpened(): void {
     this.#replay();
     this.progress();
   }
 
   /**
-   * Votes on the batch that a verified SYNC selected for `instance`. This is the running or the last decided instance. The batch is treated
-   * like the batch of a PROPOSE, but its requests and its timestamp are not judged again, because the members that accepted the batch have
-   * already judged them.
+   * Votes on the batch that a SYNC selected for the running or the last decided instance. Its requests and timestamp
+   * are not judged again, because the members that accepted it have done so.
    */
   voteOnSelected(instance: number, candidate: Candidate): void {
     const revoting = instance === this.chain.lastDecided.instance;
@@ -262,18 +237,11 @@ export class Ordering {
     running.ballot.proposal ??= unquestioned(this.#context, null, candidate);
   }
 
-  /**
-   * Judges the batch of a SYNC whose STOPDATAs contain no accept record. The synchronizer built this batch itself, so the batch is judged
-   * like the batch of a PROPOSE. Returns null if the batch is well formed.
-   */
+  /** A SYNC without accept records carries the synchronizer's own batch, which is judged like a PROPOSE. */
   voteOnFree(batch: Uint8Array, envelopes: readonly Uint8Array[]): Rejection | null {
     return this.#consider(null, batch, envelopes);
   }
 
-  /**
-   * Builds a new batch for the running instance, and returns it with the envelopes of its requests. The batch is for a PROPOSE, or for a
-   * SYNC whose STOPDATAs contain no accept record.
-   */
   freeBatch(): Taken {
     const { instance } = this.#running;
     const { nowUs, level } = this.#context;
@@ -285,10 +253,7 @@ export class Ordering {
     );
   }
 
-  /**
-   * Call this when there is a certificate or a decision of this regency. Each of them shows that a correct replica has verified the SYNC of
-   * the regency.
-   */
+  /** A certificate or decision of this regency shows that a correct replica has verified its SYNC. */
   #proven(instance: number): void {
     if (this.#regency.isSynced) return;
     this.#regency.proven(instance);
@@ -297,7 +262,6 @@ export class Ordering {
 
   // ---- messages
 
-  /** Handles a message of another member. Returns a Rejection if the sender broke a rule that every correct replica keeps. */
   receive(from: ReplicaId, message: OrderingMessage): Rejection | null {
     if (this.#viewEnd.ended && message.instance >= this.#running.instance) return null;
     if (message.type === "SIGNED_ACCEPT" && this.#viewEnd.ended) {
@@ -336,8 +300,8 @@ export class Ordering {
   }
 
   /**
-   * Counts a member's word that it has decided the running instance as its ACCEPT (section 4.4). If the member is correct, the batch is
-   * decided. If it lies, it could as well have sent an ACCEPT.
+   * Counts a member's claim to have decided the running instance as its ACCEPT (section 4.4). A liar could as well have
+   * sent the ACCEPT.
    */
   onStatus(from: ReplicaId, { decided, digest }: MessageOf<"STATUS">): void {
     const { instance, ballot } = this.#running;
@@ -348,7 +312,7 @@ export class Ordering {
     this.progress();
   }
 
-  /** True if this replica has decided the last instance without sending an ACCEPT, and nothing shows that the others could do the same. */
+  /** The last instance was decided without this replica's ACCEPT, which the others may still need. */
   get owesAccept(): boolean {
     const ballot = this.chain.previous?.ballot;
     const { proposal } = this.#running.ballot;
@@ -358,10 +322,7 @@ export class Ordering {
     return mode === "bft" && ballot.accepts.count(this.chain.lastDecided.digest) >= quorum;
   }
 
-  /**
-   * Reports the leader if the votes are so divided that no batch can get a quorum. Then the leader, or the voters, told different things to
-   * different replicas.
-   */
+  /** If no batch can get a quorum any more, the leader or the voters have equivocated. */
   #checkHopeless({ ballot }: RunningInstance): void {
     const { view } = this.#context;
     if (ballot.writes.hopeless(view.quorum, view.n)) this.#port.onLeaderFailed("BALLOT_DIVIDED");
@@ -371,7 +332,6 @@ export class Ordering {
     return this.#revoting ? this.chain.previous : null;
   }
 
-  /** The instances in which this replica votes at the moment. */
   #voted(): RunningInstance[] {
     const revoted = this.#revoted;
     return revoted ? [revoted, this.#running] : [this.#running];
@@ -385,7 +345,7 @@ export class Ordering {
     return this.#consider(message, message.batch, message.envelopes);
   }
 
-  /** Judges the first proposal of the running ballot. It comes from the leader, or from the synchronizer with its SYNC. */
+  /** Judges the first proposal of the running ballot, from a PROPOSE or a SYNC. */
   #consider(
     message: MessageOf<"PROPOSE"> | null,
     batch: Uint8Array,
@@ -426,17 +386,14 @@ export class Ordering {
     return null;
   }
 
-  /** Call this when the origin of this request is proven: it came directly from its client, or W replicas vouch for it. */
+  /** The request's origin is proven: it came from its client, or W replicas vouch for it. */
   vouched(digest: Digest): void {
     if (this.#running.ballot.proposal?.unproven.delete(digest)) this.progress();
   }
 
   // ---- progress of the running instance
 
-  /**
-   * Takes every step that has become possible, in the order of the protocol. It is called after every change. At the leader, `propose`
-   * comes before these steps.
-   */
+  /** Takes every step that has become possible, in the order of the protocol. */
   progress(): void {
     if (this.chain.upgrading) return;
     let before: RunningInstance;
@@ -454,10 +411,7 @@ export class Ordering {
     } while (this.#running !== before);
   }
 
-  /**
-   * Called after each of two steps: the verification of a certificate, and the journal write of the accept record. Once both steps are
-   * complete, this replica sends its ACCEPT if the certificate is valid.
-   */
+  /** Runs after the verification and after the journal write, which finish in any order. */
   #onCertificationEnded(running: RunningInstance, ballot: Ballot, certification: Certification): void {
     if (certification.verified && certification.journaled) {
       this.#onAccepted(certificateOf({ view: this.#context.view.id, regency: ballot.regency }, certification));
@@ -466,15 +420,11 @@ export class Ordering {
     this.progress();
   }
 
-  /**
-   * Called when an accept record is on disk and its certificate is valid. The certificate also proves that there was a SYNC of its regency.
-   */
   #onAccepted(certificate: Certificate): void {
     this.#milestones.accepted(certificate);
     if (certificate.regency === this.#regency.number) this.#proven(certificate.instance);
   }
 
-  /** Decides the running instance once Q members have accepted its batch. */
   #decide(): void {
     if (this.#viewEnd.ended) return;
     const { candidates, instance } = this.#running;
@@ -491,27 +441,22 @@ export class Ordering {
     }
   }
 
-  /**
-   * Returns the only batch that can still be decided in the running ballot, and the ACCEPTs that count for it. Returns null while too few
-   * members have accepted the same batch. A batch that ends the view is decided by signed ACCEPTs (view-end.ts), every other batch by plain
-   * ones.
-   */
+  /** The only batch that can still be decided in this ballot, and its ACCEPTs: signed ones if it ends the view. */
   #accepted(): { readonly digest: Digest; readonly votes: VoteBox } | null {
     const { ballot, candidates, instance } = this.#running;
     const { view } = this.#context;
     const plain = ballot.accepts;
     const signed = this.#viewEnd.votes(instance, ballot.regency);
-    // Once W replicas have accepted one batch, no other batch can reach a quorum, neither of plain nor of signed ACCEPTs. In cft mode W is
-    // 1, and the first ACCEPT often arrives before the PROPOSE. So in that mode a missing batch is fetched only once a quorum accepts it.
+    // W ACCEPTs leave no quorum for another batch. In cft mode W is 1 and an ACCEPT often overtakes the PROPOSE, so
+    // there a missing batch is fetched only after a quorum.
     const enough = view.mode === "cft" ? view.quorum : view.weakQuorum;
     const digest = signed.reached(enough) ?? plain.reached(view.quorum) ?? plain.reached(enough);
     if (digest === null) return null;
-    // If this replica does not have the batch yet, W signed ACCEPTs show that the batch ends the view.
+    // Even without the batch, W signed ACCEPTs show that it ends the view.
     const endsView = candidates.get(digest)?.next || signed.count(digest) >= view.weakQuorum;
     return { digest, votes: endsView ? signed : plain };
   }
 
-  /** Called when an instance is decided and the next one is running. */
   #onDecided(decided: RunningInstance, candidate: Candidate, below: Digest): void {
     const { batch } = candidate;
     if (candidate.next) this.#viewEnd.decided(candidate, below);
@@ -543,7 +488,6 @@ export class Ordering {
     };
   }
 
-  /** Handles the messages that arrived too early and were stored (future-messages.ts). */
   #replay(): void {
     const { instance } = this.#running;
     for (const at of [instance - 1, instance]) {
@@ -553,7 +497,6 @@ export class Ordering {
 
   // ---- the leader
 
-  /** Proposes a batch if this replica leads, there is no proposal yet, and there is something to propose. */
   propose(): void {
     const { ballot, instance, sinceUs } = this.#running;
     if (ballot.proposal || this.chain.leader !== this.#context.self || !this.permission.mayPropose(this.#running))
@@ -575,20 +518,14 @@ export class Ordering {
     this.progress();
   }
 
-  /**
-   * Makes the leader propose a batch even if no request waits. There are two reasons to call this: a member that abstains needs more
-   * decided instances before it can vote again, or the service wants a batch at a certain time (wake-time.ts).
-   */
+  /** For a member that abstains until more is decided, or for the service (wake-time.ts). */
   wantEmptyBatch(): void {
     this.#batching.wantEmpty();
   }
 
   // ---- checks at regular intervals, and resending
 
-  /**
-   * Checks for changes that no message reports. A fetch may have to be repeated. Or this replica may now vote for a proposal that it held,
-   * because time has passed or because it has learned a client's keys.
-   */
+  /** Repeats a fetch, or looks at a held proposal again: time has passed, or a client's keys may be known now. */
   tick(): void {
     const { proposal, answered } = this.#running.ballot;
     if (proposal && !answered) examineAgain(this.#context, this.#queue, proposal);
@@ -596,10 +533,6 @@ export class Ordering {
     this.progress();
   }
 
-  /**
-   * Sends this replica's messages again to a replica whose connection was interrupted: those of the ballots in which this replica still
-   * votes.
-   */
   resend(to: ReplicaId): void {
     this.#own.resend(to, this.#voted());
   }

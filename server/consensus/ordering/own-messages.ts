@@ -1,12 +1,10 @@
 /**
- * The messages that this replica itself sent in unfinished ballots (protocol section 4, "Restart rules"). This replica sends
- * exactly the same messages again after a restart, and to a replica whose connection was interrupted.
+ * The own messages of unfinished ballots, which are sent again unchanged after a restart or on a new link (protocol
+ * section 4, "Restart rules").
  *
  * Invariants
- *  1. At a clean stop, a replica writes the *clean-stop record* to its journal. This record has every PROPOSE and WRITE that this replica
- *     has sent in these ballots. After the restart, these messages are sent again without any change.
- *  2. An ACCEPT is sent again after a restart only if its record is on disk and this replica has forgotten none of its votes up to the
- *     instance of this ACCEPT.
+ * 1. The *clean-stop record*, written to the journal at a clean stop, has every PROPOSE and WRITE of these ballots.
+ * 2. An ACCEPT is sent again after a restart only if its record is on disk and no vote up to its instance is forgotten.
  */
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
@@ -28,11 +26,11 @@ export class OwnMessages {
   readonly #viewEnd: ViewEnd;
   readonly #permission: Permission;
   readonly #voteRecovery: VoteRecovery;
-  /** This replica's ACCEPT for the last decided instance. Others may still need it. */
+  /** For the last decided instance. Others may still need it. */
   #lastAccept: Accept | null = null;
-  /** Its PROPOSE and WRITE for that instance. A member that missed them may be the last one whose ACCEPT the others lack. */
+  /** PROPOSE and WRITE of that instance. A member that missed them may be the one whose ACCEPT the others lack. */
   #lastVotes: readonly OrderingMessage[] = [];
-  /** The messages of the clean-stop record, which must be sent again. */
+  /** From the clean-stop record. */
   #restored: readonly OrderingMessage[] = [];
 
   constructor(
@@ -51,10 +49,6 @@ export class OwnMessages {
 
   // ---- while running
 
-  /**
-   * Call this when this replica has sent a WRITE. If another member later reports that it has this WRITE, that is no sign that this replica
-   * has forgotten a vote.
-   */
   writeSent(place: { readonly instance: number; readonly regency: number }): void {
     this.#voteRecovery.accountFor(place);
   }
@@ -71,14 +65,12 @@ export class OwnMessages {
     this.#lastAccept = ballot.ownAccept;
   }
 
-  /** Call this when another regency is installed. Messages of the old regency are not sent again. */
   regencyInstalled(): void {
     this.#lastAccept = null;
     this.#lastVotes = [];
     this.#restored = [];
   }
 
-  /** Sends this replica's messages of the last decided instance and of the instances `voted` to a replica whose link was interrupted. */
   resend(to: ReplicaId, voted: readonly RunningInstance[]): void {
     for (const message of this.#lastVotes) this.#context.send(to, message);
     if (this.#lastAccept) this.#context.send(to, this.#lastAccept);
@@ -96,11 +88,7 @@ export class OwnMessages {
 
   // ---- clean stop and restart
 
-  /**
-   * Returns the messages for the clean-stop record: every PROPOSE and WRITE that this replica has sent in unfinished ballots. Returns null
-   * while this replica abstains after a crash, because the record would lack the messages that this replica has forgotten. So this replica
-   * abstains after the next start as well.
-   */
+  /** Null while abstaining after a crash: the record would lack forgotten messages, so the next start abstains too. */
   atStop(voted: readonly RunningInstance[]): readonly OrderingMessage[] | null {
     const { running } = this.#chain;
     if (this.#permission.hides(running)) return null;
@@ -120,9 +108,8 @@ export class OwnMessages {
   }
 
   /**
-   * Puts the PROPOSE and the WRITE that this replica sent before a clean stop into the running ballot. So they still count, and are sent
-   * again on every new connection. These messages may be for the instance after the running one. So this function is called at the start,
-   * and again after every decision.
+   * Puts restored messages into the running ballot. They may be for the next instance, so this runs after every
+   * decision.
    */
   resumeSent(): void {
     const { ballot, instance } = this.#chain.running;
@@ -141,7 +128,7 @@ export class OwnMessages {
     }
   }
 
-  /** Continues with the newest accept record, and sends its ACCEPT again. The certificate of the record was verified before the start. */
+  /** The certificate of the newest accept record was verified before the start. */
   #resumeAccept({ newest, newestAccepted, forgotten, regency: installed }: Start): void {
     const { running } = this.#chain;
     if (newest?.instance === running.instance) {

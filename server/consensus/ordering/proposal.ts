@@ -1,7 +1,6 @@
 /**
- * This file judges a proposed batch (protocol section 4.2). The replica checks three things: whether the batch is well formed and
- * continues the replica's history; whether the batch breaks a rule, so that every correct replica refuses it; and which requests in the
- * batch the replica cannot check alone.
+ * Judges a proposed batch (protocol section 4.2): whether it is well formed and continues the history, whether it
+ * breaks a rule, and which of its requests cannot be authenticated here.
  */
 
 import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
@@ -33,18 +32,15 @@ import type { Candidate, Proposal } from "../state/running-instance.ts";
 
 const COMPARED_BYTES_MIN = 16 * 1024;
 
-/** What a replica already knows about the bytes of a batch, and need not compute again. */
+/** What need not be computed again. */
 export interface Known {
-  /** The requests, if this replica has just made the batch itself. */
+  /** Of a batch that was just made here. */
   readonly own?: readonly Request[] | undefined;
-  /** The digests, if this replica has computed them to check the log of another member. */
+  /** From the check of another member's log. */
   readonly digests?: BatchDigests | undefined;
 }
 
-/**
- * Decodes a batch, and computes the history digest h(i) that the history would have with this batch. `position` is the instance before the
- * batch. Requests that this replica already has are not parsed again.
- */
+/** `position` is the instance before the batch. Pending requests are not parsed again. */
 export function candidateOf(
   context: CoreContext,
   queue: RequestQueue,
@@ -71,31 +67,26 @@ export function candidateOf(
   return { digest, batchDigest, bytes, batch, next: viewAfter(crypto, context.view, batch), votable };
 }
 
-/** Returns the pending request with exactly these bytes, if it is large. To compare the bytes is much faster than to hash them again. */
+/** Comparing a large request's bytes is much faster than hashing them again. */
 function pendingCopy(queue: RequestQueue, bytes: Uint8Array): Request | undefined {
   if (bytes.length < COMPARED_BYTES_MIN) return undefined;
   const pending = queue.find(requestKey(bytes))?.request;
   return pending && sameBytes(pending.bytes, bytes) ? pending : undefined;
 }
 
-/** Returns true if the administrators of this view signed the UPGRADE of this batch. */
 function isSignedUpgrade({ crypto, cluster, view }: CoreContext, { requests }: Batch): boolean {
   const [request] = requests;
   const upgrade = request && upgradeIn(request);
   return upgrade != null && isAdministered(crypto, cluster, upgrade.signed, administratorsOf(view));
 }
 
-/** Returns the view that begins after this batch, or null if the batch does not end `view`. */
 export function viewAfter(crypto: Crypto, view: View, batch: Batch): View | null {
   if (!batch.requests.some(reconfigures)) return null;
   const next = nextView(crypto, view, batch);
   return "view" in next ? next.view : null;
 }
 
-/**
- * Returns the reason why the batch is invalid, or null. Every correct replica comes to the same result. Do not call this while an UPGRADE
- * waits for its execution (`Chain.upgrading`), because the level of the batch is not known then.
- */
+/** Every correct replica comes to the same result. Not for use while `Chain.upgrading`: the level is not known then. */
 export function invalidity(
   context: CoreContext,
   position: Position,
@@ -112,10 +103,7 @@ export function invalidity(
   return null;
 }
 
-/**
- * Returns the proposal of a batch that needs no more checks, because this replica proposed the batch itself, or because a SYNC proves that
- * the replicas must continue with this batch.
- */
+/** For an own batch, or one that a SYNC selected. */
 export function unquestioned(
   context: CoreContext,
   message: MessageOf<"PROPOSE"> | null,
@@ -127,11 +115,9 @@ export function unquestioned(
 }
 
 /**
- * Finds the requests in a proposal for which this replica cannot check alone whether they come from their clients. Such requests do not
- * make the proposal invalid, but this replica does not vote for it yet. If signatures of clients must be verified, this function returns
- * before that, and `then` runs when the results are there. In cft mode this replica checks no requests, because no replica lies: the
- * leader, or a member that forwarded the request to the leader, has checked it. An UPGRADE needs no check here: `invalidity` has already
- * verified the signatures of the administrators.
+ * Finds the requests whose origin is unproven here. They leave the proposal valid, but hold the vote. `then` runs after
+ * signatures were verified, if there are any. In cft mode the leader's check is trusted, and `invalidity` has verified
+ * an UPGRADE.
  */
 export function examine(
   context: CoreContext,
@@ -169,12 +155,11 @@ export function examine(
   return proposal;
 }
 
-/** Returns true if this replica may send its WRITE for this proposal. `timely` is true if this replica accepts the proposal's timestamp. */
 export function approved(proposal: Proposal, timely: boolean): boolean {
   return proposal.selected || (proposal.unproven.size === 0 && timely);
 }
 
-/** Checks again the requests that were not proven. This replica may know the keys of their clients by this time. */
+/** The keys of the clients may be known by now. */
 export function examineAgain(context: CoreContext, queue: RequestQueue, proposal: Proposal): void {
   const { envelopes, candidate, unproven } = proposal;
   candidate.batch.requests.forEach((request, index) => {
@@ -187,9 +172,8 @@ export function examineAgain(context: CoreContext, queue: RequestQueue, proposal
 }
 
 /**
- * Returns true if the proposal contains a request that is not signed and whose origin is not proven to this replica. In a view where
- * clients must sign all requests, no correct leader proposes such a request. Call this before other members vouch for requests, because
- * their word does not replace a signature.
+ * Where clients must sign, no correct leader proposes such a request. Must run before others vouch, because their word
+ * does not replace a signature.
  */
 export function lacksSignature({ candidate, envelopes, unproven }: Proposal): boolean {
   return candidate.batch.requests.some(
@@ -197,7 +181,6 @@ export function lacksSignature({ candidate, envelopes, unproven }: Proposal): bo
   );
 }
 
-/** Returns the clients whose requests in the proposal are not proven. Each client occurs once. */
 export function unprovenClients({ candidate, unproven }: Proposal): readonly Digest[] {
   const requests = candidate.batch.requests.filter((request) => unproven.has(request.digest));
   return [...new Set(requests.map((request) => request.client))];

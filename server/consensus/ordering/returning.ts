@@ -10,7 +10,6 @@ const FILL_PERCENT = 80;
 
 export class Returning {
   readonly #queue: RequestQueue;
-  /** The sessions of each client in the last batch. */
   #last: ReadonlyMap<Digest, ReadonlySet<number>> = new Map();
   #sessions = 0;
   #clients = 0;
@@ -47,7 +46,7 @@ export class Returning {
     return enough && this.#needed.every(([client]) => this.#queue.pendingOf(client) > 0);
   }
 
-  /** True if other clients wait for one client only. */
+  /** Other clients wait for one client only. */
   get backButOne(): boolean {
     const { waiting, clients } = this.#queue;
     return this.#needed.some(([client, sessions]) => {

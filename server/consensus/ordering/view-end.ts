@@ -1,12 +1,12 @@
 /**
- * The end of a view (protocol section 7). The batch that ends a view is decided by Q *signed* ACCEPTs. The batch and these ACCEPTs
- * form the view link to the next view. Anybody can verify this view link at any later time.
+ * The batch that ends a view is decided by Q *signed* ACCEPTs. Batch and ACCEPTs form the view link, which anybody can
+ * verify later (protocol section 7).
  *
  * Invariants
- *  1. A signed ACCEPT counts only once its signature is verified. Only the first signed ACCEPT of each sender in each regency counts.
- *  2. All signatures in the view link are for the decided digest, and from one regency.
- *  3. Until the view link is complete, this replica stays in its view. It votes on the last instance again whenever the regency changes,
- *     and it does not vote on any later instance.
+ * 1. Only a sender's first signed ACCEPT in a regency counts, and only once it is verified.
+ * 2. All signatures in the view link are for the decided digest, and from one regency.
+ * 3. Until the link is complete, the replica stays in its view. It votes on the last instance again in each new
+ *    regency, and on no later one.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
@@ -18,7 +18,7 @@ import { VoteBox } from "../state/votes.ts";
 
 type SignedAccept = MessageOf<"SIGNED_ACCEPT">;
 
-/** Signed ACCEPTs of at most this many regencies are kept at a time. A decision may still come from each of these regencies. */
+/** Regencies whose ACCEPTs are kept. A decision may still come from each. */
 const REGENCIES_MAX = 8;
 
 const NONE = new VoteBox();
@@ -33,17 +33,12 @@ export interface ViewEndPort {
 export class ViewEnd {
   readonly #context: CoreContext;
   readonly #port: ViewEndPort;
-  /**
-   * The signed ACCEPTs of one instance, by regency. This is the running instance, or the last instance of the view once that is decided.
-   * Only the first ACCEPT of each sender is kept.
-   */
+  /** The ACCEPTs of `#instance`, by regency. */
   readonly #received = new Map<number, VoteBox>();
-  /** Those ACCEPTs in `#received` whose signatures are verified. */
   readonly #verified = new Map<number, VoteBox>();
   #instance = 0;
-  /** The decided batch that ends the view, and the history digest of the instance before it. */
+  /** The decided batch that ends the view, and the history digest before it. */
   #last: { readonly candidate: Candidate; readonly previous: Digest } | null = null;
-  /** True if the view link to the next view is complete. */
   #proven = false;
 
   constructor(context: CoreContext, port: ViewEndPort) {
@@ -51,7 +46,6 @@ export class ViewEnd {
     this.#port = port;
   }
 
-  /** True once the last instance of the view is decided. This replica does not vote on later instances. */
   get ended(): boolean {
     return this.#last !== null;
   }
@@ -62,7 +56,6 @@ export class ViewEnd {
     return { type: "SIGNED_ACCEPT", ...statement, signature: signer(acceptStatement(cluster, statement)) };
   }
 
-  /** Adds this replica's own signed ACCEPT, whose record is on disk. */
   own(accept: SignedAccept): void {
     const { regency, instance, digest, signature } = accept;
     if (!this.#opens(instance)) return;
@@ -90,21 +83,16 @@ export class ViewEnd {
     });
   }
 
-  /** Returns the signed ACCEPTs of one regency whose signatures are verified. */
   votes(instance: number, regency: number): VoteBox {
     return (instance === this.#instance ? this.#verified.get(regency) : undefined) ?? NONE;
   }
 
-  /** Call this when the batch that ends the view is decided. `previous` is the history digest of the instance before it. */
   decided(candidate: Candidate, previous: Digest): void {
     this.#last = { candidate, previous };
     this.#tryProve();
   }
 
-  /**
-   * Accepts a view link, which proves the next view. The view link must be complete, and its signatures verified. It does not matter
-   * whether this replica or another one made it.
-   */
+  /** Takes a complete, verified link, whoever made it. */
   take(link: Link): void {
     if (this.#proven || this.#last?.candidate.batch.instance !== link.instance) return;
     this.#proven = true;
@@ -128,10 +116,7 @@ export class ViewEnd {
     }
   }
 
-  /**
-   * Returns true if signed ACCEPTs of this instance still count. Only those of one instance are stored: if this instance is newer, the
-   * ACCEPTs of the earlier instance are removed.
-   */
+  /** Only one instance is kept: a newer one replaces it. */
   #opens(instance: number): boolean {
     if (instance < this.#instance || (this.#last && instance > this.#instance)) return false;
     if (instance > this.#instance) {

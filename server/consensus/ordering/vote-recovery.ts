@@ -1,36 +1,30 @@
 /**
- * After a start, this file finds out whether the replica has forgotten some of its own votes, and decides what the replica may still send
- * (protocol section 4, "Lost journal"). The replica is *forgotten* if its journal is gone, or if another replica shows a vote of
- * this replica that is newer than the journal. These are the steps after every start:
- *  1. This replica asks all other members which of its votes they remember. Each member answers with its newest certificate and with the
- *     newest vote of this replica that the member knows (`onOffer`). Until `heard` is true, this replica sends no vote, and most journal
- *     records wait (`CoreContext.holdJournal`).
- *  2. This replica compares these votes with the *horizon*: the instance and the regency up to which this replica knows its own votes. A
- *     credible vote above the horizon shows that this replica is forgotten (`#isEvidence`, `#isCredible`).
- *  3. If this replica is not forgotten, or the bounds of step 4 are on disk from an earlier start, `heard` becomes true.
- *  4. Otherwise the answers give two bounds: `until`, the last instance in which this replica may have voted, and the *floor*, the lowest
- *     regency in which it may vote now. Once both are on disk, `heard` becomes true, and this replica votes only above `until` and not
- *     below the floor (`#bound`).
- *  5. More answers may show that a lying member raised the floor. Then this replica lowers it (`#lowerFloor`).
- *  6. Once this replica has a certificate above `until`, and its regency has reached the floor, the forgotten votes cannot do harm any more
- *     (`#remember`).
+ * Finds out after a start whether this replica has forgotten votes, and what it may still send (protocol section 4,
+ * "Lost journal"). It is *forgotten* if its journal is gone, or older than a vote that another replica shows.
+ * 1. Every other member is asked for its newest certificate and the newest vote of this replica that it knows
+ *    (`onOffer`). Until `heard`, no vote is sent and the journal is held.
+ * 2. These votes are compared with the *horizon*, up to which the own votes are known. A credible vote above it shows
+ *    that the replica is forgotten (`#isEvidence`, `#isCredible`).
+ * 3. If it is not forgotten, or the bounds of step 4 are on disk from an earlier start, `heard` becomes true.
+ * 4. Otherwise the answers give two bounds: `until`, the last instance in which it may have voted, and the *floor*, the
+ *    lowest regency in which it may vote now. Once both are on disk, `heard` becomes true (`#bound`).
+ * 5. More answers may show that a liar raised the floor (`#lowerFloor`).
+ * 6. With a certificate above `until` and a regency at the floor, the forgotten votes are harmless (`#remember`).
  *
- * Why the bound `until` is correct: if a replica voted in i+1, its journal had i as decided, so Q members had accepted i. At least Q-f of
- * them are correct. Among any `view.rememberers` other members there is at least one of these correct members, and it shows a certificate
- * for i or a later instance. So if C is the newest instance for which a member shows a certificate, i is at most C, and this replica has
- * not voted above C+1.
+ * Why `until` is correct: a replica that voted in i+1 had i as decided, so Q members had accepted i, Q-f of them
+ * correct. Any `view.rememberers` other members include one of these, which shows a certificate for i or later. So if C
+ * is the newest certified instance, this replica has not voted above C+1.
  *
- * In cft mode no member lies. So the answer of one other member is enough evidence, and the floor is the highest regency that any member
- * has asked for. If the journal is intact, only the PROPOSEs of a leader can be forgotten in that mode, because the record of an ACCEPT is
- * on disk before the ACCEPT is sent. If the journal is lost, the ACCEPTs are forgotten as well.
+ * In cft mode nobody lies: one answer is evidence, and the floor is the highest regency that any member asked for. With
+ * an intact journal only a leader's PROPOSEs can be forgotten there; with a lost one, ACCEPTs too.
  *
  * Invariants
- *  1. This replica sends no vote, proposal or SYNC before `heard` is true. While it is forgotten, it sends none up to instance `until`, and
- *     none in a regency below the floor.
- *  2. `until` and the floor are on disk before this replica votes. The journal does not grow before `heard` is true. Otherwise the end of
- *     the journal would hide forgotten votes after another crash.
- *  3. While it is forgotten, this replica sends no STOPDATA and no SYNC before it has a certificate above `until`. The reason: a
- *     synchronizer may need one of the lost records to find a batch that is already decided. A newer certificate proves that batch, too.
+ * 1. No vote, proposal or SYNC is sent before `heard`, and by a forgotten replica none up to `until` or below the
+ *    floor.
+ * 2. `until` and the floor are on disk before any vote. The journal does not grow before `heard`, or its end would hide
+ *    forgotten votes after another crash.
+ * 3. A forgotten replica sends no STOPDATA or SYNC before it has a certificate above `until`. A synchronizer may need a
+ *    lost record to find a decided batch; a newer certificate proves that batch too.
  */
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { certificateChecks, type SignatureCheck } from "../../../protocol/ordering/certificate.ts";
@@ -45,23 +39,18 @@ import { isNewer } from "../state/selection.ts";
 type Offer = MessageOf<"OFFER">;
 type WrittenVote = NonNullable<Offer["yourWrite"]>;
 
-/** The time after which this replica sends FETCH_OFFER again to the members that have not answered. */
 const ASK_INTERVAL_US = 500_000;
-/** Once enough members have answered, this replica waits this long for the other answers. One more answer may show that a member lied. */
+/** The wait for further answers once there are enough. One more may expose a liar. */
 const PATIENCE_US = 2_000_000;
 
-/**
- * A lying member may have raised the *floor*, the lowest regency in which this replica may vote. More answers can correct the floor. So
- * this replica waits this long for the answers of all other members before it sends a STOP for that regency.
- */
+/** The wait for all answers before a STOP for the floor, which a liar may have raised. */
 const FLOOR_PATIENCE_US = 10_000_000;
 
-/** The answer of one other member: what it remembers of this replica. */
 interface Testimony {
-  /** The instance of the newest valid certificate that the member showed; 0 if it showed none. */
+  /** The instance of the member's newest valid certificate, or 0. */
   readonly certified: number;
   readonly wanted: number;
-  /** A WRITE of this replica with a valid signature. In cft mode it is an ACCEPT, without a signature. */
+  /** A verified WRITE of this replica; in cft mode an unsigned ACCEPT. */
   readonly write: WrittenVote | null;
 }
 
@@ -85,14 +74,10 @@ export class VoteRecovery {
   readonly #regency: Pick<Regency, "number">;
   readonly #port: VoteRecoveryPort;
   readonly #consulted: number;
-  /** This replica knows its own votes up to this instance and this regency: the journal has them, or this process has sent them. */
   #horizon: { readonly instance: number; readonly regency: number };
   readonly #testimonies = new Map<ReplicaId, Testimony>();
   readonly #verifying = new Set<ReplicaId>();
-  /**
-   * The newest vote of each other member: a WRITE, or in cft mode an ACCEPT. This replica does not check the signature of such a vote. The
-   * vote is only reported to the member that sent it, and that member checks the signature itself.
-   */
+  /** The newest WRITE (cft: ACCEPT) of each member. It is not verified: only its sender gets it back, and checks it. */
   readonly #votes = new Map<ReplicaId, WrittenVote>();
   #forgotten: Forgotten | null;
   #heard: boolean;
@@ -112,18 +97,13 @@ export class VoteRecovery {
     this.#regency = regency;
     this.#port = port;
     this.#consulted = start.hear;
-    // A WRITE may be sent before the journal has a record of its instance. So a WRITE one instance above the end of the journal does not
-    // show that the journal is too old. An ACCEPT is never sent before its record is on disk.
+    // A WRITE may be sent before its instance has a record; an ACCEPT never.
     const ahead = this.#crashOnly || start.fresh ? 0 : 1;
     this.#horizon = { instance: start.journaledUpTo + ahead, regency: start.regency };
     this.#forgotten = start.forgotten;
     this.#heard = this.#needed === 0 && start.forgotten?.until !== null;
   }
 
-  /**
-   * Call this at the end of a start. If this replica needs no answers about its own earlier votes, its journal records are written
-   * immediately. Otherwise they wait until enough members have answered.
-   */
   resume(): void {
     if (this.#heard) this.#context.releaseJournal();
   }
@@ -132,12 +112,10 @@ export class VoteRecovery {
     return this.#context.view.mode === "cft";
   }
 
-  /** The number of other members that must say which of this replica's votes they remember. */
   get #needed(): number {
     return this.#forgotten?.until === null ? this.#context.view.rememberers : this.#consulted;
   }
 
-  /** True if enough other members have said what they remember of this replica. */
   get heard(): boolean {
     return this.#heard;
   }
@@ -146,10 +124,7 @@ export class VoteRecovery {
     return this.#forgotten;
   }
 
-  /**
-   * Returns true if this replica must send nothing in this ballot, because it may have sent a different message in this ballot before, and
-   * forgotten that.
-   */
+  /** Another message may have been sent in this ballot and forgotten, so none may be sent now. */
   silent(instance: number, regency: number): boolean {
     if (!this.#heard) return true;
     const forgotten = this.#forgotten;
@@ -157,19 +132,12 @@ export class VoteRecovery {
     return instance <= (forgotten.until ?? Number.POSITIVE_INFINITY) || regency < forgotten.regency;
   }
 
-  /**
-   * True if this replica has executed every instance whose results it may have shown to clients before its journal was lost. Until then,
-   * its state may be older than its earlier answers.
-   */
+  /** The state is at least as new as every answer that clients got before the journal was lost. */
   get current(): boolean {
     const until = this.#forgotten === null ? 0 : (this.#forgotten.until ?? Number.POSITIVE_INFINITY);
     return this.#heard && this.#milestones.executedUpTo >= until;
   }
 
-  /**
-   * True if this replica may send a STOPDATA or a SYNC. A forgotten replica may do so only once it has a certificate above `until`, because
-   * the records that it has lost are not needed after that.
-   */
   get testifies(): boolean {
     if (!this.#heard) return false;
     const { until } = this.#forgotten ?? { until: 0 };
@@ -177,9 +145,8 @@ export class VoteRecovery {
   }
 
   /**
-   * A forgotten replica needs a certificate for an instance above `until`, the last instance in which it may have forgotten a vote. The
-   * value is the next instance that can give this replica such a certificate, or 0 if it needs none. This replica reports the number in its
-   * STATUS messages. Then the leader orders instances up to this number, with empty batches if no request waits.
+   * The next instance that can give a certificate above `until`, or 0 if none is needed. STATUS reports it, and the
+   * leader orders empty batches up to it.
    */
   get abstainingUntil(): number {
     const until = this.#forgotten?.until ?? null;
@@ -198,15 +165,11 @@ export class VoteRecovery {
     this.#votes.set(from, { regency, instance, digest, signature });
   }
 
-  /**
-   * Returns the newest vote of a member that this replica remembers, and this replica's newest certificate. Returns null while this replica
-   * is itself forgotten, because it may have lost a newer vote of the member.
-   */
+  /** Null while this replica is forgotten itself, because it may have lost a newer vote of the member. */
   factsFor(peer: ReplicaId): Pick<Offer, "newest" | "yourWrite"> | null {
     const newest = this.#milestones.newestAccepted;
     const until = this.#forgotten?.until;
-    // `until` is the last instance for which this replica may have lost a record. If the newest certificate is for this instance or a later
-    // one, the lost records are not needed any more.
+    // A certificate at or above `until` makes the lost records needless.
     const known = Math.min(this.#milestones.executedUpTo, newest?.instance ?? 0);
     if (until !== undefined && (until === null || known < until)) return null;
     let yourWrite = this.#votes.get(peer) ?? null;
@@ -220,16 +183,12 @@ export class VoteRecovery {
 
   // ---- what others remember of this replica
 
-  /**
-   * Call this when this replica knows its own votes up to this instance and this regency. If a member shows one of these votes, that is no
-   * evidence that this replica is forgotten.
-   */
   accountFor({ instance, regency }: { readonly instance: number; readonly regency: number }): void {
     const horizon = this.#horizon;
     this.#horizon = { instance: Math.max(horizon.instance, instance), regency: Math.max(horizon.regency, regency) };
   }
 
-  /** Call this when the view is over. This replica sends nothing in it any more, so it does not matter what it sent before. */
+  /** Nothing more is sent in this view, so earlier votes do not matter. */
   viewOver(): void {
     if (this.#heard) return;
     this.#heard = true;
@@ -251,12 +210,10 @@ export class VoteRecovery {
     this.#conclude();
   }
 
-  /** True if this replica needs no more answers about its own earlier votes. */
   get #settled(): boolean {
     return this.#heard && (this.#forgotten === null || this.#testimonies.size >= this.#context.view.n - 1);
   }
 
-  /** Sends a STOP for the lowest regency in which this replica may vote (the floor), if the installed regency is lower. */
   #askForFloor(): void {
     const forgotten = this.#forgotten;
     if (!this.#heard || !forgotten || this.#regency.number >= forgotten.regency) return;
@@ -292,10 +249,7 @@ export class VoteRecovery {
     });
   }
 
-  /**
-   * Returns the check for the signature of this replica's own WRITE. Returns null if this replica is not a member: then it has never voted
-   * in this view.
-   */
+  /** Null for a non-member, which has never voted in this view. */
   #ownCheck(write: WrittenVote): SignatureCheck | null {
     const { view, self, cluster } = this.#context;
     const member = memberOf(view, self);
@@ -308,28 +262,19 @@ export class VoteRecovery {
     this.#context.emit({ type: "misbehaved", replica, code });
   }
 
-  /**
-   * Returns true if this is a vote of this replica that its journal should have, but does not have. Then the state on disk is older than
-   * the state that this replica had before.
-   */
+  /** A vote that the journal should have, but lacks. */
   #isEvidence(write: WrittenVote | null): boolean {
     if (!write || (this.#forgotten && write.instance <= (this.#forgotten.until ?? write.instance))) return false;
     return write.instance > this.#horizon.instance || write.regency > this.#horizon.regency;
   }
 
-  /**
-   * Returns true if this replica could have sent this WRITE while it was correct. If this replica was faulty before a repair, its false
-   * votes from that time must not keep it from voting now.
-   */
+  /** False votes from a time when this replica was faulty must not keep it from voting after its repair. */
   #isCredible(write: WrittenVote | null, testimonies: readonly Testimony[]): boolean {
     if (!write || this.#crashOnly) return write !== null;
     return write.instance <= this.#certifiedBy(testimonies) + 1 && write.regency <= this.#floorOf(testimonies);
   }
 
-  /**
-   * Takes steps 2 to 5 of the list at the top of this file, as far as the answers allow. It is called after every answer, and again at
-   * regular intervals.
-   */
+  /** Steps 2 to 5, as far as the answers allow. */
   #conclude(): void {
     const testimonies = [...this.#testimonies.values()];
     if (testimonies.length < this.#needed) return;
@@ -339,8 +284,7 @@ export class VoteRecovery {
       this.#context.emit({ type: "forgotten", reason: "older" });
       this.#forgotten = forgotten;
       this.#heard = false;
-      // This record must be on disk before any later record. Otherwise this replica might not notice after another crash that its journal
-      // is too old.
+      // On disk before any later record, or another crash could hide that the journal is too old.
       this.#context.holdJournal();
       this.#context.journalNow([{ type: "forgotten", ...forgotten }], () => undefined);
     }
@@ -360,10 +304,6 @@ export class VoteRecovery {
     if (testimonies.length >= view.n - 1 || nowUs - this.#enoughUs >= PATIENCE_US) this.#bound(testimonies);
   }
 
-  /**
-   * Computes two bounds from the answers, and writes them to the journal: `until`, the last instance in which this replica may have voted,
-   * and `regency`, the lowest regency in which it may vote now (the floor). Call this once enough members have answered.
-   */
   #bound(testimonies: readonly Testimony[]): void {
     const until = this.#certifiedBy(testimonies) + 1;
     const regency = this.#floorOf(testimonies);
@@ -377,20 +317,15 @@ export class VoteRecovery {
     });
   }
 
-  /**
-   * Returns the newest instance for which another member or this replica has a certificate. The result is never below the last instance of
-   * the previous view, because the view link proves that instance.
-   */
+  /** Never below the last instance of the previous view, which the view link proves. */
   #certifiedBy(testimonies: readonly Testimony[]): number {
     const own = this.#milestones.newestAccepted?.instance ?? 0;
     return Math.max(this.#context.firstInstance - 1, own, ...testimonies.map((testimony) => testimony.certified));
   }
 
   /**
-   * Returns the floor, the lowest regency in which this replica may vote. In cft mode this is the highest regency that a member named. In
-   * bft mode a lying member may name one that is too high. So this function takes the `#needed` lowest of the named regencies, and returns
-   * the highest of these. At least one of them comes from a correct replica, which knows every regency that this replica may have
-   * installed.
+   * A liar may name too high a regency, so the highest of the `#needed` lowest counts. One of these comes from a
+   * correct replica that knows every regency that this one may have installed.
    */
   #floorOf(testimonies: readonly Testimony[]): number {
     const wanted = testimonies.map((testimony) => testimony.wanted).sort((a, b) => a - b);
@@ -398,7 +333,6 @@ export class VoteRecovery {
     return wanted[this.#needed - 1] ?? 0;
   }
 
-  /** Lowers the floor, the lowest regency in which this replica may vote, if one more answer shows that a lying member had raised it. */
   #lowerFloor(testimonies: readonly Testimony[]): void {
     const forgotten = this.#forgotten;
     const regency = this.#floorOf(testimonies);
@@ -413,10 +347,6 @@ export class VoteRecovery {
     });
   }
 
-  /**
-   * Treats the journal as complete again once this replica has a certificate above `until`, the last instance in which it may have
-   * forgotten a vote. Then the forgotten votes cannot do harm any more.
-   */
   #remember(): void {
     const forgotten = this.#forgotten;
     if (!forgotten || this.#journaling || !this.testifies || this.#regency.number < forgotten.regency) return;
@@ -424,8 +354,7 @@ export class VoteRecovery {
     this.#context.journal([{ type: "remembered" }], () => {
       this.#journaling = false;
       if (this.#forgotten !== forgotten) return;
-      // Members may still report old votes of this replica for instances up to `until`. These votes must not make it count as forgotten
-      // again.
+      // Members may still report votes up to `until`, which are no new evidence.
       this.accountFor({ instance: forgotten.until ?? 0, regency: forgotten.regency });
       this.#forgotten = null;
       this.#context.emit({ type: "remembered" });

@@ -1,17 +1,14 @@
 /**
- * The steps from a proposal to this replica's ACCEPT in one ballot (protocol sections 4.2 and 4.3): WRITE, write certificate,
- * synced journal record, ACCEPT. In cft mode the journal record comes directly after the proposal (section 4, "Crash mode").
- * `Ordering.progress` calls these steps in order. Once this replica has installed a higher regency, it sends no more votes in the old one.
+ * From a proposal to the ACCEPT in one ballot: WRITE, write certificate, synced journal record, ACCEPT (protocol
+ * sections 4.2 and 4.3). In cft mode the record follows the proposal directly (section 4, "Crash mode").
  *
  * Invariants
- *  1. This replica sends at most one WRITE and one ACCEPT per (view, instance, regency). While it abstains after a restart, it sends no
- *     WRITE. It may send an ACCEPT then, because it cannot have forgotten an earlier ACCEPT: the record of an ACCEPT is on disk before the
- *     ACCEPT is first sent.
- *  2. This replica sends its ACCEPT, and counts it itself, only once the certificate is verified and the record is on disk.
- *  3. An accept record replaces a record on disk only if the certificate of the accept record is verified and its regency is still
- *     installed.
- *  4. Whatever other members say, this replica does not vote for an UPGRADE if the administrators did not sign it, or if this release does
- *     not know its level (section 9).
+ * 1. At most one WRITE and one ACCEPT is sent per (view, instance, regency). A replica that abstains sends no WRITE. It
+ *    may send an ACCEPT, because an earlier one would be in its journal.
+ * 2. The ACCEPT is sent and counted only once the certificate is verified and the record is on disk.
+ * 3. An accept record replaces a record on disk only if its certificate is verified and its regency still installed.
+ * 4. Whatever others say, no vote goes to an UPGRADE that the administrators did not sign, or whose level this release
+ *    does not know (section 9).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { writeStatement } from "../../../protocol/ordering/messages.ts";
@@ -32,10 +29,7 @@ import type { Permission } from "./permission.ts";
 import { approved } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
-/**
- * Called after each of two steps: the verification of a ballot's certificate, and the journal write of the accept record. By then the
- * instance may be decided without this replica, or this replica may have installed another regency.
- */
+/** Runs after the verification and after the journal write. Instance or regency may be over by then. */
 export type CertificationEnded = (running: RunningInstance, ballot: Ballot, certification: Certification) => void;
 
 export class Voting {
@@ -62,7 +56,6 @@ export class Voting {
     this.#onCertificationEnded = onCertificationEnded;
   }
 
-  /** Sends the WRITE for the proposal, if nothing keeps this replica from voting for it. */
   write(running: RunningInstance): void {
     const { ballot, instance } = running;
     const { proposal } = ballot;
@@ -84,19 +77,15 @@ export class Voting {
     return ballot.accepts.count(candidate.digest) - (ballot.accepts.has(leader) ? 1 : 0);
   }
 
-  /**
-   * Returns true if this replica can approve everything in the proposal alone, or if W other members vote for it. At least one of those W
-   * members is correct and has checked the proposal.
-   */
+  /** Among W members that vote for the proposal, a correct one has checked it. */
   #endorsed(proposal: Proposal, votes: number, running: RunningInstance): boolean {
     const vouched = votes >= this.#context.view.weakQuorum;
     return vouched || approved(proposal, this.#chain.isTimely(running, proposal));
   }
 
   /**
-   * Writes the proposal to the journal in cft mode. In this mode the leader proposes only one batch per (instance, regency), so the
-   * proposal itself replaces the write certificate that bft mode needs. The leader never lies, but its clock may be wrong. So this replica
-   * may hold a proposal because of the timestamp, until one member other than the leader has sent an ACCEPT.
+   * In cft mode a leader proposes one batch per ballot, so the proposal replaces the write certificate. The leader's
+   * clock may be wrong, so a proposal can be held until a follower has accepted it.
    */
   adopt(running: RunningInstance): void {
     const { ballot, instance } = running;
@@ -111,8 +100,8 @@ export class Voting {
   }
 
   /**
-   * Makes a certificate of Q WRITEs, verifies it, and writes it to the journal. The first record of an instance is written during the
-   * verification, later ones after it.
+   * Makes a certificate of Q WRITEs. An instance's first record is written during the verification, later ones after
+   * it.
    */
   certify(running: RunningInstance): void {
     const { ballot, instance } = running;
@@ -132,8 +121,7 @@ export class Voting {
     const chosen = [...valid, ...unverified].slice(0, this.#context.view.quorum);
     const certification: Certification = { instance, digest, votes: chosen, verified: false, journaled: false };
     ballot.certification = certification;
-    // An earlier record on disk may be the only record of a decided batch. An unverified certificate must not replace that record. So if
-    // there is an earlier record, the new one is written only after the verification.
+    // An earlier record may be the only one of a decided batch, so an unverified certificate must not replace it.
     const replaced = running.lastRecord;
     this.#verifyWrites(running, ballot, certification, () => {
       if (replaced && this.#mayReplace(replaced, running, ballot, digest)) {
@@ -143,10 +131,7 @@ export class Voting {
     if (!replaced) this.#journal(running, ballot, candidate, certification);
   }
 
-  /**
-   * Returns true if the new record may still be written. During the verification, a record of a later regency, or a decision for another
-   * batch, may have gone to the journal.
-   */
+  /** During the verification a later regency, or a decision for another batch, may have reached the journal. */
   #mayReplace(replaced: LastRecord, { lastRecord }: RunningInstance, ballot: Ballot, digest: Digest): boolean {
     return this.#permission.isOpen(ballot) && (lastRecord === replaced || lastRecord?.digest === digest);
   }
@@ -177,7 +162,7 @@ export class Voting {
     });
   }
 
-  /** Drops an invalid certificate. The remaining votes may still make a valid one. */
+  /** The remaining votes may still make a valid certificate. */
   #failed(running: RunningInstance, ballot: Ballot, certification: Certification): void {
     if (ballot.certification === certification) ballot.certification = null;
     if (running.lastRecord?.certification !== certification) return;
@@ -197,14 +182,13 @@ export class Voting {
     });
   }
 
-  /** Sends the ACCEPT once the certificate is valid and its record is on disk. */
   accept(running: RunningInstance, ballot: Ballot): void {
     const { certification } = ballot;
     if (!certification?.verified || !certification.journaled || ballot.ownAccept) return;
     if (!this.#permission.mayAccept(running, ballot)) return;
     const { digest } = certification;
     const accept = acceptMessage(this.#context.view.id, ballot.regency, certification);
-    // `candidates` contains the batch, because this replica certified the batch itself. `next` is null unless the batch ends the view.
+    // The batch is known, because it was certified here.
     const endsView = running.candidates.get(digest)?.next !== null;
     ballot.ownAccept = endsView ? this.#viewEnd.sign(accept) : accept;
     this.#context.broadcast(ballot.ownAccept);

@@ -1,11 +1,9 @@
 /**
- * This file chooses the requests for the next batch (protocol section 8). It takes waiting requests of all clients in turn (round
- * robin). In each round, every client gets requests of the same *cost*. The cost of a request depends on its size and on the number of its
- * commands (`requestCost`).
+ * Chooses the requests of the next batch, from all clients in turn and by cost (protocol section 8).
  *
  * Invariants
- *  1. A batch holds at most `requestsMax` requests and `bytesMax` bytes, or one request that is larger than that.
- *  2. A request that must be alone in its batch (`standsAlone`) is never put into a batch with other requests.
+ * 1. A batch holds at most `requestsMax` requests and `bytesMax` bytes, or one larger request.
+ * 2. A request that `standsAlone` never shares a batch.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -16,21 +14,19 @@ import type { Admission } from "./admission.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
 import { takeRoundRobin } from "./round-robin.ts";
 
-/** The limits of a batch whose requests are taken at `nowUs`. */
 export interface BatchLimits {
   readonly requestsMax: number;
   readonly bytesMax: number;
   readonly overheadBytes: number;
   readonly nowUs: number;
-  /** The timestamp of the batch. */
   readonly timestampMs: number;
 }
 
 interface Filled {
   readonly taken: PendingRequest[];
-  /** A request that must be alone in its batch. The next batch will contain only this request. Null if no such request was found. */
+  /** A request that stands alone, for the next batch. */
   readonly alone: PendingRequest | null;
-  /** The clients that this batch already served in its last round. They come last in the next batch. */
+  /** The clients served in the last, incomplete round. They come last next time. */
   readonly served: readonly ClientLane[];
 }
 
@@ -48,7 +44,6 @@ export function fillBatch(
     (entry) => {
       const size = entry.request.bytes.length + entry.envelope.length + overheadBytes;
       const [first] = taken;
-      // The limits do not apply to the first request. So a request that is larger than the limits gets a batch of its own.
       if (first && (taken.length >= requestsMax || bytes + size > bytesMax)) return false;
       if (first && standsAlone(first.request)) return false;
       if (first && standsAlone(entry.request)) {
@@ -64,11 +59,10 @@ export function fillBatch(
   return { taken, alone, served };
 }
 
-/** Computes how much one client may put into a batch. This is bounded because all other clients wait until the whole batch is served. */
+/** Bounds what one client may put into a batch, because all others wait for the whole batch. */
 export class Shares {
-  /** The cost of each client's requests in the last batch. */
+  /** The cost by client of the last two batches. */
   #last: ReadonlyMap<Digest, number> = new Map();
-  /** The cost of each client's requests in the batch before the last one. */
   #before: ReadonlyMap<Digest, number> = new Map();
 
   decided(costs: ReadonlyMap<Digest, number>): void {
@@ -77,9 +71,8 @@ export class Shares {
   }
 
   /**
-   * Returns the cost that each client may put into the next batch. This is the median of the costs that the clients want to put into a
-   * batch, but at least a small minimum. Clients of the last two batches count, too, because they will probably send requests again soon.
-   * Returns null if there is only one client: then there is no bound.
+   * The median of what the clients want, or null (no bound) for a single client. Clients of the last two batches count
+   * too, because they will probably be back soon.
    */
   costMaxEach(clients: ReadonlyMap<Digest, ClientQueue>, admission: Admission): number | null {
     const wants = new Map<Digest, number>();

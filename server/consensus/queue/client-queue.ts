@@ -1,20 +1,13 @@
-/**
- * The pending requests of one client in order of arrival, with their number, cost and size (protocol sections 4.1 and 8). The
- * number, the cost and the size always cover exactly the requests that are not decided.
- */
+/** The pending requests of one client, in order of arrival (protocol sections 4.1 and 8). */
 import { countCommands } from "../../../protocol/ordering/command-count.ts";
 import type { Request, RequestKind } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { requestCost, type Standing } from "./admission.ts";
 import type { Lane } from "./round-robin.ts";
 
-/**
- * A queue has separate limits for four kinds of pending requests (queue-limits.ts). `client` is for requests that come directly from clients, and
- * `replica` is for forwarded requests. `reserved` (for RESOLVEs) and `statement` are for requests that must always get through.
- */
+/** Where a request comes from. `reserved` (RESOLVE) and `statement` must always get through (queue-limits.ts). */
 export type Source = "client" | "replica" | "reserved" | "statement";
 
-/** Returns the kind of room for a request that comes directly from its client. */
 export function sourceOf(kind: RequestKind): Source {
   if (kind === "administer") return "statement";
   return kind === "resolve" ? "reserved" : "client";
@@ -27,27 +20,22 @@ export interface PendingRequest {
   readonly source: Source;
   readonly cost: number;
   readonly arrivedUs: number;
-  /**
-   * The time from which the leader can be blamed for a delay of this request. It is the arrival time, plus the time to serve all requests
-   * that were queued before it, at the pace of that moment.
-   */
+  /** From then on the leader can be blamed: the arrival, plus the time to serve what was queued before. */
   readonly dueUs: number;
-  /** It is this request's turn when the *fair time* (`#served` in lateness.ts) has reached this value. */
+  /** The fair time (lateness.ts) at which it is this request's turn. */
   readonly fairTime: number;
-  /** The state of the request. request-queue.ts explains the states. */
   state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
-  /** The time at which this replica last forwarded the request to all members. */
   forwardedUs: number;
-  /** When this replica first forwarded the request to all members, and when to the leader alone (relay.ts). */
+  /** When it was first forwarded to all members, and when to the leader alone (relay.ts). */
   announcedUs: number | null;
   relayedUs: number | null;
-  /** Since when enough members have forwarded the request, so that a correct leader has it and can get it ordered. */
+  /** Since when so many members have forwarded it that a correct leader can get it ordered. */
   witnessedUs: number | null;
-  /** True if the client sent the request again, so the client still waits for the answer. */
+  /** The client sent it again, so it still waits for the answer. */
   asked: boolean;
-  /** Members that forwarded this request. */
+  /** Members that forwarded it. */
   holders: ReadonlySet<ReplicaId>;
-  /** Members that forwarded this request, or sent a HAVE for it. */
+  /** Members that forwarded it or sent a HAVE. */
   had: ReadonlySet<ReplicaId>;
 }
 
@@ -57,31 +45,23 @@ interface Room {
 }
 
 export class ClientQueue implements Standing {
-  /** The pending requests of this client, in order of arrival. They begin at index `head`; the places before `head` are empty. */
+  /** The places before `head` are empty. */
   readonly entries: (PendingRequest | undefined)[] = [];
   head = 0;
   cost = 0;
-  /**
-   * This client has to wait until this time because of its large results (debts.ts). The time may be in the past. It is -Infinity if the
-   * client never had to wait.
-   */
+  /** When the client's debts are paid (debts.ts); -Infinity if it had none. */
   paidUs: number;
-  /**
-   * While this client had to wait because of its large results, each other client was served requests of this total cost. The leader is not
-   * blamed for this difference (lateness.ts).
-   */
+  /** The cost that each other client was served while this one paid its debts. The leader is not blamed for it. */
   passedOver = 0;
-  /** The time at which a request of this client was last decided. */
   servedUs = 0;
-  /** The time since which the present oldest request has been the oldest; Infinity if that is not known. */
+  /** Since when the oldest request has been the oldest; Infinity if that is not known. */
   headUs = Number.POSITIVE_INFINITY;
-  /** Requests of this client are refused at the moment if their `lot` (`lotOf` in admission.ts) is below this number. */
+  /** Requests whose lot is below this are refused (admission.ts). */
   shed = 0;
-  /** The number of this client's requests that are not in the state `unseen`. */
   seen = 0;
-  /** The cost of the requests that this client may still get in the present round (round-robin.ts). It is kept between batches. */
+  /** The deficit counter of round-robin.ts. */
   credit = 0;
-  /** The cost that this client may still add to a batch. */
+  /** The cost that the client may still add to a batch. What is left carries over. */
   #budget = 0;
   readonly rooms: Readonly<Record<Source, Room>> = {
     client: { count: 0, bytes: 0 },
@@ -94,7 +74,6 @@ export class ClientQueue implements Standing {
     this.paidUs = paidUs;
   }
 
-  /** True if this client has to wait because of large results, or had to wait recently. */
   get debtor(): boolean {
     return this.paidUs !== Number.NEGATIVE_INFINITY;
   }
@@ -104,7 +83,6 @@ export class ClientQueue implements Standing {
     return client.count + replica.count + reserved.count + statement.count;
   }
 
-  /** True if a batch can take at least one of this client's requests. */
   get waits(): boolean {
     return new ClientLane(this, false).next() !== undefined;
   }
@@ -119,16 +97,12 @@ export class ClientQueue implements Standing {
     this.#tally(entry, 1);
   }
 
-  /** Stops counting a request that was decided or dropped. */
   leave(entry: PendingRequest): void {
     this.#tally(entry, -1);
     this.#trim();
   }
 
-  /**
-   * Removes decided and dropped requests from the front of the queue. The array itself is shortened only rarely, and then by many places
-   * together.
-   */
+  /** The array is compacted only rarely, for amortized cost. */
   #trim(): void {
     const { entries } = this;
     while (this.head < entries.length && entries[this.head]?.state === "decided") entries[this.head++] = undefined;
@@ -144,19 +118,12 @@ export class ClientQueue implements Standing {
     this.cost += sign * cost;
   }
 
-  /**
-   * Returns this client's waiting requests for the next batch, oldest first. `costMax` is added to the client's budget, which is the cost
-   * of the requests that it may still add to a batch. If `costMax` is null, there is no bound.
-   */
+  /** Adds `costMax` to the budget for the next batch; null means no bound. */
   lane(costMax: number | null): ClientLane {
     if (costMax !== null) this.#budget = Math.min(this.#budget, this.cost) + costMax;
     return new ClientLane(this, costMax !== null);
   }
 
-  /**
-   * Returns true if a request of this cost may go into the batch. If the request may not go into it, the rest of the client's budget is
-   * kept for the next batch.
-   */
   affords(cost: number): boolean {
     return cost <= this.#budget;
   }
@@ -166,7 +133,6 @@ export class ClientQueue implements Standing {
   }
 }
 
-/** Goes through the waiting requests of one client, in order of arrival, while a batch is filled. */
 export class ClientLane implements Lane<PendingRequest> {
   readonly queue: ClientQueue;
   readonly #bounded: boolean;
@@ -199,7 +165,6 @@ export class ClientLane implements Lane<PendingRequest> {
   }
 }
 
-/** Returns true if the request is pending, but neither proposed nor barred. */
 export function isIdle({ state }: PendingRequest): boolean {
   return state === "waiting" || state === "unseen";
 }

@@ -1,15 +1,14 @@
 /**
- * Decides which clients must wait because their commands caused much work or had large results (protocol section 8, "Work and
- * results"). This cost is known only after the execution. So the client pays afterwards: it has *debts*, and batches take none of its
- * requests for the time in which the replicas could do as much for every client, but at least `DEBT_TIMES_MIN` times as much.
+ * The cost of work and large results is known only after execution, so clients pay afterwards (protocol section 8,
+ * "Work and results"). A client with *debts* gets into no batch for the time in which the replicas could do as much for
+ * every client, and at least `DEBT_TIMES_MIN` times as much.
  *
  * Invariants
- *  1. If there is only one client, it never waits. No client waits for longer than `DEBT_MS_MAX`.
- *  2. If a client's work and results in a batch cost at most `RESULTS_FREE_COST`, they cause no debts.
- *  3. How long a client waits depends on the executed requests and on the timestamps of their batches. So all replicas compute nearly the
- *     same wait. Only its beginning differs, because each replica executes the batch at a different time. If the lengths differed much, a
- *     replica could blame the leader because the client waits for longer at the leader.
- *  4. The memory is bounded by the number of clients in recent batches plus the number of clients with debts.
+ * 1. A single client never waits, and none waits longer than `DEBT_MS_MAX`.
+ * 2. Up to `RESULTS_FREE_COST` in a batch causes no debts.
+ * 3. The wait depends on executed requests and their timestamps, so all replicas compute nearly the same one. Otherwise
+ *    a replica could blame the leader for a longer wait there.
+ * 4. Memory is bounded by the clients of recent batches plus those with debts.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import {
@@ -24,32 +23,27 @@ import {
 } from "../../../protocol/base/limits.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 
-/** Results smaller than this cost nothing extra: the cost of the request covers them. */
+/** The cost of the request covers smaller results. */
 const SMALL_RESULT_BYTES = 4 * 1024;
 
-/** An executed batch: its requests, the cost of their results, and its timestamp. */
 export interface ExecutedBatch {
   readonly requests: readonly Request[];
   readonly costs: ResultCosts;
   readonly timestampMs: number;
 }
 
-/** The cost of the work and the results of one batch, for each client that had any. */
+/** The cost of one batch's work and results, by client. */
 export type ResultCosts = ReadonlyMap<Digest, number>;
 
 export const NO_COSTS: ResultCosts = new Map();
 
-/** An answer to a request, and the instance that executed it. */
 interface Answered {
   readonly request: Pick<Request, "client" | "kind">;
   readonly instance: number;
   readonly result: Uint8Array | null;
 }
 
-/**
- * Returns the cost of the results that the instance `executed` really produced. A leader may order a request again that was executed
- * earlier. Such a request is answered with the stored result, which costs nothing. `work` is added.
- */
+/** `work` plus the cost of the results. A duplicate is answered with its stored result, which costs nothing. */
 export function resultCosts(
   replies: Iterable<Answered>,
   executed: number,
@@ -65,20 +59,14 @@ export function resultCosts(
   return costs ?? NO_COSTS;
 }
 
-/**
- * The time that a client with debts must wait, and the end of this wait. `paidMs` is the end in timestamps of batches, and `paidUs` is the
- * end on this replica's clock.
- */
+/** `paidMs` is the end of the wait in batch timestamps, `paidUs` on the monotonic clock. */
 interface Debt {
   readonly waitMs: number;
   readonly paidMs: number;
   readonly paidUs: number;
 }
 
-/**
- * The weight of each client in the computation of a wait: 1 if the client is served regularly, less if it is served only rarely. `all` is
- * the sum of all weights.
- */
+/** A client's weight is 1 if it is served regularly, and less if rarely. `all` is the sum. */
 interface Presence {
   readonly of: ReadonlyMap<Digest, number>;
   readonly all: number;
@@ -86,15 +74,12 @@ interface Presence {
 
 export class Debts {
   readonly #debtors = new Map<Digest, Debt>();
-  /** The clients that had requests in recent batches. */
   #late: { readonly timestampMs: number; readonly clients: ReadonlySet<Digest> }[] = [];
 
-  /** Returns true if no client has debts. */
   get none(): boolean {
     return this.#debtors.size === 0;
   }
 
-  /** Call this when a batch was executed. Clients that got large results in this batch then have debts. */
   executed({ requests, costs, timestampMs }: ExecutedBatch, nowUs: number): void {
     this.#late.push({ timestampMs, clients: new Set(requests.map(({ client }) => client)) });
     if (this.#late.length > LATE_BATCHES) this.#late.shift();
@@ -111,19 +96,17 @@ export class Debts {
 
   #charge(client: Digest, cost: number, at: { timestampMs: number; nowUs: number; others: number }): void {
     const { timestampMs, nowUs, others } = at;
-    // `others` is the sum of the weights of all other clients (`Presence`). If they send only rarely, it is below 1, and the wait is short.
+    // If the others send only rarely, their weight is below 1 and the wait short.
     const shares = Math.max(others + Math.min(1, others), DEBT_TIMES_MIN * Math.min(1, others));
     const before = this.#debtors.get(client);
-    // `left` is how much of the client's earlier wait is left. It is measured with batch timestamps and with this replica's clock. While
-    // this replica catches up, the timestamps rise much faster than its clock. While agreed time is ahead of the clocks, they rise more
-    // slowly. So the shorter one of the two times is used.
+    // Timestamps rise faster than the clock while catching up, and slower while agreed time is ahead. So the shorter
+    // rest of the earlier wait counts.
     const left = before ? Math.min(before.paidMs - timestampMs, (before.paidUs - nowUs) / 1_000) : 0;
     const waitMs = Math.min(DEBT_MS_MAX, Math.max(0, left) + (cost * shares) / RESULTS_PACE);
-    // A wait of zero is recorded, too. So no leader is blamed for a delay of this client's requests before this moment (lateness.ts).
+    // A wait of zero is recorded too, so that no leader is blamed for earlier delays (lateness.ts).
     this.#debtors.set(client, { waitMs, paidMs: timestampMs + waitMs, paidUs: nowUs + 1_000 * waitMs });
   }
 
-  /** Returns the weights of the clients that had requests in recent batches. */
   #presence(timestampMs: number): Presence {
     const late = this.#late.filter((batch) => batch.timestampMs > timestampMs - LATE_MS);
     const times = new Map<Digest, number>();
@@ -139,12 +122,12 @@ export class Debts {
     return { of, all };
   }
 
-  /** Returns true if this client has debts, or had debts until the last batch. */
+  /** Also true until the batch after the debts were paid. */
   owes(client: Digest): boolean {
     return (this.#debtors.get(client)?.waitMs ?? 0) > 0;
   }
 
-  /** Returns when the wait of this client ends, which may be in the past. Returns -Infinity if the client got no large results recently. */
+  /** May be in the past; -Infinity without recent debts. */
   paidUs(client: Digest): number {
     return this.#debtors.get(client)?.paidUs ?? Number.NEGATIVE_INFINITY;
   }

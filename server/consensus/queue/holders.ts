@@ -1,16 +1,12 @@
 /**
- * Stores which requests the other members say they have (protocol section 4, "Who vouches"). This file stores that information
- * until this replica has the request itself. After that, the request's entry in the request queue stores it. The memory per member is
- * bounded, whatever a member sends.
+ * Which members say that they have a request that this replica lacks (protocol section 4, "Who vouches"). Once the
+ * request arrives, its entry in the queue takes over. The memory per member is bounded.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 
-/**
- * How a member said that it has a request. A FORWARD ("forwarded") contains the request itself, and can be a reason to blame a leader. A
- * HAVE ("named") only names the request.
- */
+/** By FORWARD, which can be a reason to blame a leader, or only by HAVE. */
 export type VoiceKind = "forwarded" | "named";
 
 export interface Voice {
@@ -32,17 +28,13 @@ export class Holders {
     if (heard) remember(heard[kind], digest, HAVE_DIGESTS_MAX);
   }
 
-  /** Returns how many members said that they have this request. */
   count(digest: Digest): number {
     let count = 0;
     for (const { forwarded, named } of this.#members.values()) if (forwarded.has(digest) || named.has(digest)) count++;
     return count;
   }
 
-  /**
-   * Call this when this replica has received the request itself. The function calls `tell` for each member that reported the request, and
-   * then removes these reports.
-   */
+  /** Reports and forgets the holders of a request that has arrived. */
   take(digest: Digest, tell: (replica: ReplicaId, kind: VoiceKind) => void): void {
     for (const [replica, { forwarded, named }] of this.#members) {
       if (named.size > 0 && named.delete(digest)) tell(replica, "named");
@@ -51,7 +43,7 @@ export class Holders {
   }
 }
 
-/** Adds a digest to a bounded set. If the set is full, the oldest entry is removed. */
+/** Adds to a bounded set, and evicts the oldest entry. */
 export function remember(known: Set<Digest>, digest: Digest, max: number): void {
   if (!known.has(digest) && known.size >= max) known.delete(known.values().next().value as Digest);
   known.add(digest);

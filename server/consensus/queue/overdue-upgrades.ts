@@ -1,8 +1,7 @@
 /**
- * Finds the UPGRADEs that this replica does not propose any more, because they are overdue (protocol section 9.4). Normally an
- * UPGRADE expires when the timestamps of batches pass its last valid time. But if too few members know its level, it is never decided. Then
- * no other batch is decided either, the timestamps stand still, and the UPGRADE would never expire. So an UPGRADE is also overdue if it has
- * waited at this replica for as long as an UPGRADE is valid.
+ * UPGRADEs that are not proposed any more (protocol section 9.4). One whose level too few members know blocks all
+ * decisions, so timestamps stand still and it would never expire. So it is also overdue once it has waited here for as
+ * long as an UPGRADE is valid.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -11,13 +10,9 @@ import { upgradeIn } from "../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 
 export class OverdueUpgrades {
-  /** The time at which this replica first saw each UPGRADE, the oldest first. */
   readonly #seenUs = new Map<Digest, number>();
 
-  /**
-   * Returns true if the request is an overdue UPGRADE, and false for all other requests. `nowMs` is the time on the clock, or the timestamp
-   * of the batch that would contain the request.
-   */
+  /** `nowMs` is the clock, or the timestamp of the batch that would hold the request. */
   has(request: Request, { nowUs, nowMs }: { readonly nowUs: number; readonly nowMs: number }): boolean {
     const upgrade = upgradeIn(request);
     if (upgrade === null) return false;

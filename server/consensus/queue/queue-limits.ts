@@ -1,7 +1,6 @@
 /**
- * This file limits how many requests and bytes may be pending (protocol section 8). Requests from clients, forwarded requests,
- * RESOLVEs and statements (`Source` in client-queue.ts) have separate limits. The limits of one kind are its *room*, and requests of one
- * kind never take the room of another kind.
+ * Bounds the number and bytes of pending requests (protocol section 8). Each `Source` has its own limits, so that no
+ * kind of request can crowd out another.
  */
 import {
   FORWARDED_BYTES_PER_CLIENT_MAX,
@@ -21,7 +20,6 @@ interface Fill {
   readonly bytes: number;
 }
 
-/** Returns the limits for one kind of request: number and bytes for each client, then number and bytes for all clients together. */
 function bounds(each: number, bytesEach: number, all: number, bytes: number) {
   return { each, bytesEach, all, bytes };
 }
@@ -46,10 +44,7 @@ export class QueueLimits {
     return client.bytes + replica.bytes + reserved.bytes + statement.bytes;
   }
 
-  /**
-   * Returns true if there is room for a request of this size. `own` is the number and the size of the pending requests of the same kind
-   * that its client already has.
-   */
+  /** `own` is what the client already has pending from this source. */
   fits(source: Source, bytes: number, own: Fill): boolean {
     const most = BOUNDS[source];
     const all = this.#fills[source];

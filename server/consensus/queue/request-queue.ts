@@ -1,24 +1,18 @@
 /**
- * The requests that wait to be ordered (protocol sections 4.1 and 8). The requests of one client are taken in the order of their
- * arrival. Batches take requests from all clients in turn (round robin). In each round, a batch takes requests of the same total cost
- * (`requestCost`) from every client. `server/requests/intake.ts` calls `room` before it adds a request.
- *
- * An entry is in one of these states:
- *  - `waiting`: a batch can take it.
- *  - `unseen`: this replica is cautious, and too few other members have the request. Its state becomes `waiting` again once enough members
- *    have it, or when this replica is not cautious any more (unseen.ts, caution.ts).
- *  - `barred`: its client must sign its requests, and this copy has no signature. A signed copy replaces it.
- *  - `proposed`: this replica has taken it into a batch. If the regency changes before the decision, its state becomes `waiting` again.
- *  - `decided`: a decided batch contains the request, or the entry was dropped.
+ * The requests that wait to be ordered (protocol sections 4.1 and 8). Each client's requests are taken in order of
+ * arrival, and the clients in turn, by cost (round-robin.ts). An entry is:
+ * - `waiting`: a batch can take it.
+ * - `unseen`: this replica is cautious, and too few other members have the request (unseen.ts).
+ * - `barred`: its client must sign, and this copy has no signature. A signed copy replaces it.
+ * - `proposed`: taken into a batch. It waits again if the regency changes before the decision.
+ * - `decided`: in a decided batch, or dropped.
  *
  * Invariants
- *  1. The getter `waiting` counts exactly the entries that a batch can take, either immediately or after the time for which their client
- *     must wait because of large results (debts.ts).
- *  2. An entry is removed when its instance has been executed. Between the decision and the execution of a request, the queue accepts no
- *     copy of this request, not even the first copy that arrives at this replica. Such a copy would stay in the queue, because the decision
- *     that removes it from the pending requests has already happened.
- *  3. There is at most one entry per (client, session, sequence): the first one.
- *  4. A client with few pending requests does not wait longer because other clients have many.
+ * 1. `waiting` counts exactly the entries that a batch can take, now or once their client's debts are paid.
+ * 2. An entry is removed when its instance is executed. Between decision and execution no copy is accepted, not even a
+ *    first one: no decision would remove it.
+ * 3. There is at most one entry per (client, session, sequence): the first one.
+ * 4. A client with few pending requests does not wait longer because other clients have many.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
@@ -46,49 +40,39 @@ import { Unseen } from "./unseen.ts";
 
 export type { PendingRequest };
 
-/** What decides whether the queue accepts a new request. `lot` decides which requests are refused first (admission.ts). */
 export interface Wanted {
   readonly client: Digest;
   readonly bytes: number;
   readonly cost: number;
   readonly lot: number;
-  /** True if this is the only unfinished request of its session. */
+  /** The only unfinished request of its session. */
   readonly lone?: boolean;
 }
 
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
 
-/**
- * A client that must wait because of large results (debts.ts) may have at most this many pending requests. So each of them is served in a
- * bounded time.
- */
+/** The limit for a client with debts, so that each of its requests is served in a bounded time. */
 const DEBTOR_PENDING_MAX = 64;
 
 export class RequestQueue {
   readonly #byKey = new Map<string, PendingRequest>();
   readonly #byDigest = new Map<Digest, PendingRequest>();
   readonly #clients = new Map<Digest, ClientQueue>();
-  /** The pending requests, oldest first. */
+  /** Oldest first. */
   readonly #arrivals = new Set<PendingRequest>();
-  /** Requests that were decided before this replica received them from a client or another replica, and that are not executed yet. */
+  /** Decided before this replica received them, and not executed yet. */
   readonly #decidedUnseen = new Map<string, { asked: boolean }>();
-  /** A request that needs a batch of its own. It was found while another batch was filled, and the next batch is for it. */
+  /** Needs a batch of its own, and gets the next one. */
   #alone: PendingRequest | null = null;
-  /** Clients whose requests must be signed. Their requests without a signature are barred. */
   readonly #mustSign = new Set<Digest>();
-  /** The requests that too few other members have, while this replica is cautious. */
   readonly #unseen = new Unseen();
-  /** The number of entries in the state `waiting`. */
   #waiting = 0;
-  /** The number of pending requests that are not in the state `unseen`. */
+  /** Pending requests that are not `unseen`. `#cost` and `#clientsSeen` count the same ones. */
   #seen = 0;
-  /** The total cost of the requests that `#seen` counts. */
   #cost = 0;
-  /** The number of clients with requests that `#seen` counts. */
   #clientsSeen = 0;
   readonly #admission = new Admission();
   readonly #debts = new Debts();
-  /** Says which pending requests are late, and since when. */
   readonly lateness = new Lateness(this.#arrivals, this.#clients);
   readonly overdueUpgrades = new OverdueUpgrades();
   readonly #limits = new QueueLimits();
@@ -99,15 +83,11 @@ export class RequestQueue {
     drop: (entry) => this.#drop(entry),
   });
 
-  /** The number of requests in the state `waiting`. */
   get waiting(): number {
     return this.#waiting;
   }
 
-  /**
-   * Returns the time at which a batch can take the first waiting request. This is `nowUs`, or the end of the time for which its client must
-   * wait because of large results. Returns null if no request waits.
-   */
+  /** When a batch can take the first waiting request, which debts may delay. Null if none waits. */
   readyUs(nowUs: number): number | null {
     if (this.#waiting === 0) return null;
     if (this.#debts.none) return nowUs;
@@ -121,7 +101,6 @@ export class RequestQueue {
     return readyUs;
   }
 
-  /** The number of requests that are not decided yet. */
   get pending(): number {
     return this.#seen + this.#unseen.size;
   }
@@ -134,9 +113,7 @@ export class RequestQueue {
     return this.#limits.bytes + this.#unseen.bytes;
   }
 
-  /**
-   * The number of clients with pending requests. While this replica is cautious, only requests that enough other members have are counted.
-   */
+  /** Unseen requests do not count. */
   get clients(): number {
     return this.#clientsSeen;
   }
@@ -145,24 +122,20 @@ export class RequestQueue {
     return this.#clients.get(client)?.seen ?? 0;
   }
 
-  /** The total cost of the pending requests that are not unseen. */
   get pendingCost(): number {
     return this.#cost;
   }
 
-  /** If the pending cost is higher than this, the queue refuses new requests of clients that use more than their share of it. */
+  /** Above this pending cost, clients that use more than their share are refused. */
   get capacity(): number {
     return this.#admission.capacity;
   }
 
-  /**
-   * Returns true if there is room for this request. If there is none, the caller answers BUSY. Each kind of request (`Source` in
-   * client-queue.ts) has its own limits, so that no kind can use up the room of another one.
-   */
+  /** Without room the caller answers BUSY. Each `Source` has its own limits. */
   room(wanted: Wanted, source: Source): boolean {
     const queue = this.#clients.get(wanted.client);
     const own = queue?.rooms[source] ?? { count: 0, bytes: 0 };
-    // This refusal concerns only this client. It does not show that the queue is crowded, so `turnedAway` is not called.
+    // This concerns one client, and does not show that the queue is crowded.
     if (source === "client" && own.count >= DEBTOR_PENDING_MAX && this.#debts.owes(wanted.client)) return false;
     if (!this.#limits.fits(source, wanted.bytes, own) || (source === "client" && !this.#admits(wanted, queue))) {
       this.#overdue.turnedAway();
@@ -177,7 +150,6 @@ export class RequestQueue {
     return this.#admission.admits({ wanted, lot, lone, cost, count, shed, total: this.#cost, clients });
   }
 
-  /** Returns the authentic request with this digest, or undefined if this replica does not have it. */
   authentic(digest: Digest): PendingRequest | undefined {
     return this.#byDigest.get(digest);
   }
@@ -186,10 +158,7 @@ export class RequestQueue {
     return this.#byKey.get(key);
   }
 
-  /**
-   * Adds a request. Returns false if the queue already has a request with the same client, session and sequence, or if such a request is
-   * decided. A signed copy replaces a barred request.
-   */
+  /** False for a duplicate of a pending or decided request. */
   add(
     request: Request,
     envelope: Uint8Array,
@@ -235,10 +204,6 @@ export class RequestQueue {
     return true;
   }
 
-  /**
-   * Adds a request to the counters that decide whether the queue accepts new requests (`sign` is 1), or subtracts it from them (`sign` is
-   * -1).
-   */
   #tally(entry: PendingRequest, sign: 1 | -1): void {
     const { cost, request } = entry;
     this.#limits.count(entry, sign);
@@ -250,17 +215,16 @@ export class RequestQueue {
     if (queue.seen === (sign === 1 ? 1 : 0)) this.#clientsSeen += sign;
   }
 
-  /** True if this replica has refused requests of clients recently. */
+  /** Requests of clients were refused recently. */
   get crowded(): boolean {
     return this.#overdue.crowded;
   }
 
-  /** True if batches take only requests that other members have, too. */
   get cautious(): boolean {
     return this.#unseen.needed > 1;
   }
 
-  /** After this call, batches take a request only if at least this many members have it, this replica included. */
+  /** Batches take only requests that so many members have, this replica included. */
   demandMembers(members: number): void {
     if (members === this.#unseen.needed) return;
     this.#unseen.needed = members;
@@ -291,31 +255,25 @@ export class RequestQueue {
     this.#tally(entry, 1);
   }
 
-  /** Notes that the client sent this request again. Returns false if the request is neither pending nor about to be executed. */
+  /** False if the request is neither pending nor about to be executed. */
   askedAgain(key: string): boolean {
     const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(key);
     if (entry) entry.asked = true;
     return entry !== undefined;
   }
 
-  /**
-   * Returns true if the client has sent this request to this replica, and not only to the leader. Once the request is executed, this
-   * replica has forgotten that, and the result is false.
-   */
+  /** The client sent the request here, and not only to the leader. Known only until it is executed. */
   askedHere(key: string): boolean {
     const entry = this.#byKey.get(key);
     return entry ? entry.asked || entry.replier !== COLLECTOR : this.#decidedUnseen.get(key)?.asked === true;
   }
 
-  /**
-   * Returns true if the new request is the signed copy of a barred one, and so replaces it. The signed copy counts as a new request. So
-   * nobody blames a leader for the time that the barred one has waited.
-   */
+  /** The signed copy counts as a new request, so no leader is blamed for the wait of the barred one. */
   #yields(known: PendingRequest, request: Request, envelope: Uint8Array): boolean {
     return known.state === "barred" && known.request.digest === request.digest && isSigned(envelope);
   }
 
-  /** After this call, batches take requests of this client only if they are signed. Returns false if that was already so. */
+  /** False if the client had to sign already. */
   mustSign(client: Digest): boolean {
     if (this.#mustSign.has(client)) return false;
     this.#mustSign.add(client);
@@ -332,7 +290,6 @@ export class RequestQueue {
     this.#waiting--;
   }
 
-  /** Call this when another regency is installed. Requests that were proposed but not decided wait again. */
   proposalsDropped(): void {
     for (const entry of [...this.#arrivals]) {
       if (entry.state !== "proposed") continue;
@@ -343,12 +300,7 @@ export class RequestQueue {
     }
   }
 
-  /**
-   * Takes the requests for a batch. In each round, the batch takes requests of the same total cost from each client. The batch holds at
-   * most `requestsMax` requests and `bytesMax` bytes, or one request that is larger than that. Envelopes and `overheadBytes` count as well,
-   * so that the PROPOSE with the batch fits into a frame. The batch takes no requests of clients that must wait because of large results
-   * (debts.ts).
-   */
+  /** Envelopes and `overheadBytes` count towards the limits, so that the PROPOSE fits into a frame. */
   take(limits: BatchLimits): PendingRequest[] {
     const taken = this.#take(limits);
     const [first] = taken;
@@ -365,9 +317,8 @@ export class RequestQueue {
       alone?.state === "waiting"
         ? [alone]
         : this.#fill(limits, this.#shares.costMaxEach(this.#clients, this.#admission));
-    // A request that costs more than its client's part of this batch waits for the next batch. But if the batch would be empty, this
-    // function takes one request immediately. It takes only one, because requests of other clients will soon arrive and should not wait for
-    // a long batch.
+    // A request above its client's share waits, unless the batch would be empty. Then only one is taken, so that other
+    // clients, which will soon come, do not wait for a long batch.
     if (taken.length === 0 && this.#waiting > 0) taken.push(...this.#fill({ ...limits, requestsMax: 1 }, null));
     for (const entry of taken) entry.state = "proposed";
     this.#waiting -= taken.length;
@@ -376,9 +327,7 @@ export class RequestQueue {
 
   #fill(limits: BatchLimits, costMaxEach: number | null): PendingRequest[] {
     const lanes: ClientLane[] = [];
-    // `costMaxEach` is the median of the costs that the clients want to put into a batch. Clients that must wait because of large results
-    // have many pending requests, and want much. If most clients are like that, the median limits none of them. So clients that had to wait
-    // recently have a lower limit.
+    // If most clients are debtors, the median limits none of them. So debtors get a lower limit.
     const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(this.#clientsSeen));
     for (const queue of this.#clients.values()) {
       const ready = queue.seen > 0 && queue.paidUs <= limits.nowUs;
@@ -397,7 +346,7 @@ export class RequestQueue {
     this.#clients.set(client, queue);
   }
 
-  /** Call this when a batch is decided. Its requests are not pending any more, whichever copy of them this replica has. */
+  /** Removes whichever copy of the requests is pending here. */
   decided(requests: readonly Request[], nowUs: number): void {
     const total = this.#cost;
     const clients = this.#clientsSeen;
@@ -411,7 +360,7 @@ export class RequestQueue {
       costs.set(request.client, (costs.get(request.client) ?? 0) + each);
       const entry = this.#byKey.get(request.key);
       const queue = this.#clients.get(request.client);
-      // If the client's previous oldest request was dropped, the wait of its present oldest request is counted from this decision on.
+      // After a dropped request, the wait of the next one counts from this decision.
       if (queue?.headUs === Number.POSITIVE_INFINITY) queue.headUs = nowUs;
       if (!entry) {
         this.#decidedUnseen.set(request.key, { asked: false });
@@ -427,7 +376,6 @@ export class RequestQueue {
     this.#admission.decided({ cost, requests: requests.length, backlog: this.readyUs(nowUs) === nowUs, nowUs });
   }
 
-  /** Removes an entry from the pending requests and from its client's queue. */
   #leave(entry: PendingRequest): void {
     if (entry.state === "waiting") this.#waiting--;
     if (entry.state === "unseen") this.#unseen.delete(entry);
@@ -452,15 +400,13 @@ export class RequestQueue {
         this.#decidedUnseen.delete(request.key);
         continue;
       }
-      // The same request may be in two decided batches. If a copy arrived between the executions of the two batches, it is pending again,
-      // and stays in the queue until `dropSettled` removes it.
+      // A request may be in two decided batches. A copy that came between them stays until `dropSettled`.
       if (entry.state !== "decided") continue;
       this.#byKey.delete(request.key);
       this.#byDigest.delete(entry.request.digest);
     }
   }
 
-  /** Notes that another member has this request, too. */
   voice(digest: Digest, replica: ReplicaId, kind: VoiceKind = "forwarded"): void {
     const entry = this.#byDigest.get(digest);
     if (!entry) return;
@@ -470,34 +416,25 @@ export class RequestQueue {
     this.#show(entry);
   }
 
-  /** Returns the requests that have been due for `timeoutUs` and must be forwarded. Forgets some other requests (overdue-requests.ts). */
   overdue(nowUs: number, timeoutUs: number, max: number): PendingRequest[] {
     return this.#overdue.take(nowUs, timeoutUs, max);
   }
 
-  /** Returns the requests that must be forwarded because too few other members have them. */
   unseenToForward(nowUs: number, beforeUs: number): PendingRequest[] {
     return this.#unseen.toForward(nowUs, { beforeUs, crowded: this.#overdue.crowded });
   }
 
-  /**
-   * Returns true if other clients are refused because the queue is full of requests that no other member has. Then this replica should
-   * become cautious.
-   */
+  /** Clients are refused because the queue is full of requests that nobody else has: a reason to be cautious. */
   keptOutByUnseen(nowUs: number): boolean {
     return !this.cautious && this.#overdue.mostlyUnseen(nowUs, this.pending);
   }
 
-  /** Removes a request, because another request with the same sequence replaces it. */
   forget(key: string): void {
     const entry = this.#byKey.get(key);
     if (entry) this.#drop(entry);
   }
 
-  /**
-   * Forgets requests that were due before `beforeUs` and that no leader could order. Either too few other members have them, or their
-   * client did not sign them. An honest client sends them again.
-   */
+  /** Drops old requests that no leader could order. An honest client sends them again. */
   dropHopeless(beforeUs: number, witnesses: number): void {
     for (const entry of this.#arrivals) {
       if (entry.dueUs > beforeUs) break;
@@ -506,7 +443,6 @@ export class RequestQueue {
     }
   }
 
-  /** Forgets requests that were due before `beforeUs` and that need no ordering any more, because they were executed or cancelled. */
   dropSettled(beforeUs: number, settled: (request: Request) => boolean, max: number): void {
     let left = max;
     for (const entry of this.#arrivals) {
@@ -526,8 +462,8 @@ export class RequestQueue {
   }
 
   /**
-   * Returns since when requests of this batch have waited for the leader, or null if this replica has none of the requests. The time
-   * in which the leader may have lacked a request (`blamedSinceUs`), or in which its client had debts, does not count.
+   * Since when this batch's requests have waited for the leader; null if none is pending here. Time with debts, or in
+   * which the leader may have lacked a request (`blamedSinceUs`), does not count.
    */
   waitingSinceUs(requests: readonly Request[], judging: Judging): number | null {
     let earliest: number | null = null;

@@ -1,25 +1,18 @@
 /**
- * Deficit round robin (protocol section 8). Waiting clients are served one after the other. In each round every client is served
- * items of the same total cost, whatever their number and size. No waiting client falls behind another one by more than the cost of one
- * round plus twice the cost of the largest item (Shreedhar and Varghese, "Efficient Fair Queuing Using Deficit Round-Robin", 1995).
+ * Deficit round robin (protocol section 8; Shreedhar and Varghese, "Efficient Fair Queuing Using Deficit Round-Robin",
+ * 1995). No waiting client falls behind another by more than one round's cost plus twice the largest item.
  */
 import { ROUND_COST } from "../../../protocol/base/limits.ts";
 
 /** The waiting items of one client, in order. */
 export interface Lane<T> {
-  /** The cost of the items that this client may still get in this round. It is kept between calls while items wait. */
+  /** The deficit counter. It is kept between calls while items wait. */
   credit: number;
-  /** The next item, or undefined. */
   next(): T | undefined;
-  /** Call this when the next item was taken. */
   advance(): void;
 }
 
-/**
- * Offers waiting items to `take`, from all clients in turn, until `take` returns false or no item is left. If the last round is incomplete,
- * some clients were served in it and others were not. This function returns the `Lane` of each client that was served. The caller puts
- * these clients last in the next call.
- */
+/** Offers items until `take` refuses one. Returns the lanes served in the incomplete round, which go last next time. */
 export function takeRoundRobin<T, L extends Lane<T>>(
   lanes: Iterable<L>,
   costOf: (item: T) => number,
@@ -50,10 +43,7 @@ export function takeRoundRobin<T, L extends Lane<T>>(
   return [];
 }
 
-/**
- * Returns how many rounds it takes until at least one client can be served. The caller gives all clients the credit of these rounds at
- * once, and so skips the rounds in which no client would be served.
- */
+/** Lets the caller skip the rounds in which nobody would be served. */
 function roundsToServeOne<T>(lanes: readonly Lane<T>[], costOf: (item: T) => number): number {
   let rounds = Number.POSITIVE_INFINITY;
   for (const lane of lanes) {

@@ -1,27 +1,21 @@
 /**
- * Pending requests that too few other members have, while this replica is cautious (protocol section 4, "Cautious leaders").
+ * *Unseen* requests: those that too few other members have, in cautious mode (protocol section 4, "Cautious leaders").
  *
- * Invariant: these requests never take room from other requests. Their number and size have separate limits. When a limit is reached, the
- * oldest request is dropped. When this replica computes each client's share of the queue (admission.ts), it ignores these requests.
+ * Invariant: they never crowd out other requests. They have their own limits, beyond which the oldest is evicted, and
+ * do not count for a client's share.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { UNSEEN_BYTES_MAX, UNSEEN_MAX } from "../../../protocol/base/limits.ts";
 import type { PendingRequest } from "./client-queue.ts";
 
-/** At most this many requests of one client are forwarded together. */
+/** Limits of what is forwarded together. */
 const FORWARDED_PER_CLIENT_MAX = 8;
-/** At most this many requests of all clients are forwarded together. */
 const FORWARDED_MAX = 32;
-/** At most this many bytes of requests are forwarded together. */
 const FORWARDED_BYTES_MAX = 512 * 1024;
 
 export class Unseen {
-  /**
-   * A batch takes a request only if at least this many members have it, this replica included. If this is 1, no other member needs to have
-   * the request.
-   */
+  /** Members that must have a request, this replica included. */
   needed = 1;
-  /** The pending requests that too few other members have, in order of arrival. */
   readonly #entries = new Set<PendingRequest>();
   #bytes = 0;
 
@@ -33,7 +27,6 @@ export class Unseen {
     return this.#bytes;
   }
 
-  /** Returns true if too few members have this request. */
   covers({ had }: PendingRequest): boolean {
     return had.size + 1 < this.needed;
   }
@@ -47,16 +40,15 @@ export class Unseen {
     if (this.#entries.delete(entry)) this.#bytes -= entry.request.bytes.length;
   }
 
-  /** The request that must be dropped because too many requests are stored. Undefined if none must be dropped. */
+  /** The request to evict, if a limit is exceeded. */
   get surplus(): PendingRequest | undefined {
     const full = this.#entries.size > UNSEEN_MAX || this.#bytes > UNSEEN_BYTES_MAX;
     return full ? this.#entries.values().next().value : undefined;
   }
 
   /**
-   * Returns the requests that arrived before `beforeUs` and must be forwarded, and marks them as forwarded. Each request is forwarded once.
-   * The newest requests come first, so that old ones cannot delay them. While this replica refuses requests of clients, it forwards only
-   * requests that a client sent again, because other members have refused the rest, too.
+   * Each is forwarded once, newest first so that old ones cannot delay them. While the queue is crowded, only those
+   * that a client sent again: other members have refused the rest.
    */
   toForward(nowUs: number, { beforeUs, crowded }: { beforeUs: number; crowded: boolean }): PendingRequest[] {
     const found: PendingRequest[] = [];

@@ -1,7 +1,6 @@
 /**
- * What the parts of the core share: which replica this is, the time of the last tick, and the effects of the step in progress. Each
- * asynchronous effect has a number, its *ticket*, and the input that answers the effect has the same ticket. In the step of this input, the
- * core calls the function that waits for the answer.
+ * What the parts of the core share: identity, time, and the effects of the running step. An asynchronous effect has a
+ * *ticket*; the input that answers it carries the same ticket and runs the continuation.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -21,7 +20,7 @@ import type {
   Ticket,
 } from "./contract.ts";
 
-/** The messages that a replica may send while it is not a member of the view. */
+/** All that a non-member may send. */
 const OBSERVERS_SAY: ReadonlySet<Message["type"]> = new Set(["FETCH_BATCH", "FETCH_HISTORY", "FETCH_OFFER", "BATCH"]);
 
 export interface ContextOptions {
@@ -32,24 +31,18 @@ export interface ContextOptions {
   readonly authenticate: Authenticate;
   readonly settled: Settled;
   readonly options: ConsensusOptions;
-  /** The first instance of the view. */
   readonly firstInstance: number;
-  /** Returns the view in which an instance is ordered, as far as this replica knows the chain of views. */
+  /** The view of an instance, as far as the chain of views is known. */
   readonly viewAt: (instance: number) => View;
-  /** This replica is cautious until this time (caution.ts). The value comes from the previous view. */
+  /** Carried over from the previous view (caution.ts). */
   readonly cautiousUntilUs?: number;
-  /** The newest level that this replica knows. It is the newest level of this release, unless a test sets another one. */
   readonly levelNewest?: number;
-  /**
-   * Returns the level in force. Without this function, the level is 0. The core must use the level only to decide whether this replica
-   * votes for a proposal.
-   */
+  /** The level in force. The core may use it only to decide whether it votes for a proposal. */
   readonly level?: () => number;
-  /** Returns the agreed time at which the service wants the next batch, or null if it wants none (`Service.wakeMs`). */
+  /** See `Service.wakeMs`. */
   readonly wakeMs?: () => number | null;
-  /** Returns the agreed time of the last executed batch. */
   readonly executedMs?: () => number;
-  /** The requests that a new cluster orders before anything else (founding.ts). */
+  /** See founding.ts. */
   readonly foundingUpgrades?: readonly Request[];
 }
 
@@ -71,17 +64,13 @@ export class CoreContext {
   #observes: boolean;
   readonly clocks: Clocks;
   nowUs = 0;
-  /** The wall clock in milliseconds since 1970, corrected by the clocks of the other members if it is wrong. */
+  /** The wall clock, with `clockCorrectionMs` applied. */
   wallMs = 0;
-  /**
-   * The correction of this replica's clock in milliseconds. It comes from the clocks of the other members, and is 0 unless this replica's
-   * clock is wrong.
-   */
+  /** 0 unless the other members show that this clock is wrong (clocks.ts). */
   clockCorrectionMs = 0;
   #effects: Effect[] = [];
   #nextTicket: Ticket = 1;
   readonly #journaling = new Map<Ticket, () => void>();
-  /** The journal writes that wait between `holdJournal` and `releaseJournal`, in order. Null if journal writes do not have to wait. */
   #held: (() => void)[] | null = null;
   readonly #verifying = new Map<Ticket, (valid: readonly boolean[]) => void>();
 
@@ -110,10 +99,7 @@ export class CoreContext {
     this.wallMs = wallMs + this.clockCorrectionMs;
   }
 
-  /**
-   * Tells one member, or all members, the time on this replica's clock. The correction is left out, because it comes from the clocks of the
-   * others.
-   */
+  /** Leaves the correction out, because it comes from the clocks of the others. */
   tellClock(regency: number, to?: ReplicaId): void {
     const wallMs = Math.max(0, this.wallMs - this.clockCorrectionMs);
     const message: Message = { type: "CLOCK", view: this.view.id, regency, wallMs };
@@ -129,15 +115,11 @@ export class CoreContext {
     this.#effects.push(effect);
   }
 
-  /**
-   * True if this replica is not a member of the view: it has not joined yet, or it has left. Then it only follows the other replicas, and
-   * sends nothing that could influence a decision.
-   */
+  /** A non-member only follows, and sends nothing that could influence a decision. */
   get observes(): boolean {
     return this.#observes;
   }
 
-  /** Call this when the view is over. Nothing that this replica sends in this view counts any more. */
   viewOver(): void {
     this.#observes = true;
   }
@@ -153,9 +135,8 @@ export class CoreContext {
   }
 
   /**
-   * Delays all journal records except those of the type `forgotten`. After each start, this replica compares the end of its journal with
-   * the votes that other members have received from it (vote-recovery.ts). If the replica crashes before `releaseJournal`, the next start
-   * needs the same end of the journal for this comparison.
+   * Delays journal writes until `releaseJournal`. Vote recovery compares the end of the journal with the votes that
+   * others remember, so that end must not move before the comparison is done, in case of another crash.
    */
   holdJournal(): void {
     this.#held ??= [];
@@ -171,26 +152,18 @@ export class CoreContext {
     for (const journal of held) journal();
   }
 
-  /**
-   * Writes records, and calls `then` once they are on disk. The steps are: the effect `journal` -> the driver (`Driver.#journal`) ->
-   * storage/journal/journal.ts -> the input `journaled` -> `then`. After `holdJournal`, the records wait here first, until `releaseJournal`.
-   */
+  /** Calls `then` once the records are on disk. */
   journal(records: readonly CoreRecord[], then: () => void): void {
     if (this.#held) this.#held.push(() => this.journalNow(records, then));
     else this.journalNow(records, then);
   }
 
-  /** Writes records to the journal immediately, even after `holdJournal`. Calls `then` once they are on disk. */
   journalNow(records: readonly CoreRecord[], then: () => void): void {
     const ticket = this.#nextTicket++;
     this.#journaling.set(ticket, then);
     this.#effects.push({ type: "journal", ticket, records });
   }
 
-  /**
-   * Checks signatures, and calls `then` with the results. The steps are: the effect `verify` -> the driver (`Driver.#perform`) ->
-   * ports/verifier.ts -> the input `verified` -> `then`.
-   */
   verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void {
     const ticket = this.#nextTicket++;
     this.#verifying.set(ticket, then);

@@ -1,9 +1,9 @@
 /**
- * The progress of this replica: which instance is accepted, decided, in its journal, and executed (protocol section 4.5).
+ * Which instance is accepted, decided, journaled and executed (protocol section 4.5).
  *
  * Invariants
- *  1. There is no gap between decided instances.
- *  2. `durableUpTo` and `executedUpTo` never exceed the last decided instance and never fall.
+ * 1. There is no gap between decided instances.
+ * 2. `durableUpTo` and `executedUpTo` never exceed the last decided instance and never fall.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
@@ -27,7 +27,7 @@ export class Milestones {
     this.#newestAccepted = newestCertificate;
   }
 
-  /** The certificate of the newest accept record in all regencies of this view. A STOPDATA reports it. */
+  /** Over all regencies of this view. A STOPDATA reports it. */
   get newestAccepted(): Certificate | null {
     return this.#newestAccepted;
   }
@@ -36,7 +36,6 @@ export class Milestones {
     return this.#decided;
   }
 
-  /** This replica's journal has the decided batches of all instances up to this one. */
   get durableUpTo(): number {
     return this.#durableUpTo;
   }
@@ -45,17 +44,16 @@ export class Milestones {
     return this.#executedUpTo;
   }
 
-  /** True if all decided instances are in this replica's journal. Only then may this replica propose or vote in the next instance. */
+  /** Every decision is in the journal, which is the condition for proposing or voting in the next instance. */
   get settled(): boolean {
     return this.#durableUpTo === this.#decided.instance;
   }
 
-  /** The number of decided batches that wait for execution. */
   get executionLag(): number {
     return this.#decided.instance - this.#executedUpTo;
   }
 
-  /** Call this when an accept record with this valid certificate is on disk. The newest such certificate is kept. */
+  /** The accept record is on disk, and its certificate valid. */
   accepted(certificate: Certificate): void {
     if (isNewer(certificate, this.#newestAccepted)) this.#newestAccepted = certificate;
   }
@@ -66,10 +64,7 @@ export class Milestones {
     this.#executing.set(position.instance, requests);
   }
 
-  /**
-   * Call this when the record of this instance is on disk. Then all earlier instances are on disk as well, because journal writes complete
-   * in order. Returns false if the record was already known to be on disk.
-   */
+  /** Covers earlier instances too, because journal writes complete in order. False if nothing is new. */
   durable(instance: number): boolean {
     assert(instance <= this.#decided.instance, "only decided instances become durable");
     if (instance <= this.#durableUpTo) return false;
@@ -77,7 +72,6 @@ export class Milestones {
     return true;
   }
 
-  /** Call this when an instance is executed. Returns the requests of the instance. */
   executed(instance: number): readonly Request[] {
     const requests = this.#executing.get(instance);
     assert(requests, "executed: an instance that was not decided");

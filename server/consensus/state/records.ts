@@ -1,4 +1,4 @@
-/** Functions that build journal records and messages. They are pure, and each field of a record or message is set in only one place. */
+/** Builds the core's journal records and messages. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import {
   type Certificate,
@@ -16,7 +16,6 @@ interface Place {
   readonly regency: number;
 }
 
-/** Returns the write certificate that consists of these votes of one ballot. */
 export function certificateOf(
   { view, regency }: Place,
   { instance, digest, votes }: Pick<Certification, "instance" | "digest" | "votes">,
@@ -25,7 +24,7 @@ export function certificateOf(
   return { view, regency, instance, digest, votes: signed };
 }
 
-/** Returns the accept record: the batch and its write certificate. It must be on disk before the ACCEPT is sent. */
+/** Must be on disk before the ACCEPT is sent. */
 export function acceptRecord({ view, regency }: Place, candidate: Candidate, votes: readonly Vote[]): CoreRecord {
   const { digest, batchDigest, bytes, batch } = candidate;
   const { instance } = batch;
@@ -33,16 +32,14 @@ export function acceptRecord({ view, regency }: Place, candidate: Candidate, vot
   return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate };
 }
 
-/** Returns a record without a certificate. It says only that the batch is decided. */
+/** Says only that the batch is decided. */
 export function decidedRecord({ view, regency }: Place, candidate: Candidate): CoreRecord {
   const { digest, batchDigest, bytes, batch } = candidate;
   const { instance } = batch;
   return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate: null };
 }
 
-/**
- * Returns the record of a decided batch with a valid certificate from other replicas. It is as good as an accept record of this replica.
- */
+/** A decided batch with a valid certificate from others is as good as an own accept record. */
 export function learnedRecord(candidate: Candidate, certificate: Certificate): CoreRecord {
   const { digest, batchDigest, bytes, batch } = candidate;
   const { view, regency } = certificate;
@@ -65,7 +62,6 @@ export function statusMessage(
   return { type: "STATUS", ...statement, signature: signer(statusStatement(cluster, statement)) };
 }
 
-/** Returns the checks for the signatures of these WRITEs. */
 export function writeChecks(
   context: CoreContext,
   place: Place & { readonly instance: number; readonly digest: Digest },

@@ -1,6 +1,6 @@
 /**
- * The restart rules (protocol section 4, "Restart rules"). They derive from a journal how far a replica has come, and which
- * messages it must not send. All functions here are pure and have their own tests.
+ * What a replica derives from its journal at a start: how far it has come, and what it must not send (protocol section
+ * 4, "Restart rules").
  */
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
@@ -9,88 +9,64 @@ import type { JournaledInstance } from "./contract.ts";
 import { isNewer } from "./selection.ts";
 
 /**
- * The instances and regencies in which a replica that lost its journal sends no vote, proposal or SYNC. It may have sent a message there
- * and forgotten it, and a new message could contradict the forgotten one.
+ * Where a replica that lost its journal sends no vote, proposal or SYNC, because it might contradict a forgotten one.
  */
 export interface Forgotten {
-  /**
-   * The replica is silent in every instance up to this one. Null if nobody has told the replica yet up to which instance it may have voted.
-   * Then it is silent in every instance.
-   */
+  /** In instances up to this one. Null until others have told it: then in all. */
   readonly until: number | null;
-  /** The replica is also silent in every regency below this one. */
+  /** And in regencies below this one. */
   readonly regency: number;
 }
 
-/** The data that the journal and the state store contain at the start. */
+/** What the stores hold at the start. */
 export interface Durable {
   readonly regency: number;
-  /** The highest regency that this replica has asked for in this view. */
   readonly wanted: number;
   /** The instance before the first record of the journal. */
   readonly base: number;
   readonly forgotten: Forgotten | null;
-  /** The newest certificate whose record was removed from the journal. This replica needs it for a STOPDATA if it has no newer one. */
+  /** The newest certificate whose record was truncated. A STOPDATA may need it. */
   readonly keptCertificate: Certificate | null;
-  /**
-   * Before this replica votes, this many other members must say which of its votes they remember. This number applies if the replica still
-   * has its journal.
-   */
+  /** With an intact journal, so many members must say which of its votes they remember before the replica votes. */
   readonly hear: number;
   readonly newest: JournaledInstance | null;
-  /** The newest record with a valid certificate: the newest batch that this replica has accepted. */
   readonly newestAccepted: JournaledInstance | null;
-  /** The record of the last decided instance, if the journal holds it. */
+  /** Of the last decided instance. */
   readonly lastRecord: JournaledInstance | null;
-  /** The messages of the clean-stop record; null if the replica did not stop cleanly. For a new cluster the list is empty. */
+  /** Null after a crash; empty for a new cluster. */
   readonly cleanStop: readonly Uint8Array[] | null;
 }
 
 export interface Start {
   readonly lastDecided: Position;
   readonly regency: number;
-  /** The highest regency that this replica has asked for. Other members may have installed it. */
   readonly wanted: number;
   readonly newest: JournaledInstance | null;
   readonly newestAccepted: JournaledInstance | null;
   readonly lastRecord: JournaledInstance | null;
-  /** The newest certificate that this replica has, even if the record of this certificate was removed from the journal. */
+  /** Even if its record was truncated. */
   readonly newestCertificate: Certificate | null;
-  /** The newest instance in the journal. If the journal has no instance yet, this is the instance after which it begins. */
+  /** The journal's base if it has no instance yet. */
   readonly journaledUpTo: number;
-  /**
-   * True if this process was already running when the replica reached this view, and nothing on its disk shows that it has sent messages in
-   * this view.
-   */
+  /** The view began in this process, and nothing on disk shows that messages were sent in it. */
   readonly fresh: boolean;
   readonly forgotten: Forgotten | null;
   readonly hear: number;
   /**
-   * In `regency`, this replica sends no new PROPOSE, SYNC or WRITE for any instance up to this one. The number depends on the last stop and
-   * on i0, the newest instance in the journal:
-   *  - After a crash, `abstainUntil` is i0 + 1. This replica may have voted in i0 + 1 and forgotten that vote.
-   *  - After a clean stop, `abstainUntil` is i0. The clean-stop record has this replica's messages for i0 + 1, so they are not forgotten.
-   *    If i0 was already decided at the stop, the clean-stop record does not have the messages for i0. So this replica sends no new
-   *    messages for i0.
+   * In `regency`, no new PROPOSE, SYNC or WRITE is sent up to this instance. If i0 is the newest one in the journal:
+   * - after a crash i0 + 1, where a vote may be forgotten;
+   * - after a clean stop i0. The clean-stop record has the messages for i0 + 1, but none for a decided i0.
    */
   readonly abstainUntil: number;
-  /**
-   * This replica's own PROPOSE and WRITE messages from the clean-stop record. They must be sent again without any change, because other
-   * members may already have the first copies.
-   */
+  /** From the clean-stop record. They are sent again unchanged, because others may have the first copies. */
   readonly resend: readonly Message[];
-  /**
-   * True if there is a clean-stop record. This replica must erase it on disk before it sends a new vote. Otherwise, after a crash, the next
-   * start would trust this record, which does not contain the new vote.
-   */
+  /** The clean-stop record must be erased before a new vote, or a start after a crash would trust it. */
   readonly eraseCleanStop: boolean;
 }
 
 /**
- * Returns the last instance that is certainly decided. `applied` is the last instance in the stored state, and `newest` is the newest
- * record in the journal. If this record has no certificate, its batch is decided. If it has one, this replica has accepted the batch, but
- * perhaps the batch is not decided. Then the instance before it is certainly decided, because no replica accepts instance i+1 before it
- * decides i. In cft mode a certificate has no votes, but it means the same.
+ * The last instance that is certainly decided. A record with a certificate may be only accepted, but then the instance
+ * before it is decided, because nobody accepts i+1 before deciding i.
  */
 export function decidedInstance(options: { applied: number; newest: JournaledInstance | null }): number {
   const { applied, newest } = options;
@@ -98,7 +74,6 @@ export function decidedInstance(options: { applied: number; newest: JournaledIns
   return Math.max(applied, newest.certificate ? newest.instance - 1 : newest.instance);
 }
 
-/** Returns the regencies of this view that the journal records: the installed one, and the highest one that this replica asked for. */
 export function regenciesIn(
   view: number,
   journaled: { readonly view: number; readonly regency: number; readonly wanted: number },
@@ -108,13 +83,11 @@ export function regenciesIn(
 }
 
 /**
- * Returns the data with which this replica starts in a new view, when this process has just reached that view. The view begins after
- * `lastDecided`. Normally `returning` is null, and this replica has sent nothing in the new view. But its disk may have been restored to an
- * older state. So this replica asks the other members which of its votes they remember, as at every start.
+ * The start in a view that this process has just reached. The disk may have been restored to an older state, so the
+ * members are asked for their memory of its votes, as at every start.
  *
- * There is one exception: when this process opened the journal, the journal already contained the end of the previous view. Then this
- * replica may have voted in the new view before it lost its state. So `returning` has the regencies that the journal records for the new
- * view, and this replica starts as after a crash.
+ * `returning` is set if the journal already held the end of the previous view when it was opened. The replica may then
+ * have voted in the new view before it lost its state, so it starts as after a crash.
  */
 export function startInView(at: {
   lastDecided: Position;
@@ -142,24 +115,18 @@ export function startInView(at: {
   };
 }
 
-/** This replica has lost its journal, or its journal is too old. No other member has told it yet up to which instance it may have voted. */
 const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
 /**
- * Returns what is still forgotten in the next view, when a view ends with instance `end`. The members of the old view have said up to which
- * instance this replica may have voted (`until`). If this is at most `end`, this replica sent nothing in a later view, so nothing is
- * forgotten there. Otherwise this replica must ask the members of the next view as well.
+ * If `until` is within the view that ends at `end`, nothing was sent in a later one. Otherwise its members are asked
+ * too.
  */
 export function forgottenAfter(end: number, forgotten: Forgotten | null): Forgotten | null {
   const bounded = forgotten === null || (forgotten.until !== null && forgotten.until <= end);
   return bounded ? null : UNBOUNDED;
 }
 
-/**
- * Returns what is forgotten when a replica starts in a view that began with `firstInstance`. If `until` is at most `firstInstance`, only
- * the members of an earlier view have been asked, and they know nothing about votes in this view. So this replica must ask the members of
- * this view.
- */
+/** An `until` up to `firstInstance` came from members of an earlier view, so those of this one must be asked. */
 export function forgottenFrom(firstInstance: number, forgotten: Forgotten | null): Forgotten | null {
   const earlier = firstInstance > 1 && forgotten?.until != null && forgotten.until <= firstInstance;
   return earlier ? UNBOUNDED : forgotten;

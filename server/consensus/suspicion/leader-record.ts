@@ -1,44 +1,36 @@
 /**
- * This file records how fast and reliable each member has been as a leader. It is used in views where leaders take turns (protocol
- * section 5, "Leaders in turn"). These are this replica's own observations. They only decide when this replica sends a STOP, so they cannot
- * break agreement.
+ * How fast and reliable each member has been as a leader, where leaders take turns (protocol section 5, "Leaders in
+ * turn"). These local observations only decide when a STOP is sent, so they cannot break agreement.
  *
  * Invariants
- *  1. A leader is compared with the usual pace of the *other* leaders. So neither the leader itself nor f lying members can make the
- *     allowed times longer.
- *  2. The delays of a leader are added up, and instances that are faster than allowed reduce the sum. So however a leader distributes its
- *     delays, it is replaced once the sum exceeds its *budget* (`SHARE_BUDGET`).
- *  3. At most f members are on probation: those that failed last. So at least n-f members get the full timeouts, and some of these members
- *     are correct.
+ * 1. A leader is compared with the *other* leaders, so neither it nor f liars can stretch the allowed times.
+ * 2. Delays add up, and fast instances reduce the sum. However a leader spreads its delays, it is replaced once the sum
+ *    exceeds its budget.
+ * 3. At most f members are on probation: those that failed last. So some correct members get the full timeouts.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { lowerMedian } from "../state/median.ts";
 
-/** The pace of a leader is the median duration of this many of its last instances. */
+/** A leader's pace is the median of so many instances. */
 const WINDOW = 8;
-/** An instance may take this many times as long as it usually takes with the other leaders. */
+/** An instance may take so many times as long as with the other leaders. */
 const TIMES_SUSTAINED = 4;
-/** The part of T that an instance may always take. */
+/** Parts of T: always allowed for an instance; allowed while no other leader is measured; a leader's total budget. */
 const SHARE_ALWAYS_ALLOWED = 1 / 50;
-/** The part of T that an instance may take while no other leader has been measured. */
 const SHARE_UNCOMPARED = 1 / 10;
-/** The *budget* of a leader: the part of T by which it may be late in total. */
 const SHARE_BUDGET = 1 / 2;
-/** Each request in a batch may make the instance longer by this many microseconds, for signatures, links and disks. */
+/** Extra time for signatures, links and disks. */
 const US_PER_REQUEST = 100;
-/** Each byte in a batch may make the instance longer by this many microseconds, mostly for links and disks. */
 const US_PER_BYTE = 0.06;
-/** For a leader on probation, the timeouts for requests and proposals are only this part of the usual ones. */
+/** What probation leaves of the timeouts for requests and proposals, and of the budget. */
 export const PROBATION_PATIENCE = 1 / 16;
-/** The budget of a leader on probation is only this part of the usual budget (`SHARE_BUDGET`). */
 const PROBATION_BUDGET = 1 / 8;
-/** Probation ends after the leader has led as many instances as a turn has, but at least this many. */
+/** Probation lasts for as many led instances as a turn has, but at least so many. */
 const PROBATION_INSTANCES_MIN = 100;
 
-/** One instance that a leader proposed and that was decided. */
 export interface LedInstance {
   readonly leader: ReplicaId;
-  /** The earliest time at which the leader could have proposed the instance. Null if none of its requests waited at this replica. */
+  /** When the leader could have proposed it; null if none of its requests waited here. */
   readonly startedUs: number | null;
   readonly requests: number;
   readonly bytes: number;
@@ -48,14 +40,9 @@ export class LeaderRecord {
   readonly #f: number;
   readonly #probationInstances: number;
   readonly #baseUs: number;
-  /** The durations of the last instances of each leader. */
   readonly #times = new Map<ReplicaId, number[]>();
-  /** The total time by which each leader has been late. */
   readonly #lateUs = new Map<ReplicaId, number>();
-  /**
-   * The members that failed last as leaders, and how many instances each of them has led since then. The member whose last failure is the
-   * oldest comes first.
-   */
+  /** Members on probation, oldest failure first, with the instances that they have led since. */
   readonly #failed = new Map<ReplicaId, number>();
 
   constructor(options: { readonly f: number; readonly rotation: number; readonly requestTimeoutMs: number }) {
@@ -72,7 +59,6 @@ export class LeaderRecord {
     return this.#failed.has(leader);
   }
 
-  /** Adds a decided instance to the record of its leader. The instance took `tookUs`, which is null if that time is not known. */
   led({ leader, requests, bytes }: LedInstance, tookUs: number | null): void {
     this.#redeem(leader);
     if (tookUs === null) return;
@@ -88,7 +74,6 @@ export class LeaderRecord {
     else this.#failed.set(leader, since + 1);
   }
 
-  /** Call this when another regency was installed while this member was the acting replica. The member is then on probation. */
   failed(leader: ReplicaId): void {
     this.#lateUs.delete(leader);
     this.#failed.delete(leader);
@@ -99,16 +84,11 @@ export class LeaderRecord {
     }
   }
 
-  /** Returns true if this leader has been late in total by more than its budget allows. */
   isSlow(leader: ReplicaId): boolean {
     const budgetUs = this.#baseUs * SHARE_BUDGET * (this.isOnProbation(leader) ? PROBATION_BUDGET : 1);
     return (this.#lateUs.get(leader) ?? 0) > budgetUs;
   }
 
-  /**
-   * Returns how long an instance may take: a few times what it takes with other leaders, but at least a minimum that every machine may
-   * need.
-   */
   #allowedUs(leader: ReplicaId): number {
     const compared = [...this.#times].filter(([other, times]) => other !== leader && times.length >= WINDOW);
     const paceUs = lowerMedian(compared.flatMap(([, times]) => lowerMedian(times) ?? []));

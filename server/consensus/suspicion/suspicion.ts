@@ -1,71 +1,50 @@
 /**
- * This file decides when a replica stops waiting for a leader (protocol section 5, "Timer" and "Leaders in turn"). It judges for
- * how long the replica has waited for the leader, for example because a request is not ordered, a proposal is not decided, or the SYNC of
- * the regency is missing. It also judges how long the leader usually lets requests wait. Only the time since the leader began to lead
- * counts. So no leader is blamed for the delays of an earlier one.
+ * Decides when to stop waiting for a leader (protocol section 5, "Timer" and "Leaders in turn"). Only the time since it
+ * began to lead counts, so no leader is blamed for an earlier one.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import { type LeaderRecord, type LedInstance, PROBATION_PATIENCE } from "./leader-record.ts";
 import { Patience, type PatienceOptions } from "./patience.ts";
 
-/**
- * A replica may hold a proposal because of unproven requests for at most this part of T. By then the other members have said which requests
- * they would vote for.
- */
+/** A proposal may be held for unproven requests for this part of T. By then the members have answered the ASK. */
 const UNPROVEN_SHARE = 1 / 4;
-/** A leader neglects a client if it has served other clients in this many instances while the client waited. */
+/** A client is neglected after so many instances for others, and this part of T. */
 const SERVED_OTHERS = 8;
-/** A leader neglects a client only if the client has also waited for this part of T. */
 const NEGLECTED_SHARE = 1 / 2;
-/**
- * Where leaders take turns, a waiting request is forwarded to all members after this part of T. So enough members know of the request
- * before the leader can be blamed for neglecting the client (`NEGLECTED_SHARE`).
- */
+/** Where leaders take turns, requests are forwarded sooner, so that they have witnesses before `NEGLECTED_SHARE`. */
 const FORWARD_SHARE = 1 / 4;
-/**
- * A member on probation must send its SYNC within this part of T. This limit is longer than the limit for a proposal, because a SYNC takes
- * longer.
- */
+/** The part of T for a SYNC on probation. A SYNC takes longer than a proposal. */
 const PROBATION_SYNC_SHARE = 1 / 4;
 
-/** What this replica waits for, and since when. `verdict` does not count the time before the present leader began to lead. */
+/** What the replica waits for, and since when. */
 export interface Waiting {
   readonly nowUs: number;
   readonly synced: boolean;
-  /** The member that must do the next step: the leader, or the synchronizer while there is no SYNC. */
   readonly acting: ReplicaId;
-  /** True if this replica is the leader. It does not suspect itself of being slow. */
   readonly leading: boolean;
   readonly oldestDueUs: number | null;
-  /**
-   * The time since which a client has not been served, although enough other members have its oldest request. It is used only where leaders
-   * take turns.
-   */
+  /** Only where leaders take turns. */
   readonly neglectedSinceUs: number | null;
-  /** True if this replica is far behind the others. While it catches up, waiting requests do not show that the leader is late. */
+  /** While catching up, waiting requests say nothing about the leader. */
   readonly behind: boolean;
   readonly proposedSinceUs: number | null;
-  /**
-   * The time since which this replica has held a proposal because of unproven requests, although enough other members have answered its
-   * questions about them.
-   */
+  /** Since when a proposal is held although enough members answer ASKs. */
   readonly unprovenSinceUs: number | null;
-  /** The time since which the leader has been late with a batch that the service wants (wake-time.ts). */
+  /** See wake-time.ts. */
   readonly wantedSinceUs: number | null;
-  /** True if this replica abstains after a restart. Then the leader must order more instances, with empty batches if no request waits. */
+  /** The leader must then order more instances, even empty ones. */
   readonly abstaining: boolean;
 }
 
 export class Suspicion {
   readonly #patience: Patience;
   readonly #monitor: LeaderMonitor;
-  /** The record of how well each leader has worked. It is null if leaders do not take turns. */
   readonly #record: LeaderRecord | null;
   #regencySinceUs: number | null = null;
   #leaderSinceUs = 0;
   #decidedUs = 0;
-  /** The decision times of this leader's last instances that had requests. */
+  /** When this leader's last instances with requests were decided. */
   #servedUs: number[] = [];
 
   constructor(options: PatienceOptions, record: LeaderRecord | null) {
@@ -78,12 +57,10 @@ export class Suspicion {
     return this.#patience.timeoutUs;
   }
 
-  /** Returns how long a request waits before it is forwarded to all members. `acting` is the member that must do the next step. */
   forwardAfterUs(acting: ReplicaId, nowUs: number): number {
     return this.#patience.timeoutOfUs(acting, nowUs) * (this.#record ? FORWARD_SHARE : 1);
   }
 
-  /** Call this for each message of a member. A member without messages for a long time counts as silent (patience.ts). */
   heard(replica: ReplicaId, nowUs: number): void {
     this.#patience.heard(replica, nowUs);
   }
@@ -100,10 +77,6 @@ export class Suspicion {
     this.#monitor.proposed(delayUs);
   }
 
-  /**
-   * Call this when an instance is decided. `led` describes the leader's work in this instance. `led` is null if the batch came with a SYNC
-   * or from the log.
-   */
   decided(nowUs: number, led: LedInstance | null): void {
     this.#decidedUs = nowUs;
     this.#patience.decided();
@@ -113,16 +86,12 @@ export class Suspicion {
     if (requests > 0) this.#servedUs = [...this.#servedUs, nowUs].slice(-SERVED_OTHERS);
   }
 
-  /** Call this when the turn of one leader ends and the turn of the next one begins. The next leader is not blamed for earlier delays. */
   handedOver(nowUs: number): void {
     this.#leaderSinceUs = nowUs;
     this.#servedUs = [];
   }
 
-  /**
-   * Call this when another regency is installed. `failed` is the acting replica of the previous regency, or null if no member is blamed for
-   * the change.
-   */
+  /** `failed` is the member to blame, if any. */
   regencyInstalled(nowUs: number, failed: ReplicaId | null): void {
     this.#regencySinceUs = nowUs;
     this.#patience.installed();
@@ -131,7 +100,6 @@ export class Suspicion {
     this.handedOver(nowUs);
   }
 
-  /** Returns the reason why this replica should ask for the next regency, or null. */
   verdict(waiting: Waiting): string | null {
     const { nowUs } = waiting;
     this.#regencySinceUs ??= nowUs;
@@ -159,7 +127,6 @@ export class Suspicion {
     return this.#record.isSlow(waiting.acting) ? "SLOW_LEADER" : null;
   }
 
-  /** Returns true if a client has waited for a long time while this leader served other clients. Then the leader ignores that client. */
   #neglects({ neglectedSinceUs }: Waiting, older: (startUs: number | null, ageUs: number) => boolean): boolean {
     const [first] = this.#servedUs;
     if (neglectedSinceUs === null || first === undefined) return false;
