@@ -6,8 +6,8 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
-import type { Asker } from "../cluster/admin-port.ts";
 import { askReplicas, type ReplicaStatus, type StatusAnswer } from "../cluster/replica-status.ts";
+import type { Asker } from "../terminal/io.ts";
 
 const WATCH_MS = 100;
 /** If a replica does not answer within this many milliseconds, the benchmark reports that the replica does not answer. */

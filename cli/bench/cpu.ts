@@ -5,8 +5,8 @@
 import { readFileSync } from "node:fs";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { isThisMachine } from "../../server/ports/this-machine.ts";
-import type { Asker } from "../cluster/admin-port.ts";
 import { adminText, askReplicas, type Member } from "../cluster/replica-status.ts";
+import type { Asker } from "../terminal/io.ts";
 
 /** Linux counts CPU time for /proc in hundredths of a second on every architecture Node runs on. */
 const TICK_US = 10_000;

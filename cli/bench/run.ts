@@ -8,7 +8,6 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { collectLessOften } from "../../server/replica/garbage-limit.ts";
 import { askerFor } from "../cluster/admin-port.ts";
 import { type BytesKv, knownView, newestFile, openKv } from "../cluster/session.ts";
-import type { BenchOptions } from "../commands/bench.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { progressOn } from "../terminal/progress.ts";
@@ -18,7 +17,25 @@ import { CpuMeter, type CpuSnapshot, CpuTotal } from "./cpu.ts";
 import { type FanOutLimit, openFanOutLimit } from "./fan-out-limit.ts";
 import { intervalJson, type Round, reportOf, reportText, roundJson, roundText, timelineText } from "./report.ts";
 import { Timeline } from "./timeline.ts";
-import { type Operation, operationOn, prefill, type Workload } from "./workload.ts";
+import { type Mix, type Operation, operationOn, prefill, type Workload } from "./workload.ts";
+
+export interface BenchOptions {
+  readonly clients: number;
+  readonly connections?: number;
+  readonly seconds: number;
+  readonly warmup: number;
+  readonly valueBytes: number;
+  readonly keys: number;
+  readonly mix: Mix;
+  readonly orderedReads?: true;
+  readonly noop?: true;
+  readonly requestBytes: number;
+  readonly replyBytes: number;
+  readonly limit?: true;
+  readonly rounds?: number;
+  /** The length of one interval of the timeline, in milliseconds. */
+  readonly timeline?: number;
+}
 
 const LIMIT_ROUNDS = 3;
 const BENCH_TIMEOUT_MS = 30_000;

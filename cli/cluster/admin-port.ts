@@ -9,17 +9,17 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import { type Digest, fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
-import type { Signer } from "../../protocol/crypto/contract.ts";
-import type { Identity, PublicKeys } from "../../protocol/crypto/identity.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type AdminRequest, authorizationText } from "../../protocol/gateway/admin-request.ts";
 import { SEALED_PATH, sealRequest, UNSEALED_PARAMETER } from "../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { isLoopback } from "../../server/ports/this-machine.ts";
 import type { ClusterChoice } from "../input/globals.ts";
+import type { Asker } from "../terminal/io.ts";
 import { isSecure } from "./network.ts";
 
 export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
@@ -28,13 +28,6 @@ export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
   /** True for the address at which the replica itself listens, behind any proxy. */
   readonly direct?: boolean;
 };
-
-/** The client or administrator for whom `kv` asks. */
-export interface Asker {
-  readonly cluster: Digest;
-  readonly keys: PublicKeys;
-  readonly sign: Signer;
-}
 
 export function askerOf(clusterId: string, identity: Identity): Asker {
   return { cluster: latin1(fromHex(clusterId)), keys: identity, sign: nodeCrypto.signer(identity.signSeed) };

@@ -6,8 +6,8 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
 import type { ClusterChoice } from "../input/globals.ts";
+import type { Asker } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
-import type { Asker } from "./admin-port.ts";
 import { adminText, type StatusAnswer } from "./replica-status.ts";
 import { newestFile } from "./session.ts";
 

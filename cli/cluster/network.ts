@@ -1,7 +1,6 @@
 /** How `kv` reaches the replicas. `--secure` holds for every connection of the process, so it is kept here and not passed around. */
 
-import type { Io, Network } from "../terminal/io.ts";
-import type { Asker } from "./admin-port.ts";
+import type { Asker, Io, Network } from "../terminal/io.ts";
 
 let secure = false;
 

@@ -8,7 +8,8 @@ import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import { REPLICAS_MAX } from "../../protocol/base/limits.ts";
 import { type ClusterFile, keySchema } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
-import { type AdminAddress, type Asker, adminGet, FORBIDDEN } from "./admin-port.ts";
+import type { Asker } from "../terminal/io.ts";
+import { type AdminAddress, adminGet, FORBIDDEN } from "./admin-port.ts";
 
 const count = z.int().min(0);
 /** Milliseconds since 1970. JavaScript cannot convert a higher number to a date. */

@@ -3,9 +3,8 @@
  * proven.
  */
 import type { Mode } from "../../protocol/ordering/view.ts";
-import { formatBytes } from "../terminal/byte-size.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
-import { printableText, tableText } from "../terminal/text.ts";
+import { formatBytes, printableText, tableText } from "../terminal/text.ts";
 import {
   levelInForce,
   levelsIn,

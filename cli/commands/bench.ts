@@ -1,29 +1,13 @@
 /** `kv bench`: measures operations per second, their latency, and the CPU time they cost. */
+
 import { Command, Option } from "commander";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { BenchOptions } from "../bench/run.ts";
 import { KEYS_DEFAULT, KEYS_MAX, type Mix, parseMix, type Workload } from "../bench/workload.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn, numberIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
-
-export interface BenchOptions {
-  readonly clients: number;
-  readonly connections?: number;
-  readonly seconds: number;
-  readonly warmup: number;
-  readonly valueBytes: number;
-  readonly keys: number;
-  readonly mix: Mix;
-  readonly orderedReads?: true;
-  readonly noop?: true;
-  readonly requestBytes: number;
-  readonly replyBytes: number;
-  readonly limit?: true;
-  readonly rounds?: number;
-  /** The length of one interval of the timeline, in milliseconds. */
-  readonly timeline?: number;
-}
 
 const PUTS_ONLY: Mix = { put: 1, get: 0 };
 

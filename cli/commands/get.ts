@@ -1,49 +1,18 @@
 /** `kv get` and `kv delete`. Both end with exit code 1 when the key does not exist. */
 
 import { Command, Option } from "commander";
-import type { Consistency, DeletedRange } from "../../client/base/kv-types.ts";
+import type { Consistency } from "../../client/base/kv-types.ts";
 import { deletedOf } from "../../client/base/results.ts";
-import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
-import { type Format, type Globals, globalsOf, helpTail } from "../input/globals.ts";
+import { type Globals, globalsOf, helpTail } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelete } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
-import { printable, tableText } from "../terminal/text.ts";
-
-/** An entry that commands can print. `value` is null when only keys were requested. */
-export interface ShownEntry {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array | null;
-  readonly createRevision: bigint;
-  readonly modRevision: bigint;
-  readonly version: number | bigint;
-}
-
-/** Returns one entry as JSON, without a newline. Programs read this JSON, so its fields must not change. */
-export function entryJson(entry: ShownEntry): string {
-  return JSON.stringify({
-    ...bytesField("key", entry.key),
-    ...(entry.value === null ? {} : bytesField("value", entry.value)),
-    createRevision: String(entry.createRevision),
-    modRevision: String(entry.modRevision),
-    version: Number(entry.version),
-  });
-}
-
-export function entryTable(entries: readonly ShownEntry[]): string {
-  const rows = entries.map((entry) => [
-    printable(entry.key),
-    String(entry.createRevision),
-    String(entry.modRevision),
-    String(entry.version),
-    entry.value === null ? "" : printable(entry.value),
-  ]);
-  return tableText(["KEY", "CREATED", "MODIFIED", "VERSION", "VALUE"], rows);
-}
+import { type Format, type Io, writeOut } from "../terminal/io.ts";
+import { deletedRangeText, deletedText, entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
+import { printable } from "../terminal/text.ts";
 
 interface GetOptions extends ArgumentForm {
   readonly consistency: Consistency;
@@ -155,31 +124,4 @@ async function deletePrefix(
   if (outcome.deleted > 0) return;
   io.stderr.write(`kv: not found: no key begins with ${printable(prefix)}\n`);
   end(EXIT.NOT_FOUND);
-}
-
-interface Deleted {
-  readonly key: Uint8Array;
-  readonly deleted: boolean;
-  readonly revision: bigint;
-}
-
-/** Returns the output for a deleted key. If the key was missing, the forms `simple` and `raw` are empty. */
-export function deletedText(format: Format, outcome: Deleted): string {
-  const revision = String(outcome.revision);
-  if (format === "json") {
-    return `${JSON.stringify({ ...bytesField("key", outcome.key), deleted: outcome.deleted, revision })}\n`;
-  }
-  if (format === "table") {
-    const row = [printable(outcome.key), outcome.deleted ? "yes" : "no", revision];
-    return tableText(["KEY", "DELETED", "REVISION"], [row]);
-  }
-  if (!outcome.deleted) return "";
-  return format === "raw" ? revision : `revision ${revision}\n`;
-}
-
-export function deletedRangeText(format: Format, { deleted, revision }: DeletedRange): string {
-  if (format === "json") return `${JSON.stringify({ deleted, revision: String(revision) })}\n`;
-  if (format === "table") return tableText(["DELETED", "REVISION"], [[String(deleted), String(revision)]]);
-  if (format === "raw") return String(deleted);
-  return `deleted ${deleted} revision ${revision}\n`;
 }

@@ -16,9 +16,9 @@ import {
   publicKeysBytes,
 } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { chooseCluster, chooseIdentity, type Format, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, chooseIdentity, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, writeOut } from "../terminal/io.ts";
 
 const KEY_MODE = 0o600;
 

@@ -12,11 +12,11 @@ import type { StoreResult, StoreResultOf } from "../../protocol/store/store-comm
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
-import { type Format, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn, parseLease } from "../input/numbers.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, writeOut } from "../terminal/io.ts";
+import { deletedRangeText } from "../terminal/result-text.ts";
 import { tableText } from "../terminal/text.ts";
-import { deletedRangeText } from "./get.ts";
 import { writeLines } from "./range.ts";
 
 export function leaseCommand(io: Io): Command {

@@ -2,17 +2,16 @@
 
 import { Command, Option } from "commander";
 import { swapOf, writtenOf } from "../../client/base/results.ts";
-import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { bytesArgument } from "../input/exact-arguments.ts";
-import { type Format, globalsOf, helpTail } from "../input/globals.ts";
+import { globalsOf, helpTail } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseExpectation, parseLease, parseRevision } from "../input/numbers.ts";
 import { readValue } from "../input/value-input.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { printable, tableText } from "../terminal/text.ts";
+import { swappedText, writtenText } from "../terminal/result-text.ts";
 
 const VALUE_NOTE =
   "VALUE is text, @FILE for the content of a file, or - for stdin. Without VALUE the command reads stdin, as in date | kv put now,\n" +
@@ -71,26 +70,6 @@ export function putCommand(io: Io): Command {
     });
 }
 
-interface Written {
-  readonly key: Uint8Array;
-  readonly revision: bigint;
-  readonly createRevision: bigint;
-  readonly version: number | bigint;
-}
-
-export function writtenText(format: Format, written: Written): string {
-  const revision = String(written.revision);
-  const createRevision = String(written.createRevision);
-  if (format === "raw") return revision;
-  if (format === "simple") return `revision ${revision}\n`;
-  if (format === "json") {
-    const fields = { revision, createRevision, version: Number(written.version) };
-    return `${JSON.stringify({ ...bytesField("key", written.key), ...fields })}\n`;
-  }
-  const row = [printable(written.key), revision, createRevision, String(written.version)];
-  return tableText(["KEY", "REVISION", "CREATED", "VERSION"], [row]);
-}
-
 interface CasOptions extends ArgumentForm {
   readonly expect: bigint | "absent";
 }
@@ -127,21 +106,4 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
       io.stderr.write(`kv: not swapped: the key ${now}, expected ${options.expect}\n`);
       end(EXIT.REFUSED);
     });
-}
-
-interface Swapped {
-  readonly key: Uint8Array;
-  readonly swapped: boolean;
-  readonly revision: bigint;
-}
-
-export function swappedText(format: Format, outcome: Swapped): string {
-  const revision = String(outcome.revision);
-  if (format === "raw") return revision;
-  if (format === "simple") return `${outcome.swapped ? "swapped" : "not swapped"} revision ${revision}\n`;
-  if (format === "json") {
-    return `${JSON.stringify({ ...bytesField("key", outcome.key), swapped: outcome.swapped, revision })}\n`;
-  }
-  const row = [printable(outcome.key), outcome.swapped ? "yes" : "no", revision];
-  return tableText(["KEY", "SWAPPED", "REVISION"], [row]);
 }

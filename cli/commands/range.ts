@@ -11,8 +11,9 @@ import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
+import { entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
 import { printable } from "../terminal/text.ts";
-import { consistencyOption, entryJson, entryTable, revisionOption, type ShownEntry } from "./get.ts";
+import { consistencyOption, revisionOption } from "./get.ts";
 
 export interface RangeBounds extends ArgumentForm {
   readonly prefix?: string;

@@ -22,9 +22,9 @@ import {
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { deliver, destinationAt } from "../snapshot/destination.ts";
 import type { SavePhase } from "../snapshot/save.ts";
-import { formatBytes } from "../terminal/byte-size.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
+import { formatBytes } from "../terminal/text.ts";
 
 const SAVE_WAIT_MS = 120_000;
 

@@ -4,23 +4,15 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import type { Asker } from "../cluster/admin-port.ts";
 import { followViews, orders } from "../cluster/follow.ts";
 import { missingQuorum } from "../cluster/serving.ts";
 import { knownView, newestFile } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
-import {
-  type ClusterChoice,
-  chooseCluster,
-  type Format,
-  globalsOf,
-  helpTail,
-  requireFormat,
-} from "../input/globals.ts";
+import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Asker, type Format, type Io, writeOut } from "../terminal/io.ts";
 import { sizesOf } from "./init.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;

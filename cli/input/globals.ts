@@ -11,9 +11,7 @@ import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.t
 import { parseDurationMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
-
-export const FORMATS = ["simple", "json", "table", "raw"] as const;
-export type Format = (typeof FORMATS)[number];
+import { FORMATS, type Format } from "../terminal/io.ts";
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
 export const DEFAULT_DIRECTORY = ".kv";

@@ -7,8 +7,7 @@
  */
 import { platform } from "node:os";
 import { join } from "node:path";
-import type { Condition, LocalReplica } from "../ui/api.ts";
-import type { Changeable } from "../ui/dev-control.ts";
+import type { Changeable, Condition, LocalReplica } from "./conditions.ts";
 import { isExit, type ReplicaExit, type ReplicaProcess, siblingProgram, startReplica } from "./replica-process.ts";
 
 export interface LocalReplicasEvents {

@@ -7,7 +7,8 @@ import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
-import { type AdminAddress, type Asker, adminGet } from "../cluster/admin-port.ts";
+import { type AdminAddress, adminGet } from "../cluster/admin-port.ts";
+import type { Asker } from "../terminal/io.ts";
 
 const BUSY_MS = 250;
 const BUSY_TRIES_MAX = 40;

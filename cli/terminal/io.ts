@@ -1,9 +1,15 @@
 /** The parts of the process that a command may use: the three streams, the environment and the network. Tests pass their own. */
+
 import { once } from "node:events";
 import type { Readable, Writable } from "node:stream";
 import type { Transport } from "../../client/base/ports.ts";
-import type { Asker } from "../cluster/admin-port.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Signer } from "../../protocol/crypto/contract.ts";
+import type { PublicKeys } from "../../protocol/crypto/identity.ts";
 import { terminalBytes, terminalText } from "./text.ts";
+
+export const FORMATS = ["simple", "json", "table", "raw"] as const;
+export type Format = (typeof FORMATS)[number];
 
 export interface OutputStream extends Writable {
   readonly isTTY?: boolean;
@@ -31,6 +37,13 @@ export interface Network {
   readonly fetch: typeof fetch;
   /** The identity with which `kv` signs its requests to admin ports. Some replicas answer only requests with a signature. */
   readonly asker?: Asker | null;
+}
+
+/** The client or administrator for whom `kv` asks. */
+export interface Asker {
+  readonly cluster: Digest;
+  readonly keys: PublicKeys;
+  readonly sign: Signer;
 }
 
 /**

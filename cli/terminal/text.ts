@@ -67,3 +67,14 @@ export function tableText(header: readonly string[], rows: readonly (readonly st
       .trimEnd();
   return `${lines.map(draw).join("\n")}\n`;
 }
+
+const UNITS = ["KiB", "MiB", "GiB", "TiB"] as const;
+
+/** For example `512 B` or `28.0 MiB`. */
+export function formatBytes(bytes: number): string {
+  if (bytes < 1024) return `${Math.round(bytes)} B`;
+  let value = bytes / 1024;
+  let unit = 0;
+  for (; value >= 1023.95 && unit < UNITS.length - 1; unit++) value /= 1024;
+  return `${value.toFixed(1)} ${UNITS[unit]}`;
+}

@@ -5,8 +5,7 @@
 import type { Deleted, DeletedRange, Entry, Key, KeyEntry, Page, Written } from "../../client/base/kv-types.ts";
 import type { Counted, NestedTxn, Operation } from "../../client/commands/txn-types.ts";
 import { utf8 } from "../../protocol/base/bytes.ts";
-import { deletedRangeText, deletedText, entryJson, type ShownEntry } from "../commands/get.ts";
-import { writtenText } from "../commands/put.ts";
+import { deletedRangeText, deletedText, entryJson, type ShownEntry, writtenText } from "../terminal/result-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
 
 type Value = Uint8Array;

@@ -1,6 +1,8 @@
 /** The messages between the page of `kv ui` and its local server, as JSON. */
+
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { StatusAnswer } from "../cluster/replica-status.ts";
+import type { LocalReplica } from "../local/conditions.ts";
 
 /** Answer to GET /api/cluster: what the page needs to connect to the replicas itself. */
 export interface ClusterAnswer {
@@ -12,18 +14,6 @@ export interface ClusterAnswer {
   /** The verified views and addresses that `kv` has stored beside the cluster file, as base64, or null. */
   readonly views: string | null;
   readonly addresses: string | null;
-}
-
-/** Conditions in which `kv dev` can put a replica. */
-export const CONDITIONS = ["running", "stopped", "frozen", "cut off", "lying"] as const;
-export type Condition = (typeof CONDITIONS)[number];
-
-/** A replica that `kv dev` runs. */
-export interface LocalReplica {
-  readonly replica: number;
-  readonly condition: Condition;
-  /** True while the replica changes to this condition. */
-  readonly changing: boolean;
 }
 
 /** Answer to GET /api/status. */

@@ -3,10 +3,11 @@
  * has a small HTTP server on 127.0.0.1, which is called *control* here. Its port and its token are in the file `dev.json` beside the
  * cluster file. Only the user can read this file.
  */
+
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { z } from "zod";
-import { CONDITIONS, type Condition, type LocalReplica } from "./api.ts";
+import { type Changeable, CONDITIONS, type Condition, type LocalReplica } from "../local/conditions.ts";
 import {
   type GuardedAnswer,
   type GuardedRequest,
@@ -29,13 +30,6 @@ const wanted = z.object({ condition: z.enum(CONDITIONS) });
 
 function placeFile(directory: string): string {
   return join(directory, "dev.json");
-}
-
-/** The functions of `kv dev` that the control server needs. */
-export interface Changeable {
-  readonly replicas: readonly LocalReplica[];
-  /** Resolves when the replica is in this condition. @throws Error that says why this is not possible */
-  change(replica: number, condition: Condition): Promise<void>;
 }
 
 /** Answers POST /api/replicas/ID, whose body is the condition that the user wants. The answer to every other request is 404. */

@@ -17,7 +17,6 @@ import {
   type ClusterChoice,
   chooseCluster,
   DEFAULT_TIMEOUT_MS,
-  type Format,
   type Globals,
   globalsOf,
   helpTail,
@@ -26,7 +25,7 @@ import {
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, type Network, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, type Network, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";

@@ -1,7 +1,7 @@
 /** The first page of the console: it shows with one sentence, one table and two charts whether the cluster works. */
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { StatusAnswer } from "../../cluster/replica-status.ts";
-import type { Condition } from "../api.ts";
+import type { Condition } from "../../local/conditions.ts";
 import { Chart } from "./chart.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import type { Line } from "./figures.ts";

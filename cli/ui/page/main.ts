@@ -4,7 +4,8 @@
  */
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
-import type { ClusterAnswer, LocalReplica, StatusReport } from "../api.ts";
+import type { LocalReplica } from "../../local/conditions.ts";
+import type { ClusterAnswer, StatusReport } from "../api.ts";
 import { placeIn } from "./address.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { set, write } from "./dom.ts";

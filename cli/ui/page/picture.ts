@@ -6,7 +6,7 @@ import { credibleMaximum } from "../../../client/requests/quorum.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import type { ReplicaStatus, StatusAnswer } from "../../cluster/replica-status.ts";
 import { cutOff, isVoting } from "../../cluster/serving.ts";
-import type { Condition, LocalReplica } from "../api.ts";
+import type { Condition, LocalReplica } from "../../local/conditions.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
 import type { Contradiction, Kind } from "./evidence.ts";
 

@@ -1,5 +1,7 @@
 /** Sends the page's requests to the local server of `kv ui`. */
-import type { ClusterAnswer, Condition, StatusReport } from "../api.ts";
+
+import type { Condition } from "../../local/conditions.ts";
+import type { ClusterAnswer, StatusReport } from "../api.ts";
 
 const PLACE = "quorate-token";
 

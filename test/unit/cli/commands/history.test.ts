@@ -1,9 +1,9 @@
 /** The forms in which the past of a key, numbers and leases are printed, and how a lease is kept. */
 import { describe, expect, test, vi } from "vitest";
-import { deletedRangeText } from "../../../../cli/commands/get.ts";
 import { numberText, writeVersions } from "../../../../cli/commands/history.ts";
 import { keepOn, leaseText, writeLeases } from "../../../../cli/commands/lease.ts";
 import type { ShownChange } from "../../../../cli/terminal/change-text.ts";
+import { deletedRangeText } from "../../../../cli/terminal/result-text.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { testIo } from "../streams.ts";

@@ -1,10 +1,9 @@
 /** The forms of results: what a terminal sees can neither break a line nor be mistaken, JSON loses nothing. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { deletedText, entryJson, entryTable } from "../../../../cli/commands/get.ts";
-import { swappedText, writtenText } from "../../../../cli/commands/put.ts";
 import { endingOf } from "../../../../cli/terminal/exit.ts";
 import { writeOut } from "../../../../cli/terminal/io.ts";
+import { deletedText, entryJson, entryTable, swappedText, writtenText } from "../../../../cli/terminal/result-text.ts";
 import { printable, printableText, tableText } from "../../../../cli/terminal/text.ts";
 import { bytesField, utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";

@@ -2,8 +2,9 @@
 import { readFileSync, statSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
+import type { Condition, LocalReplica } from "../../../../cli/local/conditions.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
-import type { ClusterAnswer, Condition, LocalReplica } from "../../../../cli/ui/api.ts";
+import type { ClusterAnswer } from "../../../../cli/ui/api.ts";
 import { contentPolicy, openConsole } from "../../../../cli/ui/console-server.ts";
 import { answerChange, findDevControl, openDevControl } from "../../../../cli/ui/dev-control.ts";
 import { json } from "../../../../cli/ui/guarded-server.ts";

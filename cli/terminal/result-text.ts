@@ -1,0 +1,100 @@
+/** The results of reads and writes of keys, in each form of output. */
+import type { DeletedRange } from "../../client/base/kv-types.ts";
+import { bytesField } from "../../protocol/base/bytes.ts";
+import type { Format } from "./io.ts";
+import { printable, tableText } from "./text.ts";
+
+/** An entry that commands can print. `value` is null when only keys were requested. */
+export interface ShownEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | null;
+  readonly createRevision: bigint;
+  readonly modRevision: bigint;
+  readonly version: number | bigint;
+}
+
+/** Returns one entry as JSON, without a newline. Programs read this JSON, so its fields must not change. */
+export function entryJson(entry: ShownEntry): string {
+  return JSON.stringify({
+    ...bytesField("key", entry.key),
+    ...(entry.value === null ? {} : bytesField("value", entry.value)),
+    createRevision: String(entry.createRevision),
+    modRevision: String(entry.modRevision),
+    version: Number(entry.version),
+  });
+}
+
+export function entryTable(entries: readonly ShownEntry[]): string {
+  const rows = entries.map((entry) => [
+    printable(entry.key),
+    String(entry.createRevision),
+    String(entry.modRevision),
+    String(entry.version),
+    entry.value === null ? "" : printable(entry.value),
+  ]);
+  return tableText(["KEY", "CREATED", "MODIFIED", "VERSION", "VALUE"], rows);
+}
+
+interface Written {
+  readonly key: Uint8Array;
+  readonly revision: bigint;
+  readonly createRevision: bigint;
+  readonly version: number | bigint;
+}
+
+export function writtenText(format: Format, written: Written): string {
+  const revision = String(written.revision);
+  const createRevision = String(written.createRevision);
+  if (format === "raw") return revision;
+  if (format === "simple") return `revision ${revision}\n`;
+  if (format === "json") {
+    const fields = { revision, createRevision, version: Number(written.version) };
+    return `${JSON.stringify({ ...bytesField("key", written.key), ...fields })}\n`;
+  }
+  const row = [printable(written.key), revision, createRevision, String(written.version)];
+  return tableText(["KEY", "REVISION", "CREATED", "VERSION"], [row]);
+}
+
+interface Swapped {
+  readonly key: Uint8Array;
+  readonly swapped: boolean;
+  readonly revision: bigint;
+}
+
+export function swappedText(format: Format, outcome: Swapped): string {
+  const revision = String(outcome.revision);
+  if (format === "raw") return revision;
+  if (format === "simple") return `${outcome.swapped ? "swapped" : "not swapped"} revision ${revision}\n`;
+  if (format === "json") {
+    return `${JSON.stringify({ ...bytesField("key", outcome.key), swapped: outcome.swapped, revision })}\n`;
+  }
+  const row = [printable(outcome.key), outcome.swapped ? "yes" : "no", revision];
+  return tableText(["KEY", "SWAPPED", "REVISION"], [row]);
+}
+
+interface Deleted {
+  readonly key: Uint8Array;
+  readonly deleted: boolean;
+  readonly revision: bigint;
+}
+
+/** Returns the output for a deleted key. If the key was missing, the forms `simple` and `raw` are empty. */
+export function deletedText(format: Format, outcome: Deleted): string {
+  const revision = String(outcome.revision);
+  if (format === "json") {
+    return `${JSON.stringify({ ...bytesField("key", outcome.key), deleted: outcome.deleted, revision })}\n`;
+  }
+  if (format === "table") {
+    const row = [printable(outcome.key), outcome.deleted ? "yes" : "no", revision];
+    return tableText(["KEY", "DELETED", "REVISION"], [row]);
+  }
+  if (!outcome.deleted) return "";
+  return format === "raw" ? revision : `revision ${revision}\n`;
+}
+
+export function deletedRangeText(format: Format, { deleted, revision }: DeletedRange): string {
+  if (format === "json") return `${JSON.stringify({ deleted, revision: String(revision) })}\n`;
+  if (format === "table") return tableText(["DELETED", "REVISION"], [[String(deleted), String(revision)]]);
+  if (format === "raw") return String(deleted);
+  return `deleted ${deleted} revision ${revision}\n`;
+}
