@@ -1,6 +1,6 @@
 /**
- * Syncs files to disk. It calls `fsync` with the file descriptor, because Yarn's Plug'n'Play replaces the file handles of Node by other
- * objects, which have no method `sync`. For Node only.
+ * Syncs files to disk. `fsync` gets the descriptor, because the file handles of Yarn's Plug'n'Play have no method
+ * `sync`. For Node only.
  */
 import { fsync } from "node:fs";
 import { type FileHandle, open, stat } from "node:fs/promises";
@@ -12,7 +12,7 @@ export function syncFile({ fd }: FileHandle): Promise<void> {
   return synced(fd);
 }
 
-/** Syncs the file or directory at this path. Windows syncs only what is open for writing, so it cannot sync a directory. */
+/** Windows syncs only what is open for writing, so it cannot sync a directory. */
 export async function syncPath(path: string): Promise<void> {
   const isWindows = process.platform === "win32";
   if (isWindows && (await stat(path)).isDirectory()) return;

@@ -18,7 +18,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   EIO: "the disk reports an error",
 };
 
-/** Returns for example `(ENOSPC): the disk is full`, which follows words such as "cannot write FILE". */
+/** For example `(ENOSPC): the disk is full`, to follow words such as "cannot write FILE". */
 export function systemCause(cause: unknown): string {
   const { code, message } = (cause ?? {}) as NodeJS.ErrnoException;
   return `(${code ?? "no code"}): ${CAUSES[code ?? ""] ?? message ?? String(cause)}`;

@@ -1,9 +1,6 @@
 /**
- * Runs one phase of a benchmark: a warm-up, and then the measured time. Every client repeats its operation, and starts it again only after
- * the answer to the previous one. Guarantees:
- * - An operation counts only if it ends inside the measured time.
- * - Operations of the warm-up never count.
- * - No operation is still running when the phase ends.
+ * One phase of a closed-loop benchmark: a warm-up, then the measured time. Each client starts an operation when its
+ * previous one is answered. An operation counts only if it ends in the measured time, and none outlives the phase.
  */
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import type { Operation } from "./workload.ts";
@@ -12,15 +9,12 @@ const LATENCY_US_MAX = 3_600_000_000;
 const ERROR_PAUSE_MS = 50;
 const TICK_MS = 100;
 
-/** Returns an empty histogram for latencies in microseconds. */
+/** In microseconds. */
 export function latencyHistogram(): RecordableHistogram {
   return createHistogram({ lowest: 1, highest: LATENCY_US_MAX, figures: 3 });
 }
 
-/**
- * Observes a phase. `runPhase` calls the methods when the measured time begins and ends, and for each answer and each error in the measured
- * time.
- */
+/** Hears of the measured time only. */
 export interface PhaseObserver {
   begin(): void;
   end(): void;
@@ -33,9 +27,7 @@ export interface Phase {
   readonly operations: readonly Operation[];
   readonly warmupMs: number;
   readonly measureMs: number;
-  /** Receives the latencies of the measured operations, in microseconds. */
   readonly histogram: RecordableHistogram;
-  /** Called when the measured time begins and ends. */
   readonly onMeasure?: { begin(): void; end(): void };
   readonly onTick?: (state: { operations: number; elapsedMs: number }) => void;
   readonly observer?: PhaseObserver | undefined;
@@ -47,7 +39,7 @@ export interface PhaseResult {
   readonly elapsedMs: number;
 }
 
-/** @throws the error of an operation, when no operation succeeded during the warm-up and the measured time */
+/** @throws the last error, if no operation succeeded at all */
 export async function runPhase(phase: Phase): Promise<PhaseResult> {
   const { operations, warmupMs, measureMs, histogram, onMeasure, observer } = phase;
   let measuring = false;

@@ -1,7 +1,6 @@
 /**
- * Watches the replicas of a cluster over admin HTTP while a benchmark runs. It reports each change: a replica that stops answering or
- * answers again, and a new leader as soon as f+1 replicas name this leader. These reports are not proven, because they rely on what the
- * replicas say about themselves. The output of `kv bench --timeline` shows each change.
+ * Polls the admin ports for the marks of `kv bench --timeline`: a replica stops answering or answers again, or a weak
+ * quorum names a new leader. The replicas' reports are not proven.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -10,21 +9,18 @@ import { askReplicas, type ReplicaStatus, type StatusAnswer } from "../cluster/r
 import type { Asker } from "../terminal/io.ts";
 
 const WATCH_MS = 100;
-/** If a replica does not answer within this many milliseconds, the benchmark reports that the replica does not answer. */
 const ANSWER_MS_MAX = 1_000;
 
-/** Stores the last answer of every replica, and compares each new answer with it to find changes. */
 export class ClusterNews {
   readonly #weakQuorum: number;
   readonly #answers = new Map<number, StatusAnswer>();
   #regency: number | null = null;
 
-  /** `weakQuorum`: how many replicas must name a new regency before `changes` reports the new leader. */
   constructor(weakQuorum: number) {
     this.#weakQuorum = weakQuorum;
   }
 
-  /** Returns one line for each change that this answer shows. */
+  /** One line for each change that this answer shows. */
   changes(answer: StatusAnswer): string[] {
     const { replica, problem } = answer;
     const answeredBefore = (this.#answers.get(replica)?.problem ?? null) === null;
@@ -41,7 +37,7 @@ export class ClusterNews {
   }
 }
 
-/** Asks every replica repeatedly until the returned function is called. That function resolves when all requests have ended. */
+/** Polls until the returned function is called, which resolves when all requests have ended. */
 export function watchCluster(
   file: ClusterFile,
   asker: Asker | null,

@@ -1,6 +1,6 @@
 /**
- * Reads the CPU time of every process of a benchmark. For replicas on this machine it comes from `/proc/PID/stat`. For other replicas it
- * comes from `process_cpu_seconds_total` in their `/metrics`.
+ * The CPU time of a benchmark's processes: from `/proc/PID/stat` for replicas on this machine, else from
+ * `process_cpu_seconds_total` in their `/metrics`.
  */
 import { readFileSync } from "node:fs";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
@@ -12,7 +12,7 @@ import type { Asker } from "../terminal/io.ts";
 const TICK_US = 10_000;
 const METRICS_TIMEOUT_MS = 2_000;
 
-/** CPU time in microseconds; null for a replica that does not report it. */
+/** Null for a replica that does not report it. */
 export interface CpuSnapshot {
   readonly clientUs: number;
   readonly replicasUs: ReadonlyMap<number, number | null>;
@@ -58,10 +58,7 @@ function procCpuUs(pid: number): number | null {
   }
 }
 
-/**
- * Returns the CPU time in a line of `/proc/PID/stat`, which is utime + stime. The command's name in the line may contain spaces and
- * parentheses, so the fields are counted from the last parenthesis on.
- */
+/** utime + stime. Fields count from the last parenthesis, because the command's name may contain any character. */
 export function cpuUsOfStat(stat: string): number | null {
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const ticks = Number(fields[11]) + Number(fields[12]);
@@ -79,7 +76,6 @@ export function cpuUsOfMetrics(text: string): number | null {
   return Number.isFinite(seconds) ? Math.round(seconds * 1e6) : null;
 }
 
-/** Adds up the CPU time of several measured periods. Each period lies between two snapshots. */
 export class CpuTotal {
   clientUs = 0;
   readonly replicasUs = new Map<number, number | null>();

@@ -1,7 +1,7 @@
 /**
- * The client that measures the fan-out limit, which is the throughput without consensus. It uses the SDK's own connections, and frames of
- * the same size as in the benchmark. Like the SDK, it bundles the operations of one turn of the event loop and waits for the answers of a
- * quorum. It neither creates nor checks MACs, and it does not compare replies.
+ * The client of the fan-out limit (fan-out-limit.ts). Like the SDK, whose connections it uses, it bundles the
+ * operations of one turn of the event loop into frames of the real size and waits for a quorum of replies. It computes
+ * no MACs and compares no replies.
  */
 
 import type { Clock, Transport } from "../../client/base/ports.ts";
@@ -22,7 +22,7 @@ export interface EchoClientOptions {
   readonly cluster: Cluster;
   readonly transport: Transport;
   readonly clock: Clock;
-  /** One encoded command. Each operation adds this command to the next request. */
+  /** Each operation adds this encoded command to the next request. */
   readonly command: Uint8Array;
   readonly kind: RequestKind;
   readonly session: number;
@@ -72,7 +72,7 @@ export class EchoClient {
     return this.#replicas.whenQuorumReady({ timeoutMs });
   }
 
-  /** True if all n replicas are connected. The measurement begins only then, because it sends every request to all of them. */
+  /** All n replicas are connected. The measurement waits for this, because every request goes to all. */
   get complete(): boolean {
     return this.#replicas.readyCount === this.#options.cluster.view.n;
   }

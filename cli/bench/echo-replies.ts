@@ -1,7 +1,4 @@
-/**
- * Creates the answers of an echo process. Echo processes replace the replicas when `kv bench` measures the fan-out limit, which is the
- * throughput without consensus. The answers are reply frames with the size and form of a replica's replies, but without a valid MAC.
- */
+/** The replies of an echo process (echo-server.ts): the size and form of a replica's, but without a valid MAC. */
 import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
@@ -9,7 +6,6 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { encodeReply } from "../../protocol/gateway/client-frames.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
 
-/** The cluster id of the echo processes, which belong to no cluster. */
 export const ECHO_CLUSTER = "\0".repeat(32) as Digest;
 
 /** Offset of session and sequence (16 bytes) in a reply frame: after type, replica and view. */
@@ -20,10 +16,7 @@ const REQUEST_SESSION_AT = 4 + 32 + 32;
 const REQUEST_COUNT_AT = REQUEST_SESSION_AT + 8 + 8 + 8 + 1 + 8;
 const REPLIER_AT = 4;
 
-/**
- * Creates the replies of one replica. For each number of commands a reply is encoded only once. After that, only its session and sequence
- * change.
- */
+/** A reply is encoded once for each number of commands; after that, only its session and sequence change. */
 export function echoReplies(
   replica: number,
   resultBytes: number,

@@ -1,7 +1,7 @@
 /**
- * An echo process, which replaces a replica when `kv bench` measures the fan-out limit (the throughput without consensus). It behaves like
- * a replica's gateway, but it answers every request immediately with a reply of the right size. It encrypts, but uses no consensus and no disk.
- * Arguments: replica id, bytes of one result. The process ends when its stdin ends.
+ * The process that stands in for a replica in the fan-out limit (fan-out-limit.ts): a real gateway that encrypts, and
+ * answers every request at once with a reply of the right size. Arguments: replica id, bytes of one result. It ends
+ * with its stdin.
  */
 import { hex } from "../../protocol/base/bytes.ts";
 import { newIdentity, publicKeysBytes } from "../../protocol/crypto/identity.ts";

@@ -1,6 +1,6 @@
 /**
- * Measures the fan-out limit: the throughput without consensus. An echo process, which answers every request immediately, replaces each
- * replica. The numbers of clients and of connections are the same as in the benchmark.
+ * The fan-out limit: the throughput without consensus or disk. An echo process stands in for each replica, with as many
+ * clients and connections as in the benchmark.
  */
 
 import { spawn } from "node:child_process";
@@ -20,7 +20,7 @@ import { type Operation, resultBytesOf, sampleCommand, type Workload } from "./w
 const START_MS_MAX = 15_000;
 
 export interface FanOutLimit {
-  /** The operations to measure: one for each client of the benchmark. */
+  /** One for each client. */
   readonly operations: readonly Operation[];
   close(): Promise<void>;
 }
@@ -80,7 +80,6 @@ async function allComplete(clients: readonly EchoClient[]): Promise<void> {
   }
 }
 
-/** Returns a copy of the cluster in which each member has the address and the keys of an echo process. */
 function echoClusterOf(cluster: Cluster, processes: readonly EchoProcess[]): Cluster {
   const members = cluster.view.members.map((member, position) => ({
     ...member,

@@ -1,4 +1,4 @@
-/** Formats the results of a benchmark, as text and as one JSON object with a stable form. */
+/** The results of a benchmark, as text and as JSON with a stable form. */
 import type { RecordableHistogram } from "node:perf_hooks";
 import { tableText } from "../terminal/text.ts";
 import type { CpuTotal } from "./cpu.ts";
@@ -6,7 +6,7 @@ import { type Gap, type Interval, opsPerSecond, type Timeline } from "./timeline
 
 export interface Round {
   readonly opsPerSecond: number;
-  /** The throughput without consensus (fan-out-limit.ts) in the same round, or null if it was not measured. */
+  /** The fan-out limit in the same round; null without --limit. */
   readonly limitOpsPerSecond: number | null;
 }
 
@@ -14,25 +14,21 @@ export interface BenchReport {
   readonly opsPerSecond: number;
   readonly latencyMs: { mean: number; p50: number; p95: number; p99: number; max: number };
   readonly errors: number;
-  /** Microseconds of CPU per operation. `replicas` is the sum over all replicas, or null if one of them does not report its CPU time. */
+  /** `replicas` is the sum over all replicas; null if one of them does not report its CPU time. */
   readonly cpuMicrosPerOp: { client: number; replicas: number | null; byReplica: Record<string, number | null> };
-  /** The throughput without consensus, and the cluster's throughput divided by it (median over the rounds). Null without --limit. */
+  /** The fan-out limit, and the cluster's throughput divided by it; null without --limit. */
   readonly limit: { opsPerSecond: number; ratio: number } | null;
   /** The longest time without an answer in any round, and errors by code; null without --timeline. */
   readonly timeline: { longestGap: Gap; errorsByCode: Record<string, number> } | null;
 }
 
-/**
- * Builds the report. Both throughputs, with and without consensus, are medians over the rounds. All other figures are for all rounds
- * together.
- */
+/** Throughputs and their ratio are medians over the rounds; all other figures cover all rounds together. */
 export function reportOf(measured: {
   rounds: readonly Round[];
   operations: number;
   errors: number;
   histogram: RecordableHistogram;
   cpu: CpuTotal;
-  /** The timelines, one for each round. The list is empty if no timelines were recorded. */
   timelines?: readonly Timeline[];
 }): BenchReport {
   const { rounds, operations, errors, histogram, cpu, timelines = [] } = measured;
@@ -93,7 +89,6 @@ function latencyOf(histogram: RecordableHistogram): BenchReport["latencyMs"] {
   };
 }
 
-/** Returns the middle value. If the number of values is even, returns the mean of the two middle values. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const upper = sorted[Math.floor(sorted.length / 2)] ?? 0;
@@ -139,7 +134,6 @@ export function reportText(report: BenchReport): string {
   return `${lines.join("\n")}\n`;
 }
 
-/** Returns one interval as a line of JSON, which is printed as soon as the interval has ended. */
 export function intervalJson(number: number, interval: Interval): string {
   const { fromMs, toMs, operations, errors, p99Ms, gapMs, marks } = interval;
   const times = { fromMs: rounded(fromMs, 1), toMs: rounded(toMs, 1) };
@@ -151,10 +145,7 @@ export function intervalJson(number: number, interval: Interval): string {
 
 const BAR_COLUMNS = 30;
 
-/**
- * Returns the intervals of a round as a table, with a bar per interval. A mark stands for an event in the cluster, and is shown in the
- * interval in which the event happened.
- */
+/** A table with a bar for each interval, and the marks of what happened in the cluster during it. */
 export function timelineText(intervals: readonly Interval[]): string {
   const most = Math.max(1, ...intervals.map(opsPerSecond));
   const rows = intervals.map((interval) => {

@@ -1,6 +1,6 @@
 /**
- * Runs one `kv bench`: opens the connections, measures the cluster in one or more rounds, and prints the results. With `--limit`, each
- * round also measures the throughput without consensus (fan-out-limit.ts).
+ * Runs `kv bench`: opens the connections, measures in rounds, and prints the results. With `--limit`, each round also
+ * measures the fan-out limit (fan-out-limit.ts).
  */
 
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -103,10 +103,7 @@ async function measure(run: BenchRun, operations: readonly Operation[], limit: F
   await writeOut(io, json ? `${JSON.stringify(report)}\n` : reportText(report));
 }
 
-/**
- * Opens the timeline of a round, if the user wants one. With `-o json`, each interval of the timeline is printed as soon as it has ended,
- * for programs that follow the run.
- */
+/** With `-o json`, each interval is printed as soon as it ends, for programs that follow the run. */
 function openTimeline({ options, io, json }: BenchRun, round: number): Timeline | undefined {
   if (options.timeline === undefined) return undefined;
   return new Timeline({
@@ -121,7 +118,6 @@ function rate({ operations, elapsedMs }: PhaseResult): number {
   return (operations * 1_000) / elapsedMs;
 }
 
-/** Runs one round with the operations of the benchmark. Reads the CPU time at the beginning and at the end of the measured time. */
 async function measuredPhase(parts: {
   run: BenchRun;
   operations: readonly Operation[];

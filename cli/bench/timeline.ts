@@ -1,27 +1,25 @@
 /**
- * Records answers, errors and latency for each interval of the measured time, with marks for events in the cluster. Guarantees:
- * - Every operation counts in exactly one interval.
- * - There are no gaps between intervals.
- * - The longest time without an answer is measured between two answers, also if they are in different intervals.
+ * Answers, errors and latency for each interval of the measured time, with marks for events in the cluster. Intervals
+ * adjoin, and every operation counts in exactly one.
  */
 import type { RecordableHistogram } from "node:perf_hooks";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { latencyHistogram, type PhaseObserver } from "./closed-loop.ts";
 
-/** One interval of the measured time. Times are in milliseconds since the measured time began. */
+/** Times count from the beginning of the measured time. */
 export interface Interval {
   readonly fromMs: number;
   readonly toMs: number;
   readonly operations: number;
   readonly errors: number;
-  /** The 99th percentile of the latencies of all operations that were answered in the interval; null if there were none. */
+  /** Null if nothing was answered. */
   readonly p99Ms: number | null;
-  /** The longest time without an answer. It may have begun before this interval, and it may still continue when the interval ends. */
+  /** The longest time without an answer. It may have begun in an earlier interval, and may go on in the next. */
   readonly gapMs: number;
   readonly marks: readonly string[];
 }
 
-/** The longest time without an answer, and when it began. */
+/** A time without an answer. */
 export interface Gap {
   readonly ms: number;
   readonly fromMs: number;
@@ -30,14 +28,10 @@ export interface Gap {
 export interface TimelineOptions {
   readonly intervalMs: number;
   readonly now?: () => number;
-  /** Called with each interval as soon as it has ended. */
   readonly onInterval?: (interval: Interval) => void;
 }
 
-/**
- * The measured time is always a little longer than planned, so a short time is left over after the last full interval. It does not become
- * an interval if it is shorter than this share of an interval and nothing happened in it.
- */
+/** The measured time always overruns a little. An empty rest below this share of an interval is dropped. */
 const REST_SHARE_MIN = 0.1;
 
 export class Timeline implements PhaseObserver {
@@ -62,12 +56,10 @@ export class Timeline implements PhaseObserver {
     this.#onInterval = options.onInterval ?? (() => {});
   }
 
-  /** Call this when the measured time begins. */
   begin(): void {
     this.#beginMs = this.#now();
   }
 
-  /** Records an answered operation. Operations outside the measured time are ignored. */
   answered(latencyUs: number): void {
     const atMs = this.#advance();
     if (atMs === null) return;
@@ -88,15 +80,11 @@ export class Timeline implements PhaseObserver {
     if (this.#advance() !== null) this.#marks.push(text);
   }
 
-  /** Closes the intervals that have passed, even if nothing happened in them. */
+  /** Closes the intervals that have passed, even empty ones. */
   tick(): void {
     this.#advance();
   }
 
-  /**
-   * Call this when the measured time ends. The time after the last full interval becomes the last interval, unless it is very short and
-   * nothing happened in it.
-   */
   end(): void {
     const atMs = this.#advance();
     if (atMs === null) return;
@@ -105,7 +93,7 @@ export class Timeline implements PhaseObserver {
     this.#beginMs = null;
   }
 
-  /** Closes all intervals that have passed. Returns the milliseconds since the beginning, or null outside the measured time. */
+  /** Closes the intervals that have passed. Returns the time since the beginning, or null outside the measured time. */
   #advance(): number | null {
     if (this.#beginMs === null) return null;
     const atMs = this.#now() - this.#beginMs;

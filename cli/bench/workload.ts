@@ -12,7 +12,7 @@ export interface Mix {
 export const KEYS_DEFAULT = 10_000;
 export const KEYS_MAX = 1_000_000;
 
-/** Parses weights such as `put=1,get=0`. They must not both be 0; a missing weight is 0. @throws InvalidArgumentError (a usage error) */
+/** Parses weights such as `put=1,get=0`; a missing one is 0. @throws InvalidArgumentError */
 export function parseMix(text: string): Mix {
   const weights: { put?: number; get?: number } = {};
   for (const part of text.split(",")) {
@@ -28,12 +28,10 @@ export function parseMix(text: string): Mix {
   return mix;
 }
 
-/** Either every command is the same and does nothing, or the commands are puts and gets of random keys, chosen by weight. */
 export type Workload =
   | { readonly type: "noop"; readonly requestBytes: number; readonly replyBytes: number }
   | { readonly type: "mix"; readonly mix: Mix; readonly valueBytes: number; readonly keys: number };
 
-/** One operation. It resolves when the cluster has answered. */
 export type Operation = () => Promise<unknown>;
 
 export function keyOf(index: number): Uint8Array {
@@ -44,7 +42,6 @@ function randomValue(bytes: number): Uint8Array {
   return Uint8Array.from({ length: bytes }, () => 32 + Math.floor(Math.random() * 95));
 }
 
-/** Returns the operation that a client of this workload repeats on its connection. */
 export function operationOn(kv: BytesKv, workload: Workload): Operation {
   if (workload.type === "noop") {
     const command = encodeCommand(sampleCommand(workload));
@@ -57,7 +54,7 @@ export function operationOn(kv: BytesKv, workload: Workload): Operation {
   return () => (Math.random() < puts ? kv.put(randomKey(), value) : kv.get(randomKey()));
 }
 
-/** If the workload reads keys, writes every key once, so that gets find existing keys. Up to 1,000 puts are sent together. */
+/** Writes every key once if the workload reads, so that gets find their keys. */
 export async function prefill(kv: BytesKv, workload: Workload): Promise<void> {
   if (workload.type === "noop" || workload.mix.get === 0) return;
   const value = randomValue(workload.valueBytes);
@@ -68,10 +65,7 @@ export async function prefill(kv: BytesKv, workload: Workload): Promise<void> {
   }
 }
 
-/**
- * Returns the command for measuring the throughput without consensus (fan-out-limit.ts). For a mix, this is a put, or a get if the mix has
- * no puts.
- */
+/** The command of the fan-out limit: for a mix a put, or a get if it has no puts. */
 export function sampleCommand(workload: Workload): Command {
   if (workload.type === "noop") {
     return { type: "noop", payload: new Uint8Array(workload.requestBytes), replyBytes: workload.replyBytes };
@@ -81,7 +75,7 @@ export function sampleCommand(workload: Workload): Command {
   return { type: "put", key, value: new Uint8Array(workload.valueBytes), ifRevision: null };
 }
 
-/** Returns the average size in bytes of one command's result in a reply. */
+/** The mean size of one command's result in a reply. */
 export function resultBytesOf(workload: Workload): number {
   const sizeOf = (result: Parameters<typeof encodeResult>[0]): number =>
     encodeResults([encodeResult(result)]).length - encodeResults([]).length;

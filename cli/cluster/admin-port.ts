@@ -1,8 +1,8 @@
 /**
- * Asks the admin ports of replicas (protocol section 2, "The admin port"). Requests are encrypted and signed with the user's key if
- * there is a key. Guarantees:
+ * Requests to the admin ports of replicas (protocol section 2, "The admin port"), encrypted and signed if the user has
+ * a key and the request needs it. Guarantees:
  * - Each request has a time limit, and each answer a size limit.
- * - No function here throws.
+ * - A failed request returns its problem and does not throw.
  * - With `secret`, nobody on the way can read the answer, unless the replica's release is too old to encrypt it.
  */
 
@@ -23,9 +23,9 @@ import type { Asker } from "../terminal/io.ts";
 import { isSecure } from "./network.ts";
 
 export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
-  /** The replica's key, as bytes or hexadecimal digits. Without it, requests cannot be encrypted. */
+  /** As bytes or hexadecimal digits. Without it, requests cannot be encrypted. */
   readonly boxKey?: Uint8Array | string;
-  /** True for the address at which the replica itself listens, behind any proxy. */
+  /** The replica itself listens here, behind any proxy, so `--secure` does not apply. */
   readonly direct?: boolean;
 };
 
@@ -34,8 +34,8 @@ export function askerOf(clusterId: string, identity: Identity): Asker {
 }
 
 /**
- * Returns the client or administrator for whom `kv` asks: the owner of the key file that the user named, otherwise of client.key or
- * admin.key beside the cluster file. Returns null if there is no such file, because many replicas answer without a signature.
+ * By the key file that the user named, else client.key or admin.key beside the cluster file. Null without one, because
+ * many replicas answer unsigned requests.
  * @throws QuorateError KEY_FILE_* if the user named the file
  */
 export async function askerFor(
@@ -60,9 +60,7 @@ export interface Limits {
 
 export interface AdminGet extends Limits {
   readonly asker: Asker | null;
-  /** True if nobody on the way may read the answer. */
   readonly secret?: boolean;
-  /** The real network by default. */
   readonly fetch?: typeof globalThis.fetch;
 }
 
@@ -80,7 +78,6 @@ export function adminUrl({ host, adminPort, direct }: Omit<AdminAddress, "id">, 
   return `${isSecure() && !direct ? "https" : "http"}://${hostPort(host, adminPort)}${path}`;
 }
 
-/** Sends a GET for this path, which may have a query, to the admin port of a replica. */
 export async function adminGet(member: AdminAddress, path: string, options: AdminGet): Promise<HttpBytes> {
   const { asker, secret = false } = options;
   const { boxKey } = member;
@@ -89,17 +86,13 @@ export async function adminGet(member: AdminAddress, path: string, options: Admi
   const sealed = (): Promise<HttpBytes | null> => sealedGet({ ...member, boxKey }, path, { ...options, asker });
   if (!secret && isLoopback(member.host)) {
     const answer = await plain();
-    // The replica may be in a container or behind a tunnel, although its address here is a loopback address. For the replica, this program
-    // is then on another machine, so the replica may refuse a plain request.
+    // A loopback address may lead into a container or a tunnel, where this request does not look local.
     return answer.problem !== null && answer.status === FORBIDDEN ? ((await sealed()) ?? answer) : answer;
   }
   return (await sealed()) ?? plain();
 }
 
-/**
- * Sends a request without encryption, so anybody on the way can read it. If only some clients may get the answer, the request is signed to
- * show who asks.
- */
+/** Without encryption. A `secret` request is still signed, to show who asks. */
 async function plainGet(member: AdminAddress, path: string, options: AdminGet): Promise<HttpBytes> {
   const { asker, secret } = options;
   if (!secret || !asker) return httpBytes(adminUrl(member, path), options);
@@ -110,7 +103,7 @@ async function plainGet(member: AdminAddress, path: string, options: AdminGet): 
   return refused ? { ...answer, problem: "can encrypt, but something on the way hides that (HTTP 403)" } : answer;
 }
 
-/** Sends an encrypted and signed request. Returns null if the replica does not know encrypted requests. */
+/** Encrypted and signed. Null if the replica does not know such requests. */
 async function sealedGet(
   member: AdminAddress & { readonly boxKey: Uint8Array | string },
   path: string,

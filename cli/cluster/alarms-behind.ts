@@ -1,6 +1,6 @@
 /**
- * Shows the replicas' alarms after a command has failed, if an alarm can name the cause. Only the replicas know some causes, such as a full
- * disk, or a cluster file that differs from theirs. The alarms are not proven: each line comes from a single replica, as in `kv status`.
+ * Explains a failed command with causes that only the replicas know, such as a full disk or an edited cluster file. As
+ * in `kv status`, each line is one replica's unproven word.
  */
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
@@ -18,10 +18,7 @@ const ASKED_AFTER: ReadonlySet<ErrorCode> = new Set([
 /** An edited cluster file can also cause these. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(["CLUSTER_MISMATCH", "REFUSED", "NOT_ADMINISTRATOR"]);
 
-/**
- * Asks the replicas for their alarms, which may explain why a command failed with this error. Returns one line for each alarm. Returns no
- * lines for errors that neither an alarm nor an edit explains.
- */
+/** No lines for an error that neither an alarm nor an edit could explain. */
 export async function alarmsBehind(error: unknown, globals: Globals): Promise<readonly string[]> {
   if (!(error instanceof QuorateError && (ASKED_AFTER.has(error.code) || REFUSALS.has(error.code)))) return [];
   try {
@@ -34,7 +31,7 @@ export async function alarmsBehind(error: unknown, globals: Globals): Promise<re
     const edited = await editedLines(cluster, replicas, { timeoutMs: ANSWER_MS_MAX, asker });
     return ASKED_AFTER.has(error.code) ? [...edited, ...alarmLines({ replicas }, Date.now())] : edited;
   } catch {
-    // If this lookup fails, its error is ignored: the original error matters more.
+    // The original error matters more.
     return [];
   }
 }

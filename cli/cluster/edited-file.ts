@@ -1,4 +1,4 @@
-/** Finds out whether the user's cluster file, or that of a replica, was edited. Like all reports of replicas, the result is not proven. */
+/** Finds out from the replicas' unproven reports whether the user's cluster file, or a replica's, was edited. */
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom } from "../../protocol/config/file-text.ts";
@@ -11,7 +11,7 @@ import { printableText } from "../terminal/text.ts";
 import { adminText, type StatusAnswer } from "./replica-status.ts";
 import { newestFile } from "./session.ts";
 
-/** Returns one line for each other version of the file. The version that most replicas have counts as the first. */
+/** One line for each other version of the file. Of two versions, the one that more replicas have is the original. */
 export async function editedLines(
   choice: ClusterChoice,
   answers: readonly StatusAnswer[],

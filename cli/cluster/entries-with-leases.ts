@@ -38,7 +38,7 @@ function leaseOf({ lease }: Partial<StoreEntry>): { readonly lease?: string } {
   return lease?.length ? { lease: hex(lease) } : {};
 }
 
-/** Returns undefined below level 2, where the store has neither history nor leases. */
+/** Undefined below level 2, where the store has neither history nor leases. */
 async function newestRevision(kv: BytesKv, { consistency }: ScanOptions): Promise<bigint | undefined> {
   try {
     return (await kv.historyState({ consistency })).revision;

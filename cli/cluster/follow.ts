@@ -1,7 +1,6 @@
 /**
- * Finds the current view before a command asks the members. This is necessary because the cluster file may be old, and the file with newer
- * views beside it may be missing. Any connected replica can send the view links to newer views, and each view link contains its own proof.
- * The same short visit shows whether the cluster orders requests.
+ * A short visit to the cluster before a command asks its members, because the stored views may be old. Any one replica
+ * can send the view links, since each carries its proof. A visit can also show whether the cluster orders.
  */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -12,25 +11,21 @@ import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./network.ts";
 import { knownView, viewStoreOf } from "./session.ts";
 
-/** For at most this many milliseconds, `kv` looks for a replica that knows newer views. */
 const FOLLOW_MS = 2_000;
-/** The question for the outcome of this request is ordered, needs no right to any key, and never reaches the service. */
+/** Resolving this request is ordered, needs no right to any key, and never reaches the service. */
 const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 
-/**
- * Follows the chain of views up to the current view, and saves new views beside the cluster file. If no replica answers, nothing changes,
- * and the next request reports the problem.
- */
+/** Saves newer views beside the cluster file. If no replica answers, the next request reports the problem. */
 export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice): Promise<void> {
   await visit(globals, io, cluster, false);
 }
 
-/** Asks with a request that changes nothing. */
+/** Whether the cluster orders a request that changes nothing. */
 export function orders(globals: Globals, io: Io, cluster: ClusterChoice): Promise<boolean> {
   return visit(globals, io, cluster, true);
 }
 
-/** Connects to one replica, or to a quorum with `ordering`. Returns false if that fails. */
+/** Connects to one replica, or with `ordering` to a quorum. False if that fails. */
 async function visit(globals: Globals, io: Io, cluster: ClusterChoice, ordering: boolean): Promise<boolean> {
   const { connectService, newIdentity } = await import("../../client/index.ts");
   const key = globals.identity ?? join(dirname(cluster.path), "client.key");
@@ -57,7 +52,7 @@ async function visit(globals: Globals, io: Io, cluster: ClusterChoice, ordering:
   }
 }
 
-/** Returns a transport that calls `hopeless` when the channels to `most` members have ended without a frame. */
+/** Calls `hopeless` when the channels to `most` members have ended without a frame. */
 function watched(transport: Transport, most: number, hopeless: () => void): Transport {
   const failed = new Set<number>();
   const heard = new Set<number>();

@@ -1,4 +1,7 @@
-/** The connection of a command that runs for long. It waits for a cluster that starts later, and says on stderr when it has no quorum. */
+/**
+ * The connection of a long-running command. It waits for a cluster that starts later, and says on stderr when it has no
+ * quorum.
+ */
 import { setTimeout as pause } from "node:timers/promises";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { Globals } from "../input/globals.ts";
@@ -15,11 +18,11 @@ export function isNoAnswer(error: unknown): error is QuorateError {
 }
 
 export interface LastingOptions extends SessionOptions {
-  /** After this time of `performance.now()`, no further attempt to reach the cluster begins. */
+  /** No attempt to reach the cluster begins after this time of `performance.now()`. */
   readonly until?: number | undefined;
 }
 
-/** Returns the result of `use`, or null after a signal (see `interruptible`). */
+/** Null after a signal (see `interruptible`). */
 export function withLastingKv<T>(
   globals: Globals,
   io: Io,

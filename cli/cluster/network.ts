@@ -1,4 +1,4 @@
-/** How `kv` reaches the replicas. `--secure` holds for every connection of the process, so it is kept here and not passed around. */
+/** How `kv` reaches the replicas. `--secure` holds for the whole process, so it is kept here and not passed around. */
 
 import type { Asker, Io, Network } from "../terminal/io.ts";
 
@@ -12,10 +12,9 @@ export function isSecure(): boolean {
   return secure;
 }
 
-/** Returns the real network, or the network of a test. `asker` signs the requests to admin ports. */
 export async function networkOf(io: Io, asker: Asker | null = null): Promise<Network> {
   if (io.network) return { ...io.network, asker };
   const { wssTransport, wsTransport } = await import("../../client/transports/transport-ws.ts");
-  // Node needs time to load `fetch`, and most commands do not use it.
+  // Node loads `fetch` at its first use, which takes time and which most commands do not need.
   return { transport: secure ? wssTransport : wsTransport, fetch: (...args) => fetch(...args), asker };
 }

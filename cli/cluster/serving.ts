@@ -1,7 +1,7 @@
-/** Judges from the reports of the replicas whether the cluster can order writes. `kv status` and the console share this verdict. */
+/** Judges from the replicas' reports whether the cluster can order writes, for `kv status` and the console. */
 import type { ReplicaStatus, StatusAnswer } from "./replica-status.ts";
 
-/** In these states a replica votes, or will after the next decision. A replica of the first release reports no state. */
+/** States in which a replica votes, or will after the next decision. The first release reports no state. */
 const VOTING: readonly string[] = ["voting", "ready", "abstaining", "synchronizing", "catching up"];
 
 export function isVoting({ state = "voting", votes }: ReplicaStatus): boolean {

@@ -1,4 +1,7 @@
-/** Opens the connection to the cluster for one command, as the global options say, and always closes it afterwards. */
+/**
+ * A command's connection to the cluster, and the verified views and addresses stored beside the cluster file. The
+ * `known` functions read only those, and ask no replica.
+ */
 
 import type { Consistency } from "../../client/base/kv-types.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
@@ -19,39 +22,34 @@ import {
 import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./network.ts";
 
-/** Returns the path of the file in which `kv` stores the chain of views that it has verified, for this cluster file. */
 export function viewsOf(cluster: ClusterChoice): string {
   return viewsBeside(cluster.path);
 }
 
-/** Returns the object that stores the verified chain of views and the newest list of addresses. */
 export function viewStoreOf(cluster: ClusterChoice): ViewStore {
   return viewFile(viewsOf(cluster), addressesBeside(cluster.path));
 }
 
-/** Returns the views that are stored beside the cluster file, and the current addresses of the members. This function asks no replica. */
 export async function knownAddresses(cluster: ClusterChoice): Promise<KnownAddresses> {
   const { storedViews } = await import("../../client/connections/view-follower.ts");
   const { view } = clusterOf(nodeCrypto, cluster.file);
   return await storedViews(nodeCrypto, view, viewStoreOf(cluster));
 }
 
-/** Returns the views that are stored beside the cluster file. This function asks no replica. */
 export async function knownChain(cluster: ClusterChoice): Promise<ViewChain> {
   return (await knownAddresses(cluster)).chain;
 }
 
-/** Returns the newest view that is stored beside the cluster file. This function asks no replica. */
 export async function knownView(cluster: ClusterChoice): Promise<View> {
   return (await knownChain(cluster)).newest;
 }
 
-/** Returns the members of the newest known view, with their current addresses. */
+/** With their current addresses. */
 export async function knownMembers(cluster: ClusterChoice): Promise<readonly Member[]> {
   return reachedMembers(await knownAddresses(cluster));
 }
 
-/** Returns the content of the cluster file, but replaces f and the members by those of the newest known view. */
+/** The cluster file with f and the members of the newest known view. */
 export async function newestFile(cluster: ClusterChoice): Promise<ClusterFile> {
   const { f } = await knownView(cluster);
   const members = (await knownMembers(cluster)).map((member) => {
@@ -62,7 +60,6 @@ export async function newestFile(cluster: ClusterChoice): Promise<ClusterFile> {
 
 export type BytesKv = Awaited<ReturnType<typeof openKv>>;
 
-/** The settings of one command's connection, in addition to the global options. */
 export interface SessionOptions {
   readonly timeoutMs?: number;
   readonly orderedReads?: boolean;
@@ -72,7 +69,6 @@ export interface SessionOptions {
 
 let connected = false;
 
-/** Returns true if this process has connected to a cluster as a client. */
 export function hasConnected(): boolean {
   return connected;
 }
@@ -80,7 +76,7 @@ export function hasConnected(): boolean {
 export async function openKv(globals: Globals, io: Io, options: SessionOptions = {}) {
   const cluster = chooseCluster(globals);
   const identity = chooseIdentity(globals, cluster);
-  // The client library is loaded only here, so that commands without a connection start faster.
+  // Loaded on demand, so that commands without a connection start faster.
   const { bytes, connect } = await import("../../client/index.ts");
   const kv = await connect({
     cluster: cluster.file,
@@ -97,7 +93,6 @@ export async function openKv(globals: Globals, io: Io, options: SessionOptions =
   return kv;
 }
 
-/** Runs `use` with an open connection, and closes it afterwards. */
 export async function withKv<T>(
   globals: Globals,
   io: Io,

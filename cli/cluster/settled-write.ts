@@ -1,7 +1,6 @@
 /**
- * Finds out whether the cluster executed a write that was first refused. Even if a quorum refused the write, the leader may have accepted
- * it. Then the other replicas execute it too (docs/errors.md). After `kv` has ended, nobody can ask for the outcome any more. So `kv` asks
- * for it before it ends.
+ * Resolves a refused write before `kv` ends, since nobody can ask later. Even if a quorum refused it, the leader may
+ * have accepted it, and then all replicas execute it (docs/reference/errors.md).
  */
 import { ASK_OUTCOME, type RequestId, UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { Outcome } from "../../client/base/kv-types.ts";
@@ -12,10 +11,7 @@ interface Asked {
   outcome(requestId: RequestId): Promise<Outcome>;
 }
 
-/**
- * Returns the result of the write, also if the write was first refused but then executed.
- * @throws what `write` throws. Then the write was not executed, unless the error is an UnknownOutcomeError.
- */
+/** @throws what `write` throws; the write was then not executed, unless that is an UnknownOutcomeError */
 export async function settledWrite<T>(kv: Asked, write: Promise<T>, resultOf: (result: StoreResult) => T): Promise<T> {
   try {
     return await write;

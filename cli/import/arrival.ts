@@ -1,4 +1,7 @@
-/** What all kinds of import do alike: they begin above etcd's revision, and make no key with a lease permanent unless the user says so. */
+/**
+ * What all imports share: the cluster begins above etcd's revision, and no key with a lease becomes permanent unless
+ * the user says so.
+ */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import type { Io } from "../terminal/io.ts";
@@ -13,8 +16,8 @@ export interface ArrivalOptions {
 }
 
 /**
- * The cluster begins at a multiple of this, and at least half of it above etcd. So it is also above the revisions that etcd reaches after
- * the copy, and a repeated import changes nothing.
+ * The cluster begins at a multiple of this, at least half a step above etcd. So it is also above what etcd reaches
+ * after the copy, and a repeated import changes nothing.
  */
 const REVISION_STEP = 1_000_000_000;
 
@@ -57,7 +60,7 @@ export class Arrival {
     );
   };
 
-  /** Leaves out the records of a file that have a lease, or takes it from them. */
+  /** Leaves out the records that have a lease, or makes them permanent. */
   async *withoutLeases(groups: AsyncIterable<RecordGroup>): AsyncGenerator<RecordGroup> {
     for await (const { records, share } of groups) {
       const kept = records.flatMap(({ key, value, lease }) => {

@@ -1,4 +1,4 @@
-/** How `kv import --from-etcd` reaches etcd, and what it says when it cannot. The options and variables are those of etcdctl. */
+/** How `kv import --from-etcd` reaches etcd, and what it says when it cannot. Options and variables follow etcdctl. */
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import type { EtcdClientOptions } from "../etcd/client.ts";
@@ -13,7 +13,7 @@ export interface EtcdOptions {
   readonly etcdUser?: string;
 }
 
-/** Of a list of endpoints, the first one is used. @throws CommandExit (usage) */
+/** Only the first of several endpoints is used. @throws CommandExit (usage) */
 export function clientOptionsOf(
   endpoints: string,
   options: EtcdOptions,
@@ -72,7 +72,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/./, "is this the port for etcd's clients, does it need https:// or http://, and does it need --etcd-cert?"],
 ];
 
-/** Returns other errors than those of etcd unchanged. `instanceof` cannot tell them, because they come from another bundle. */
+/** Other errors than etcd's pass unchanged. `instanceof` would fail, because the class is in another bundle. */
 export function explained(error: unknown, url: string): unknown {
   if ((error as Error).name !== "EtcdError") return error;
   const { code, details } = error as EtcdError;

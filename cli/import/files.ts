@@ -24,9 +24,7 @@ export interface ImportFile {
 }
 
 export interface FileEvents {
-  /** The file comes from this revision of etcd. */
   readonly onEtcdRevision: (revision: number) => Promise<void>;
-  /** The user should know this about the file. */
   readonly note: (text: string) => void;
 }
 
@@ -34,7 +32,7 @@ type Fields = Readonly<Record<string, unknown>>;
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
 
 const HEAD_BYTES = 64;
-/** The files that users may bring but that have no records to read: a place, the bytes there, and what to do. */
+/** Files that users may bring but that cannot be imported: an offset, the magic bytes there, and advice. */
 const SNAPSHOTS = [
   [
     16,
@@ -123,7 +121,7 @@ function* groupOf(texts: readonly Uint8Array[], share: number | null, parse: (te
   }
 }
 
-/** Reads a file whose records are the objects that `objects` finds. Returns the JSON around them; several texts may follow each other. */
+/** Yields the objects that `objects` finds as records, and returns the JSON around them, which may be several texts. */
 async function* objectRecords(
   file: ImportFile,
   objects: JsonObjects,

@@ -1,7 +1,7 @@
 /**
- * Copies the keys of a running etcd (docs/coming-from-etcd.md, "Move the data"). Guarantees:
+ * Copies the keys of a running etcd (docs/guides/coming-from-etcd.md). Guarantees:
  * - All keys come from one revision of etcd.
- * - The keys of a lock's holder and waiters are created in the order in which etcd created them, so the lock keeps its holder.
+ * - The keys of a lock's holder and waiters are created in etcd's order, so the lock keeps its holder.
  * - The copy succeeds only if a second reading of both sides finds each copied key equal.
  */
 import { bytesOf, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
@@ -75,7 +75,7 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
   }
 }
 
-/** Returns what the cluster must have for an entry, or null if the entry is left out. */
+/** Null if the entry is left out. */
 function wantedFor({ key, value, lease }: EtcdEntry, { arrival, leases }: Begun): KeyValue | null {
   if (lease === undefined || arrival.leasedKeys === "permanent") return { key, value };
   const id = leases.idOf(lease);
@@ -123,7 +123,7 @@ function requireFit(record: KeyValue): void {
   }
 }
 
-/** The libraries for locks and elections name a key by a common prefix and the id of its lease. Returns this prefix. */
+/** The prefix of a lock or election, whose libraries name each key by that prefix and the id of its lease. */
 function queueOf({ key, lease }: EtcdEntry): string | undefined {
   if (lease === undefined) return undefined;
   const name = latin1(key);

@@ -1,6 +1,6 @@
 /**
- * Gives each lease of etcd a lease in the cluster, with the same time and, if possible, the same id. So its program can go on renewing it
- * through `kv etcd`. The import renews the leases while it runs.
+ * Gives each lease of etcd a lease in the cluster, with the same time and, if possible, the same id, so that its
+ * program can go on renewing it through `kv etcd`. The import renews the leases while it runs.
  */
 import { systemClock } from "../../client/base/clock.ts";
 import { refusal } from "../../client/base/results.ts";
@@ -35,13 +35,13 @@ export class CopiedLeases {
     this.#secondsOf = secondsOf;
   }
 
-  /** How many leases were copied, and how many of them got another id. */
+  /** `renamed` counts those that got another id. */
   get counts(): { readonly copied: number; readonly renamed: number } {
     const copies = [...this.#copies].filter(([, copy]) => copy !== null);
     return { copied: copies.length, renamed: copies.filter(([id, copy]) => copy?.id !== id).length };
   }
 
-  /** Returns the id in the cluster, or undefined if the lease has ended in etcd. */
+  /** The id in the cluster; undefined if the lease has ended in etcd. */
   idOf(id: string): string | undefined {
     return this.#copies.get(id)?.id;
   }
@@ -70,7 +70,7 @@ export class CopiedLeases {
     const id = fromHex(etcdId);
     let result = await this.#commands.write({}, () => ({ type: "grantLease", id, seconds }), same);
     if (result.type === "refused" && result.code === "LEASE_EXISTS") {
-      // An earlier import may have made this lease. Otherwise the id belongs to another client, or is one that only replicas choose.
+      // An earlier import may have made it. Otherwise the id is another client's, or one that only replicas choose.
       const kept = await this.#repeat({ type: "keepLeases", ids: [id] });
       if (kept.type === "leasesKept" && kept.seconds[0] === seconds) return { id: etcdId, seconds, renewedMs };
       result = await this.#commands.write({}, () => ({ type: "grantLease", id: null, seconds }), same);
@@ -79,7 +79,7 @@ export class CopiedLeases {
     return { id: hex(result.id), seconds, renewedMs };
   }
 
-  /** Renews the leases of whose time this share has passed. */
+  /** Renews the leases that have used up this share of their time. */
   async #renew(share: number): Promise<void> {
     const nowMs = performance.now();
     const isDue = ({ seconds, renewedMs }: Copy): boolean => nowMs - renewedMs >= share * seconds * 1_000;

@@ -1,9 +1,9 @@
 /**
- * Writes a stream of records to the cluster. Many puts are in flight at the same time: they were sent, but have no answer yet. Guarantees:
- * - A new put starts only while fewer than `RECORDS_IN_FLIGHT_MAX` records and `BYTES_IN_FLIGHT_MAX` bytes are in flight.
- * - If two records have the same key, the later one wins.
- * - If the outcome of a put is unknown, the import first asks for the outcome (protocol section 3, RESOLVE), and repeats the put
- *   only if it was cancelled. If the cluster cannot tell, the import ends.
+ * Writes a stream of records to the cluster, with a window of puts in flight. Guarantees:
+ * - A put starts only while fewer than `RECORDS_IN_FLIGHT_MAX` records and `BYTES_IN_FLIGHT_MAX` bytes are in flight.
+ * - Of two records with the same key, the later one wins.
+ * - A put with an unknown outcome is resolved (protocol section 3, RESOLVE) and repeated only if it was cancelled. If
+ *   the cluster cannot tell, the import ends.
  * - If a record is wrong, all records before it are imported, and none after it.
  */
 import { UnknownOutcomeError } from "../../client/base/errors.ts";
@@ -18,7 +18,6 @@ export const RECORDS_IN_FLIGHT_MAX = 2_000;
 export const BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024;
 const ATTEMPTS_MAX = 4;
 
-/** The part of the SDK that an import uses. */
 export type ImportTarget = Pick<BytesKv, "put" | "outcome">;
 
 export interface ImportRecord extends KeyValue {
@@ -28,20 +27,16 @@ export interface ImportRecord extends KeyValue {
 
 export interface RecordGroup {
   readonly records: readonly ImportRecord[];
-  /** How much of the input has been read, from 0 to 1. Null if its size is not known. */
+  /** How much of the input was read, from 0 to 1; null if its size is unknown. */
   readonly share: number | null;
 }
 
 export interface ImportCount {
-  /** Number of records that this import has written to the cluster. */
   readonly imported: number;
-  /** Number of puts that were repeated. */
   readonly repeated: number;
 }
 
-/**
- * @throws CommandExit with the place of the wrong record, or QuorateError for the first failure. Both tell how many records are imported.
- */
+/** @throws CommandExit for a wrong record, QuorateError for the first failure; both say how many were imported */
 export async function importRecords(
   target: ImportTarget,
   groups: AsyncIterable<RecordGroup>,
@@ -79,10 +74,7 @@ function windowFailure(error: unknown, imported: number): unknown {
   return new QuorateError(error.code, message, error.detail, error);
 }
 
-/**
- * Manages the puts that have no answer yet: limits their number, and sends puts to the same key one after the other. Sends a put again
- * after an error that may be temporary, and remembers the first final failure.
- */
+/** The puts in flight: at most one for each key or queue. Retries transient errors, and keeps the first final one. */
 class PutWindow {
   imported = 0;
   repeated = 0;
@@ -97,7 +89,7 @@ class PutWindow {
     this.#target = target;
   }
 
-  /** Returns true if a put to this key may start. @throws the first failure */
+  /** @throws the first failure */
   hasRoom(key: string): boolean {
     if (this.failure !== null) throw this.failure;
     return this.#keys.size < RECORDS_IN_FLIGHT_MAX && this.#bytes < BYTES_IN_FLIGHT_MAX && !this.#keys.has(key);
@@ -152,10 +144,7 @@ class PutWindow {
     }
   }
 
-  /**
-   * Returns true if the cluster executed the request. Returns false if the cluster will never execute it. This method asks the cluster only
-   * once for each request, even if the request contained several puts.
-   */
+  /** False means never. The cluster is asked once for each request, however many puts it carried. */
   #wasExecuted(unknown: UnknownOutcomeError): Promise<boolean> {
     if (unknown.outcome === "executed") return Promise.resolve(true);
     const { session, sequence } = unknown.requestId;
@@ -171,7 +160,7 @@ class PutWindow {
 
   async #resolve(unknown: UnknownOutcomeError): Promise<boolean> {
     const { type } = await this.#target.outcome(unknown.requestId);
-    // Another put could undo a later write of somebody else.
+    // A repeated put could undo somebody else's later write.
     if (type === "unknown") throw unknown;
     return type !== "cancelled";
   }

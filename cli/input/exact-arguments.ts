@@ -1,9 +1,7 @@
 /**
- * Reads command-line arguments without losing bytes. Node decodes arguments as UTF-8 and replaces each invalid byte by U+FFFD, so two
- * different keys could become one. This module turns each invalid byte into a lone surrogate (U+DC80 to U+DCFF), which valid text never
- * contains. `argumentBytes` turns the surrogate back into the byte.
- *
- * Arguments declared with `bytesArgument` or `bytesOption` may contain any byte. Every other argument with such a byte is refused.
+ * Command-line arguments without lost bytes. Node replaces each byte that is not UTF-8 by U+FFFD, so two keys could
+ * become one. Here such a byte becomes a lone surrogate (U+DC80 to U+DCFF), which valid text never contains, and
+ * `argumentBytes` turns it back. Only a `bytesArgument` or `bytesOption` may contain such bytes.
  */
 import { readFileSync } from "node:fs";
 import { Argument, type Command, Option } from "commander";
@@ -13,11 +11,11 @@ import { printable } from "../terminal/text.ts";
 
 const LOST = "\ufffd";
 const BYTES = 0xdc00;
-/** Stands for a byte that Node replaced, if the system does not give access to the original arguments. */
+/** Stands for a replaced byte where the system does not show the original arguments. */
 const UNKNOWN = String.fromCharCode(BYTES);
 const NOT_UTF8 = /\p{Surrogate}/u;
 
-/** Returns the exact arguments of this process. `argv` contains the arguments as Node decoded them. */
+/** `argv` has the arguments as Node decoded them. */
 export function exactArguments(
   argv: readonly string[],
   commandLine = () => readFileSync("/proc/self/cmdline"),
@@ -31,7 +29,7 @@ export function exactArguments(
   });
 }
 
-/** Returns the arguments as bytes. Returns an empty array if the system does not give access to them. */
+/** Empty if the system does not show the original arguments. */
 function wordsOf(commandLine: () => Buffer): Buffer[] {
   try {
     const words = commandLine().toString("latin1").split("\0").slice(0, -1);
@@ -41,7 +39,6 @@ function wordsOf(commandLine: () => Buffer): Buffer[] {
   }
 }
 
-/** Decodes valid UTF-8 as text. Each other byte becomes a character above U+DC00, which is never part of valid UTF-8. */
 function textWithBytes(bytes: Buffer): string {
   const whole = textOf(bytes);
   if (whole !== null) return whole;
@@ -56,7 +53,7 @@ function textWithBytes(bytes: Buffer): string {
   return text;
 }
 
-/** Returns the bytes that the user typed. @throws CommandExit (usage) when the system does not give access to them */
+/** The bytes that the user typed. @throws CommandExit (usage) if the system has lost them */
 export function argumentBytes(text: string): Uint8Array {
   if (!NOT_UTF8.test(text)) return utf8(text);
   const parts = [...text].map((character) => {
@@ -82,10 +79,7 @@ export function bytesOption(flags: string, description: string): Option {
   return option;
 }
 
-/**
- * Refuses bytes that are not UTF-8 in every argument that was not declared with `bytesArgument` or `bytesOption`, such as a file name.
- * @throws CommandExit (usage)
- */
+/** @throws CommandExit (usage) if an argument that must be text, such as a file name, is not UTF-8 */
 export function refuseLostBytes(command: Command): void {
   const options = [...command.options, ...(command.parent?.options ?? []), ...(command.parent?.parent?.options ?? [])];
   const given: unknown[] = [

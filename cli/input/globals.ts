@@ -20,17 +20,13 @@ export interface Globals {
   readonly cluster?: string;
   readonly identity?: string;
   readonly output: Format;
-  /**
-   * True if the output form comes from the environment and not from an option. A command that does not have this form then uses its default
-   * form.
-   */
+  /** `output` comes from the environment, so a command without that form uses its default instead of failing. */
   readonly outputIsHabit?: boolean;
-  /** The value of `--timeout`. Undefined if the user does not give this option, because some commands have a longer default. */
+  /** In milliseconds. Undefined unless given, because some commands have a longer default. */
   readonly timeout?: number;
   readonly secure?: boolean;
 }
 
-/** Adds the global options to the program; commander accepts them before and after the name of the command. */
 export function addGlobalOptions(program: Command): void {
   program
     .option("--cluster <file>", "cluster file (default: $KV_CLUSTER, else .kv/cluster.json)")
@@ -50,7 +46,6 @@ export function addGlobalOptions(program: Command): void {
     .setOptionValueWithSource("output", "simple", "default");
 }
 
-/** Returns the name of the environment variable that replaces a missing global option: KV_CLUSTER, KV_IDENTITY, and so on. */
 function variableOf(option: Option): string {
   return `KV_${option.attributeName().toUpperCase()}`;
 }
@@ -60,7 +55,7 @@ function flagIn(text: string): boolean {
   return /^(1|true)$/i.test(text);
 }
 
-/** Sets missing global options from the environment. @throws CommandExit (usage), which names the variable */
+/** Fills in missing global options from KV_CLUSTER, KV_IDENTITY and so on. @throws CommandExit (usage) */
 export function takeEnvironment(program: Command, { env }: Pick<Io, "env">): void {
   for (const option of program.options) {
     const name = option.attributeName();
@@ -82,7 +77,7 @@ export function globalsOf(command: Command): Globals {
   return { ...command.optsWithGlobals<Globals>(), outputIsHabit };
 }
 
-/** Refuses an output form that the command does not have. @throws CommandExit (usage) */
+/** @throws CommandExit (usage) if the command lacks the chosen form of output */
 export function requireFormat<F extends Format>(globals: Globals, formats: readonly F[]): F {
   const format = formats.find((known) => known === globals.output) ?? (globals.outputIsHabit ? formats[0] : undefined);
   if (!format) throw usageError(`-o ${globals.output} is not a form of this command; use ${formats.join(", ")}`);
@@ -94,23 +89,16 @@ export interface ClusterChoice {
   readonly file: ClusterFile;
 }
 
-/**
- * Returns the cluster file that the user named, or null. Some commands also work without a cluster file. They use this function, because
- * the default file may belong to another cluster.
- */
+/** Null unless the user named one. For commands that can do without: the default file may be another cluster's. */
 export function namedCluster(globals: Globals): ClusterChoice | null {
   return globals.cluster === undefined ? null : chooseCluster(globals);
 }
 
-/** Returns the path of the cluster file that the user named, or of the default one. */
 export function clusterPathOf({ cluster }: Pick<Globals, "cluster">): string {
   return cluster ?? join(DEFAULT_DIRECTORY, "cluster.json");
 }
 
-/**
- * Reads the cluster file that the user named, or the default one.
- * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID
- */
+/** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
 export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice {
   const path = clusterPathOf(globals);
   let bytes: Uint8Array;
@@ -124,10 +112,7 @@ export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice 
   return { path, file };
 }
 
-/**
- * Returns the client's key file: the one that the user named, otherwise client.key beside the cluster file.
- * @throws QuorateError KEY_FILE_UNREADABLE
- */
+/** The path of the client's key file. @throws QuorateError KEY_FILE_UNREADABLE */
 export function chooseIdentity(globals: Globals, cluster: ClusterChoice): string {
   const path = globals.identity ?? join(dirname(cluster.path), "client.key");
   if (existsSync(path)) return path;
@@ -147,7 +132,6 @@ function unreadableCluster(choice: { path: string; named: boolean }, cause: unkn
   return new QuorateError("CONFIG_MISSING", `cluster file ${choice.path} does not exist; ${todo}`, {}, cause);
 }
 
-/** Returns the end of a command's help: the description of the JSON output, if the command has one, and examples that users can run. */
 export function helpTail(parts: { json?: string; notes?: string; examples: readonly string[] }): string {
   const blocks = [
     parts.notes === undefined ? "" : `\n${parts.notes}\n`,

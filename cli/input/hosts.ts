@@ -1,4 +1,4 @@
-/** Reads host names and addresses from arguments. */
+/** Host names and addresses in arguments. */
 import { InvalidArgumentError } from "commander";
 import { hostFault } from "../../protocol/config/host-name.ts";
 
@@ -7,7 +7,6 @@ export function plainHost(text: string): string {
   return text.trim().replace(/^\[([\da-f:.]+)\]$/i, "$1");
 }
 
-/** Parses the host in an option, for commander. @throws InvalidArgumentError when the text cannot be a host */
 export function parseHost(text: string): string {
   const host = plainHost(text);
   const fault = hostFault(host);

@@ -1,18 +1,15 @@
-/** Cuts objects out of JSON that arrives in pieces, so that a reader needs neither the end of the text nor memory for all of it. */
+/** Cuts objects out of streamed JSON, so that a reader needs neither the end of the text nor memory for all of it. */
 
 const [QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_LIST, CLOSE_LIST] = Buffer.from('"\\{}[]');
 
 export class JsonObjects {
-  /**
-   * The text around the objects, in which a 0 stands for each of them. This class checks no syntax: parse the objects, and at the end this
-   * text.
-   */
+  /** The text around the objects, with a 0 for each. Syntax is not checked: parse the objects, and at the end this. */
   around = "";
   readonly #depth: number;
   #open = 0;
   #inText = false;
   #escapes = false;
-  /** The pieces of the object that has begun, or null between objects. */
+  /** The unfinished object; null between objects. */
   #pieces: Uint8Array[] | null = null;
   #bytes = 0;
 
@@ -21,7 +18,6 @@ export class JsonObjects {
     this.#depth = depth;
   }
 
-  /** The size of the object that has begun but not ended. */
   get pendingBytes(): number {
     return this.#bytes;
   }

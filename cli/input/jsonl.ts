@@ -1,7 +1,6 @@
 /**
- * Reads and writes records as JSON lines, the format of `kv import` and `kv export`: `{"key":…,"value":…}`, with `keyBase64` and
- * `valueBase64` for bytes that are not UTF-8. Every key and value is restored byte for byte. A line with any other content is refused with
- * the reason, never partly accepted.
+ * JSON lines, the format of `kv import` and `kv export`: `{"key":…,"value":…}`, with `keyBase64` and `valueBase64` for
+ * bytes that are not UTF-8. Every byte survives. A line with anything else is refused whole, with the reason.
  */
 import { bytesField, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -13,21 +12,17 @@ import { checkKey, checkValue } from "./keys.ts";
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** The id of the key's lease, if it has one. */
   readonly lease?: string | undefined;
 }
 
-/** The maximum length of a line. It is enough for the largest key and the largest value with every byte escaped (`\u0000`). */
+/** Enough for the largest key and the largest value with every byte escaped (`\u0000`). */
 export const LINE_BYTES_MAX = 10 * 1024 * 1024;
 
-/** Fields that `kv range -o json` writes in addition to key and value. An import ignores them. */
+/** `kv range -o json` also writes these; an import ignores them. */
 const PASSED_OVER = new Set(["createRevision", "modRevision", "version"]);
 const KNOWN = new Set(["key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
 
-/**
- * Says why a line is not a record. `unread` is true if the error happened before the caller counted the line. The number of the line is
- * then one higher than the caller's count.
- */
+/** `unread`: the caller has not counted the line yet, so its number is one above the caller's count. */
 export class LineError extends Error {
   override name = "LineError";
   readonly unread: boolean;
@@ -37,7 +32,6 @@ export class LineError extends Error {
   }
 }
 
-/** Returns one record as a line, without the newline. */
 export function recordLine(record: KeyValue): string {
   return JSON.stringify({
     ...bytesField("key", record.key),
@@ -69,18 +63,15 @@ export function parseRecordLine(line: Uint8Array): KeyValue {
   for (const name of Object.keys(fields)) {
     if (!KNOWN.has(name)) throw new LineError(`unknown field ${JSON.stringify(name)}; a record has key and value`);
   }
-  // If an object has the same name twice, JSON.parse would silently use the last value.
+  // JSON.parse silently takes the last value of a repeated name.
   const { repeated } = jsonFaults(text);
   if (repeated !== null) throw new LineError(`${JSON.stringify(repeated)} is given twice; write it once`);
-  // Lines that were made from the JSON of etcd may have a number here, with 0 for no lease.
+  // Lines made from etcd's JSON may have a number here, with 0 for no lease.
   const lease = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
   return checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
 }
 
-/**
- * Describes a JSON syntax error without its line number. That number would mislead users, because it counts the lines of this record, not
- * of the file.
- */
+/** Drops the line number, which counts within the record and not within the file. */
 function placeIn(text: string): string {
   const { syntax } = jsonFaults(text);
   return syntax === null ? "" : ` (${syntax.replace(/^line \d+: /, "")})`;
@@ -98,11 +89,7 @@ export function checkedRecord(record: KeyValue): KeyValue {
   }
 }
 
-/**
- * Returns the bytes of the field `name`. The value of this field is text. For bytes that are not valid text, the record has a field with
- * base64 instead, whose name ends with `Base64` (for example `keyBase64`).
- * @throws LineError
- */
+/** The bytes of the field `name`, or of `nameBase64`. @throws LineError */
 export function part(fields: Readonly<Record<string, unknown>>, name: string): Uint8Array {
   const text = fields[name];
   const base64 = fields[`${name}Base64`];
@@ -124,13 +111,13 @@ export function fromBase64(value: unknown, name: string): Uint8Array {
 
 const NEWLINE = 0x0a;
 
-/** The lines in one chunk of the input, and the number of bytes that were read so far. */
+/** The lines of one chunk of the input; `bytesRead` counts from the start of the input. */
 export interface LineGroup {
   readonly lines: readonly Uint8Array[];
   readonly bytesRead: number;
 }
 
-/** Splits text of any encoding and line ending into lines. The last line may have no ending. @throws LineError when a line is too long */
+/** Splits UTF-8 or UTF-16 text into lines; the last needs no ending. @throws LineError if a line is too long */
 export async function* lineGroups(stream: AsyncIterable<Uint8Array | string>): AsyncGenerator<LineGroup> {
   let rest: Uint8Array[] = [];
   let restBytes = 0;
@@ -178,7 +165,6 @@ function joined(rest: readonly Uint8Array[], last: Uint8Array): Uint8Array {
   return rest.length === 0 ? last : Buffer.concat([...rest, last]);
 }
 
-/** Returns true if a line contains only white space. An import ignores it. */
 export function isBlank(line: Uint8Array): boolean {
   return line.every((byte) => byte === 0x20 || byte === 0x09 || byte === 0x0d);
 }

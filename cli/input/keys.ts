@@ -1,6 +1,4 @@
-/**
- * Checks KEY arguments before anything connects. The limits are the same as in the service, so a wrong key is refused without a request.
- */
+/** Checks keys and values in arguments against the service's limits, before anything connects. */
 import { Option } from "commander";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -18,15 +16,11 @@ export function checkKey(key: Uint8Array): Uint8Array {
   return key;
 }
 
-/** The option that says in which form the arguments contain keys and values. */
 export interface ArgumentForm {
   readonly base64?: true;
 }
 
-/**
- * Creates the option --base64 for commands that take a key or a value. With this option, users can give any bytes, even those that an
- * argument cannot contain.
- */
+/** For bytes that an argument cannot carry. */
 export function base64Option(): Option {
   return new Option("--base64", "keys and values among the arguments are base64, for bytes that are not UTF-8");
 }
@@ -44,10 +38,7 @@ export function keyArgument(text: string, form: ArgumentForm): Uint8Array {
   return checkKey(argumentIn(text, form, "KEY"));
 }
 
-/**
- * Returns the prefix of the keys to delete. Refuses an empty prefix, because it often comes from a variable that is not set.
- * @throws CommandExit (usage)
- */
+/** @throws CommandExit (usage) for an empty prefix, which often comes from an unset variable */
 export function prefixToDelete(prefix: Uint8Array): Uint8Array {
   if (prefix.length > 0) return prefix;
   throw usageError("an empty prefix would delete every key; name one with at least one character");

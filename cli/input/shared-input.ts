@@ -1,6 +1,7 @@
 /**
- * Finds out whether standard input is a file of which another program has read a part, as in `while read k v; do kv put "$k" $v; done <list`.
- * A pipe never counts: a loop that reads from one looks like a script that only passes it on. Only Linux shows the position in a file.
+ * Detects that stdin is a file of which another program has read a part, as in `while read k v; do kv put "$k" $v; done
+ * <list`. A pipe never counts: a loop that reads from one looks like a script that passes it on. Only Linux shows the
+ * position in a file.
  */
 import { fstatSync, readFileSync } from "node:fs";
 

@@ -1,6 +1,6 @@
 /**
- * Finds the VALUE of a command: the argument itself, `@file`, or stdin for `-` and for no argument. The exception is a shell loop that reads
- * its list from a file: if a value in the list is empty, the command would read the rest of the list.
+ * The VALUE of a command: the argument itself, `@file`, or stdin for `-` and for no argument. A missing argument is
+ * refused in a shell loop that reads its list from a file, where an empty value would swallow the rest of the list.
  */
 
 import { createReadStream } from "node:fs";
@@ -15,7 +15,7 @@ import { type ArgumentForm, argumentIn } from "./keys.ts";
 
 const MISSING = "VALUE is missing: write a value, '' for an empty value, or - to read standard input";
 
-/** @throws QuorateError VALUE_TOO_LARGE; CommandExit (usage) when there is no value, or its file cannot be read */
+/** @throws QuorateError VALUE_TOO_LARGE; CommandExit (usage) if there is no value, or its file cannot be read */
 export async function readValue(argument: string | undefined, io: Io, form: ArgumentForm = {}): Promise<Uint8Array> {
   if (argument === undefined && io.sharesStdin()) throw usageError(MISSING);
   if (argument === undefined || argument === "-") {

@@ -3,17 +3,15 @@
 export const CONDITIONS = ["running", "stopped", "frozen", "cut off", "lying"] as const;
 export type Condition = (typeof CONDITIONS)[number];
 
-/** A replica that `kv dev` runs. */
 export interface LocalReplica {
   readonly replica: number;
   readonly condition: Condition;
-  /** True while the replica changes to this condition. */
   readonly changing: boolean;
 }
 
-/** The functions of `kv dev` that the control server needs. */
+/** What the control server of `kv dev` may do with its replicas. */
 export interface Changeable {
   readonly replicas: readonly LocalReplica[];
-  /** Resolves when the replica is in this condition. @throws Error that says why this is not possible */
+  /** Resolves when the replica is in this condition. @throws Error with the reason */
   change(replica: number, condition: Condition): Promise<void>;
 }

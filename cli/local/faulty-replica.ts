@@ -20,7 +20,6 @@ import { stopRequest } from "../../server/process/stop-request.ts";
 
 type ListeningLinks = Links & { readonly port: number };
 
-/** Returns links that send and receive nothing, for the condition "cut off". */
 function cutLinks(port: number): ListeningLinks {
   return {
     port,
@@ -35,7 +34,7 @@ function cutLinks(port: number): ListeningLinks {
   };
 }
 
-/** Links that change what this replica sends: its votes name a batch that nobody proposed, and its proposals contain random bytes. */
+/** Its votes name a batch that nobody proposed, and its proposals are random bytes. */
 function lyingLinks(inner: ListeningLinks, { identity, cluster }: ServerConfig): ListeningLinks {
   const sign = nodeCrypto.signer(identity.signSeed);
   const lie = (message: Message): Message => {
@@ -73,8 +72,8 @@ function lyingLinks(inner: ListeningLinks, { identity, cluster }: ServerConfig):
 const INVENTED = new TextEncoder().encode("invented by a lying replica");
 
 /**
- * Makes the key-value service of this process answer reads with a value that nobody wrote. Writes have their normal effect. The class
- * itself is changed, because a cluster that began with a snapshot accepts no other service than `kvService`.
+ * Answers reads with a value that nobody wrote; writes work as usual. The class itself is patched, because a cluster
+ * that began with a snapshot accepts no service but `kvService`.
  */
 function lieToReaders(): void {
   const { query } = KvService.prototype;

@@ -1,6 +1,5 @@
 /**
- * The replicas that `kv dev` runs. Each replica is a child process. Users may put a replica into another condition, to see what the cluster
- * does then:
+ * The replicas of `kv dev`, each a child process. Users may change their condition, to see how the cluster copes:
  * - stopped: the process is killed.
  * - frozen: the process exists, but does nothing.
  * - cut off, lying: the process runs faulty-replica.ts instead of kv-server, on the same data.
@@ -12,17 +11,17 @@ import { isExit, type ReplicaExit, type ReplicaProcess, siblingProgram, startRep
 
 export interface LocalReplicasEvents {
   onReady(replica: number, process: ReplicaProcess, readyLine: string): void;
-  /** Called when a replica ended by itself. `retired` is true if it is not a member any more. */
+  /** A replica ended by itself. `retired`: it is not a member any more. */
   onEnded(replica: number, exit: ReplicaExit, end: { readonly retired: boolean; readonly log: string }): void;
 }
 
 interface Place {
   readonly home: string;
   process: ReplicaProcess | null;
-  /** True if the replica ended by itself. */
+  /** It ended by itself. */
   ended: boolean;
   condition: Condition;
-  /** Resolves when all changes of the condition so far are finished. The next change waits for it, so that only one runs at a time. */
+  /** The tail of the queue of changes, which run one at a time. */
   change: Promise<unknown>;
   changes: number;
 }
@@ -96,7 +95,7 @@ export class LocalReplicas implements Changeable {
       place.condition = "running";
       return;
     }
-    // From here on, this class ends the process itself. So the end does not count as a crash of the replica.
+    // Cleared first, so that the exit does not count as a crash.
     place.process = null;
     place.condition = "stopped";
     if (condition === "stopped") process?.kill("SIGKILL");

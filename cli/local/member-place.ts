@@ -1,20 +1,18 @@
-/**
- * Chooses the id and the address of a replica that will join. This module refuses an id or an address that the next view could not contain.
- */
+/** Chooses the id of a replica that will join, and refuses an id or address that the next view could not contain. */
 import { addressUsed } from "../../protocol/membership/next-view.ts";
 import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { usageError } from "../terminal/exit.ts";
 
 export interface WantedPlace {
-  /** The id that the user wants for the replica. By default the lowest id that was never used. */
+  /** By default the lowest id that was never used. */
   readonly id: ReplicaId | undefined;
   readonly address: Address;
-  /** The member that the new replica replaces. The new replica may take over the address of this member. */
+  /** The new replica may take over this member's address. */
   readonly replaces: ReplicaId | undefined;
 }
 
-/** Checks the wanted id and address of the new replica, and returns the id. @throws CommandExit (usage) */
+/** @throws CommandExit (usage) */
 export function placeIn(view: View, { id = view.idsBelow, address, replaces }: WantedPlace): ReplicaId {
   if (id < view.idsBelow) {
     throw usageError(

@@ -1,22 +1,21 @@
 /**
- * Creates a directory with all its files, or creates nothing. Existing files are never overwritten. After a failure or a signal, no files
- * are left. If the directory exists and is empty, for example a volume of a container, the files are created in it.
+ * Creates a directory with all its files or not at all, also after a signal, and never overwrites a file. An existing
+ * empty directory, such as a container's volume, is filled in place.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { inScratchFolder } from "./scratch-folder.ts";
 
-/** A new file system may already contain this folder. A directory with only this folder counts as empty. */
+/** A new file system may have this folder, and still counts as empty. */
 const FROM_THE_START = "lost+found";
 
-/** Returns true if the path does not exist or is an empty directory. */
 export function isFree(path: string): boolean {
   if (!existsSync(path)) return true;
   return statSync(path).isDirectory() && readdirSync(path).every((name) => name === FROM_THE_START);
 }
 
-/** Lets `write` fill a temporary directory, which then becomes `directory`. @throws QuorateError DIRECTORY_EXISTS; what `write` throws */
+/** `write` fills a staging folder, which becomes `directory`. @throws QuorateError DIRECTORY_EXISTS */
 export async function writeDirectory<T>(directory: string, write: (staging: string) => Promise<T>): Promise<T> {
   const target = resolve(directory);
   refuseTaken(target);
@@ -28,7 +27,7 @@ export async function writeDirectory<T>(directory: string, write: (staging: stri
       for (const name of readdirSync(staging)) renameSync(join(staging, name), join(target, name));
       rmdirSync(staging);
     } else {
-      // Another process may have created the directory while `write` was running, so this function checks again that the directory is free.
+      // Another process may have created it meanwhile.
       refuseTaken(target);
       renameSync(staging, target);
     }

@@ -17,7 +17,7 @@ export function addressesOf({
   );
 }
 
-/** Returns the first address that cannot be bound, with the errno code of the reason. Returns null if all addresses are free. */
+/** `code` is the errno code of the failed bind. Null if all addresses are free. */
 export async function firstTaken(addresses: readonly Address[]): Promise<(Address & { code: string }) | null> {
   for (const address of addresses) {
     const code = await bindCode(address);

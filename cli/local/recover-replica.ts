@@ -1,7 +1,4 @@
-/**
- * Does the work of `kv recover`. Only commands/recover.ts loads this module, so that the other commands do not have to load the code for a
- * replica's configuration and storage.
- */
+/** The work of `kv recover`. Loaded on demand, because it needs the code for a replica's configuration and storage. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline/promises";
@@ -27,7 +24,7 @@ import { refuseLocked, type SetAside, setStoresAside, storesIn } from "./set-asi
 const STATUS_TIMEOUT_MS = 1_000;
 const ASK_MS = 500;
 const VOTING = "voting";
-/** If a replica listens on every interface, `kv` connects to the loopback address. */
+/** A replica that listens on every interface is asked on loopback. */
 const ANY_HOST: Readonly<Record<string, string>> = { "0.0.0.0": "127.0.0.1", "::": "::1" };
 
 export interface RecoverOptions {
@@ -69,10 +66,7 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
   if (options.wait) await untilVoting(io, { config, admin, waitMs: globals.timeout ?? Number.POSITIVE_INFINITY });
 }
 
-/**
- * `kv` stores a verified chain of views beside each cluster file. This function compares the chain beside the replica's own cluster file
- * with the chain beside the cluster file that the user named. It returns the newer chain.
- */
+/** The newer of the two verified chains of views: beside the replica's cluster file, and beside the named one. */
 async function newestChain(
   globals: Globals,
   io: Io,
@@ -86,14 +80,14 @@ async function newestChain(
   return other.newest.id > own.newest.id ? other : own;
 }
 
-/** Returns the address of the replica's admin port on this machine, according to the newest view that `kv` knows. */
+/** The replica's admin port on this machine, by the newest known view. */
 function adminOf(config: ServerConfig, chain: ViewChain): AdminAddress {
   const { adminHost, adminPort } = listenAt(config, chain, chain.newest);
   const { boxKey } = config.identity;
   return { id: config.replica, host: ANY_HOST[adminHost] ?? adminHost, adminPort, boxKey, direct: true };
 }
 
-/** Returns the options for questions to other replicas. The questions are signed with this replica's key, so the others answer them. */
+/** Questions are signed with the replica's key, so that the others answer them. */
 function asking({ clusterFile: { clusterId }, identity }: ServerConfig) {
   return { clusterId, timeoutMs: STATUS_TIMEOUT_MS, asker: askerOf(clusterId, identity) };
 }
@@ -110,22 +104,18 @@ async function refuseRunning(config: ServerConfig, admin: AdminAddress): Promise
   await refuseLocked(config.dataDir);
 }
 
-/** Explains that the other members may be too few for a quorum while this replica does not vote. */
+/** Why the other members may be too few for a quorum while this replica does not vote. */
 interface Shortage {
   readonly text: string;
   /**
-   * True if the other members certainly cannot form a quorum. A member whose admin port does not answer may still vote, because this port
-   * may be reachable only on the member's own machine. `certain` is also true if the other members are in a newer view, which `kv` does not
-   * know.
+   * They certainly are too few, or they are in a view that `kv` does not know. A member whose admin port is silent may
+   * still vote, because that port may be open only on its own machine.
    */
   readonly certain: boolean;
   readonly remedy: string;
 }
 
-/**
- * Finds out whether the other members can order requests without this replica. Returns null if enough of them vote to form a quorum. Each
- * replica reports about itself whether it votes.
- */
+/** Null if enough of the other members say that they vote. */
 async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<Shortage | null> {
   const { id: view, quorum } = chain.newest;
   const members = reachedMembers({ chain, list: config.addresses?.list ?? null });
@@ -152,11 +142,7 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   return { text, certain, remedy: "start them first" };
 }
 
-/**
- * Warns the user that the other members may be too few for a quorum. With --yes, no user reads the warning in time. In this case, `kv`
- * refuses the command if the other members are certainly too few, unless the user also gives --force.
- * @throws CommandExit
- */
+/** With --yes nobody reads a warning in time, so a certain shortage then needs --force. @throws CommandExit */
 function warnOrRefuse(io: Io, { text, certain, remedy }: Shortage, { yes, force }: RecoverOptions): void {
   if (certain && yes && !force) throw new CommandExit(EXIT.UNAVAILABLE, `${text}; ${remedy}, or add --force`);
   io.stderr.write(`kv: warning: ${text}\n`);

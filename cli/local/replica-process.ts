@@ -1,9 +1,8 @@
 /**
  * Runs one kv-server as a child process. Guarantees:
- * - The child stops when this process ends. Its stdin is a pipe from this process, and `QUORATE_STOP_ON_STDIN_END` makes the replica stop
- *   when the pipe ends.
+ * - The child stops when this process ends: with `QUORATE_STOP_ON_STDIN_END` it watches the pipe on its stdin.
  * - `stop()` ends the child, with SIGKILL if necessary.
- * - The output of the child is appended to a log file.
+ * - Its stderr is appended to a log file.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
@@ -13,7 +12,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 
 export const STOP_GRACE_MS = 10_000;
 
-/** Returns the command line for a program of this package, which is compiled or TypeScript source. */
+/** The command line for a program of this package, compiled or in TypeScript. */
 export function programCommand(program: URL): readonly [file: string, ...args: string[]] {
   const path = fileURLToPath(program);
   return path.endsWith(".ts")
@@ -22,8 +21,8 @@ export function programCommand(program: URL): readonly [file: string, ...args: s
 }
 
 /**
- * Returns the command line of kv-server. The compiled program begins with shell lines that set the heap size (server/launch.sh), so it is
- * started as a shell script. The program of another release is started with the interpreter that its first line names.
+ * The compiled kv-server begins with shell lines that set the heap size (server/launch.sh), so it is started as a shell
+ * script. The program of another release is started by its own first line.
  */
 function replicaCommand(program: URL | undefined): readonly [file: string, ...args: string[]] {
   const path = fileURLToPath(program ?? siblingProgram("../../server/main"));
@@ -31,7 +30,7 @@ function replicaCommand(program: URL | undefined): readonly [file: string, ...ar
   return program ? [path] : ["/bin/sh", path];
 }
 
-/** Returns the URL of a program of this package: `./main.ts` among the sources, `./main.js` in the compiled package. */
+/** `./main.ts` among the sources, `./main.js` in the compiled package. */
 export function siblingProgram(path: string): URL {
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   return new URL(`${path}.${extension}`, import.meta.url);
@@ -44,17 +43,16 @@ export interface ReplicaExit {
 
 export interface ReplicaProcess {
   readonly pid: number;
-  /** Resolves with the ready line, or with a `ReplicaExit` if the process ended before it was ready. */
+  /** The ready line, or the exit if the process ended first. */
   readonly ready: Promise<string | ReplicaExit>;
   readonly exited: Promise<ReplicaExit>;
-  /** Resolves when the process has exited, with true if the replica reported that it is not a member any more. */
+  /** Resolves at the latest with the exit: true if the replica reported that it is not a member any more. */
   readonly retired: Promise<boolean>;
   kill(signal: NodeJS.Signals): void;
-  /** Sends SIGTERM, and SIGKILL if the process still runs after the grace time. */
   stop(): Promise<ReplicaExit>;
 }
 
-/** Starts `kv-server --config FILE`, by default the kv-server of this package. @throws Error when the log cannot be written */
+/** `program` is this package's kv-server by default. @throws Error if the log cannot be written */
 export function startReplica(options: {
   config: string;
   log: string;
@@ -72,12 +70,11 @@ export function startReplica(options: {
       env: {
         QUORATE_REPLICAS_HERE: String(options.replicasHere ?? 1),
         ...process.env,
-        // The replica runs with the same node program as this process.
+        // The replica runs on the same node as this process.
         PATH: `${dirname(process.execPath)}${delimiter}${process.env.PATH ?? ""}`,
         QUORATE_STOP_ON_STDIN_END: "1",
       },
-      // The replica gets its own process group. So Ctrl-C in the terminal reaches only this process, which then stops the replicas with
-      // `stop()`.
+      // In its own process group, Ctrl-C reaches only this process, which then calls `stop()`.
       detached: true,
       windowsHide: true,
     });
@@ -113,7 +110,6 @@ export function startReplica(options: {
   };
 }
 
-/** Reads the replica's stdout. It contains the ready line, and says whether the replica is not a member any more. */
 function saidBy(child: ChildProcess): { ready: Promise<string>; retired: Promise<boolean> } {
   const lines = child.stdout === null ? null : createInterface({ input: child.stdout });
   const ready = new Promise<string>((resolve) => {
@@ -142,7 +138,6 @@ export function exitText({ code, signal }: ReplicaExit): string {
 
 const LOG_TAIL_BYTES = 64 * 1024;
 
-/** Returns the message of the last line in a replica's log, or null if there is none. */
 export function lastLogMessage(path: string): string | null {
   let text: string;
   try {

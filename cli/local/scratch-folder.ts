@@ -1,20 +1,16 @@
-/**
- * A temporary folder for one task. Guarantee: the folder is deleted afterwards, even if a signal stops the process or the process exits
- * early.
- */
+/** A temporary folder for one task. It is deleted afterwards, even after a signal or an early exit. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-/** Runs `use` with a new folder in `parent`. The folder's name begins with `prefix`. */
 export async function inScratchFolder<T>(
   parent: string,
   prefix: string,
   use: (folder: string) => Promise<T>,
 ): Promise<T> {
   const folder = mkdtempSync(join(parent, prefix));
-  // Unfinished writes may still create files there, so the removal is repeated if it fails.
+  // Retried, because unfinished writes may still create files there.
   const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
   const stop = (signal: NodeJS.Signals): void => {
     remove();

@@ -1,7 +1,6 @@
 /**
- * Moves the stores of a stopped replica to another directory, so that the replica fetches everything from the others at its next start
- * (protocol section 4, "Lost journal", and section 6). This module deletes nothing. It moves nothing while a server has the
- * directory open.
+ * Moves the stores of a stopped replica aside, so that it fetches everything from the others at its next start
+ * (protocol section 4, "Lost journal", and section 6). Nothing is deleted.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,12 +12,10 @@ const ASIDE = "aside";
 const STORES = ["journal", "state", "staging"] as const;
 
 export interface SetAside {
-  /** The directory to which the stores were moved. */
   readonly path: string;
   readonly moved: readonly string[];
 }
 
-/** Returns the names of the stores that exist in the data directory. */
 export function storesIn(dataDir: string): string[] {
   return STORES.filter((store) => existsSync(join(dataDir, store)));
 }
@@ -32,20 +29,19 @@ export async function refuseLocked(dataDir: string): Promise<void> {
   }
 }
 
-/** Moves the stores into a new directory `aside/recover-N` of the data directory. */
+/** Moves the stores into a new `aside/recover-N` in the data directory. Call `refuseLocked` first. */
 export function setStoresAside(dataDir: string): SetAside {
   const aside = join(dataDir, ASIDE);
   mkdirSync(aside, { recursive: true, mode: 0o700 });
   const used = readdirSync(aside).map((name) => Number(/^recover-(\d{1,9})$/.exec(name)?.[1] ?? 0));
   const path = join(aside, `recover-${Math.max(0, ...used) + 1}`);
   mkdirSync(path, { mode: 0o700 });
-  // When the replica finds this file at its next start, it reports that the stores were set aside, and deletes the file.
+  // At its next start the replica reports the move, and deletes this marker.
   const note = join(path, NOT_REPORTED);
   writeFileSync(note, "", { mode: 0o600 });
   giveToOwnerOf(dataDir, [aside, path, note]);
   const moved = storesIn(dataDir);
-  // The journal is moved first, because this process may be stopped before it has moved the other stores. The replica then starts without
-  // its journal, so it knows that it has forgotten votes.
+  // The journal goes first: if this process dies halfway, the replica then knows that it has forgotten votes.
   for (const store of moved) renameSync(join(dataDir, store), join(path, store));
   return { path, moved };
 }

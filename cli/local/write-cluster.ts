@@ -1,7 +1,6 @@
 /**
- * Writes the files of a new cluster (protocol section 2): cluster.json (public), admin.key and client.key. Each replica gets
- * node.yaml, replica.key and a data directory for its first start, with its own copy of the snapshot if the cluster begins with one. Key
- * files have mode 0600. Existing files are never overwritten. After a failure, no files are left.
+ * Writes the files of a new cluster (protocol section 2), all or none: cluster.json (public), admin.key, client.key,
+ * and for each replica node.yaml, replica.key and a data directory. Key files have mode 0600.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { chmod, constants, copyFile } from "node:fs/promises";
@@ -28,26 +27,23 @@ const PORTS_PER_REPLICA = 10;
 export interface NewCluster {
   readonly directory: string;
   readonly replicas: number;
-  /** How replicas may fail: in any way ("bft", the default), or only by a crash ("cft"). */
+  /** "bft" by default. */
   readonly mode?: Mode;
-  /** The replicas' hosts: one host for all replicas, or one host per replica. */
+  /** One host for all replicas, or one for each. */
   readonly hosts: readonly string[];
   readonly basePort: number;
-  /**
-   * "open" accepts every client, for development. "listed" accepts only the client whose new key file, client.key, is among the written
-   * files.
-   */
+  /** "open" accepts every client, for development; "listed" only the new client.key. */
   readonly clients: "open" | "listed";
   readonly signedRequests: boolean;
-  /** The fault model: "plain" by default. The malicious fault model requires signed requests. */
+  /** "plain" by default; "malicious" requires signed requests. */
   readonly faultModel?: FaultModel;
-  /** The number of instances in a leader's turn, for the malicious fault model. */
+  /** Instances in a leader's turn, in the malicious fault model. */
   readonly rotation?: number;
-  /** A verified snapshot. Its state is the first state of the cluster. */
+  /** A verified snapshot that gives the cluster its first state. */
   readonly origin?: NewOrigin | null;
-  /** The level of the new cluster; by default the newest one. */
+  /** The newest by default. */
   readonly level?: number | undefined;
-  /** Called as the last step before the directory is created. If this function throws, no files are left. */
+  /** The last check before the directory is created; if it throws, no files are left. */
   readonly accept?: ((file: ClusterFile) => Promise<void>) | undefined;
 }
 
@@ -58,10 +54,7 @@ export interface NewOrigin {
   readonly level: number;
 }
 
-/**
- * Creates the directory of a new cluster, with the files of all its replicas. Returns the content of its cluster.json.
- * @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT (sizes, hosts, ports), CONFIG_INVALID
- */
+/** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT (sizes, hosts, ports), CONFIG_INVALID */
 export async function writeCluster(options: NewCluster): Promise<ClusterFile> {
   checkSizes(options);
   return await writeDirectory(options.directory, async (staging) => {
@@ -119,10 +112,7 @@ async function writeFiles(directory: string, options: NewCluster): Promise<Clust
   return file;
 }
 
-/**
- * Copies the snapshot and syncs the copy. Each replica has its own file, so that damage to one file affects only one replica. If the file
- * system supports it, the copies share their blocks.
- */
+/** Each replica gets its own copy, so that a damaged file affects only one. Copies share blocks where they can. */
 async function placeSnapshot(file: string, target: string): Promise<void> {
   await copyFile(file, target, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
   await chmod(target, 0o600);
@@ -165,7 +155,7 @@ function clusterFileOf(
   };
 }
 
-/** Returns the text of node.yaml. At the first level, the file has no setting `admin`, because the oldest releases would refuse it. */
+/** At the founding level the file has no setting `admin`, which the oldest releases would refuse. */
 function nodeFileText(replica: number, level: number): string {
   const file: NodeFile = {
     format: 1,

@@ -1,7 +1,7 @@
 /**
- * Writes the files of a replica that will become a member, and the new keys of a member that changes its keys (protocol section 7).
- * Secret keys have mode 0600 in a 0700 directory and never leave it. A public file beside them contains what administrators need. Existing
- * files are never overwritten.
+ * Writes the files of a replica that will join, and the next keys of a member (protocol section 7). Secret keys have
+ * mode 0600 in a 0700 directory and never leave it; a public file beside them has what administrators need. Existing
+ * keys are never overwritten.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
@@ -21,9 +21,9 @@ import { NEXT_KEY_SUFFIX } from "../../server/process/replica-keys.ts";
 import { writeDirectory } from "./new-directory.ts";
 import { giveToOwnerOf } from "./owner.ts";
 
-/** Name of the public file in the directory of a replica that will join. */
+/** The public file of a replica that will join. */
 export const JOIN_FILE = "join.json";
-/** Name of the public file with a member's new keys, beside node.yaml. */
+/** The public file with a member's next keys, beside node.yaml. */
 export const ROTATION_FILE = "rotate.json";
 
 export interface NewMember {
@@ -33,10 +33,7 @@ export interface NewMember {
   readonly address: Address;
 }
 
-/**
- * Creates the directory with cluster.json, join.json, node.yaml, replica.key and a data directory for the first start.
- * @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT
- */
+/** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
 export async function writeMember(options: NewMember): Promise<Member> {
   const { clusterFile, id, address } = options;
   if (!isAddress(address)) throw new QuorateError("INVALID_ARGUMENT", `"${address.host}" is no host name or address`);
@@ -75,7 +72,7 @@ export interface NextKeys {
 }
 
 /**
- * Creates new keys for the replica with this node.yaml. This function must run on the replica's machine.
+ * Must run on the replica's machine.
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT (the keys exist already)
  */
 export function writeNextKeys(nodeFile: string): NextKeys {

@@ -1,6 +1,6 @@
 /**
- * The program that ends the COMMAND of `kv lock` if `kv` cannot: because it was killed, or is stopped until the lock may be lost. Its
- * standard input has a line of JSON for each `Order`, and ends when `kv` does.
+ * A watchdog process that ends the COMMAND of `kv lock` if `kv` cannot: because it was killed, or is stopped until the
+ * lock may be lost. Its stdin has one line of JSON for each `Order`, and ends when `kv` does.
  */
 import { createInterface } from "node:readline";
 import { endTree, type Tree } from "./process-tree.ts";
@@ -21,7 +21,7 @@ function end(): void {
   void Promise.resolve(newest && endTree(newest)).then(() => process.exit());
 }
 
-// Whoever ends all processes of a service politely must not end this one before its work is done.
+// A service manager signals all processes of a service; this one must outlive that to do its work.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1"] as const) process.on(signal, () => undefined);
 createInterface({ input: process.stdin })
   .on("line", (line) => {

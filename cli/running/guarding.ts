@@ -1,4 +1,4 @@
-/** Starts the guard of a COMMAND (guard.ts), and tells it again and again for how long COMMAND may go on. */
+/** Starts the guard of a COMMAND (guard.ts), and keeps telling it how long COMMAND may go on. */
 import { spawn } from "node:child_process";
 import { programCommand, siblingProgram } from "../local/replica-process.ts";
 import type { Order } from "./guard.ts";
@@ -7,7 +7,6 @@ import type { Tree } from "./process-tree.ts";
 const ORDER_MS = 1_000;
 
 export interface Guard {
-  /** Gives an order now. */
   tell(): void;
   dismiss(): void;
 }
@@ -15,13 +14,13 @@ export interface Guard {
 /** `safeMs` returns how long the lock is certainly held. */
 export function startGuard(tree: Tree, safeMs: () => number, failed: (error: Error) => void): Guard {
   const [file, ...args] = programCommand(siblingProgram("../running/guard"));
-  // In a session of its own, the signals for the job of `kv` do not reach it.
+  // Detached, so that signals for the job of `kv` do not reach it.
   const env = { ...process.env, NODE_OPTIONS: undefined };
   const guard = spawn(file, args, { env, stdio: ["pipe", "ignore", "ignore"], detached: true, windowsHide: true });
   guard.on("error", failed);
   guard.stdin.on("error", () => undefined);
   const tell = (): void => {
-    // As long as this process runs, it ends COMMAND itself.
+    // The margin lets this process end COMMAND itself as long as it runs.
     const order: Order = { tree, withinMs: Math.max(0, safeMs()) + 2 * ORDER_MS };
     guard.stdin.write(`${JSON.stringify(order)}\n`);
   };

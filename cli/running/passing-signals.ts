@@ -1,8 +1,8 @@
-/** Passes the signals of `kv` to a COMMAND, so that it gets each of them once, as if it ran in the place of `kv`. */
+/** Forwards the signals of `kv` to a COMMAND, which gets each exactly once, as if it ran in the place of `kv`. */
 import { spawn } from "node:child_process";
 import { send, type Tree } from "./process-tree.ts";
 
-/** Signals that would end `kv`, besides those that interrupt.ts handles. */
+/** Signals that would end `kv`, besides those that cli/terminal/interrupt.ts handles. */
 const FURTHER = ["SIGQUIT", "SIGALRM"] as const;
 /** These usually mean something to one program only, and would end its children. */
 const FOR_ONE: readonly NodeJS.Signals[] = ["SIGUSR1", "SIGUSR2", "SIGALRM"];
@@ -26,11 +26,11 @@ export function passingTo(tree: Tree, { ownGroup }: { readonly ownGroup: boolean
 
 function toGroup(tree: Tree): Passing {
   const pass = (signal: NodeJS.Signals): void => {
-    // Node forgets at its start whether nohup has started it. Without a terminal, it has to assume so.
+    // Node resets an ignored SIGHUP at its start, so `kv` cannot see nohup. Without a terminal it assumes it.
     if (signal === "SIGHUP" || tree.root === null) return;
     send([FOR_ONE.includes(signal) ? tree.root : -tree.root], signal);
   };
-  // A group without a terminal ignores SIGTSTP. This process goes on from here when it is continued.
+  // A group without a terminal ignores SIGTSTP. The last line runs when this process is continued.
   const stop = (): void => {
     pass("SIGSTOP");
     process.kill(process.pid, "SIGSTOP");
@@ -41,8 +41,8 @@ function toGroup(tree: Tree): Passing {
 }
 
 /**
- * COMMAND gets a signal for the whole job, such as Ctrl-C, by itself. Node does not say where a signal came from. So a third process waits
- * in the group: if it has got the signal too, so has COMMAND.
+ * COMMAND gets a signal for the whole job, such as Ctrl-C, by itself, and Node does not say where a signal came from.
+ * So a third process, the witness, waits in the group: if it got the signal too, so did COMMAND.
  */
 function inSameGroup(tree: Tree): Passing {
   let witness = startWitness();
@@ -56,7 +56,7 @@ function inSameGroup(tree: Tree): Passing {
   return { pass, end: () => void witness() };
 }
 
-/** The returned function ends the witness, and resolves with the signal that has ended it before. */
+/** The returned function ends the witness, and resolves with the signal that had killed it, if any. */
 function startWitness(): () => Promise<NodeJS.Signals | null> {
   const child = spawn("sh", ["-c", "ulimit -c 0; exec cat"], { stdio: ["pipe", "ignore", "ignore"] });
   const ended = new Promise<NodeJS.Signals | null>((resolve) => {

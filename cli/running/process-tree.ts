@@ -1,22 +1,21 @@
 /**
- * Finds and ends a COMMAND with all processes that it has started (docs/command-line.md, "Locks"). These are its descendants, the members
- * of its process group if it has its own, and on Linux all processes that have inherited its mark in their environment.
+ * Finds and ends a COMMAND with all its processes (docs/guides/command-line.md): its descendants, its process group if
+ * it has its own, and on Linux all processes that have inherited its mark in their environment.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 
-/** After SIGTERM the processes get this much time to end by themselves. */
 export const GRACE_MS = 5_000;
 const LOOK_MS = 100;
 const KILLS_MAX = 10;
 
 export interface Tree {
-  /** Null once COMMAND has ended, because its id may then be given to another process. */
+  /** Null once COMMAND has ended, because its id may be reused. */
   readonly root: number | null;
-  /** The id of the process group, if COMMAND has its own. */
+  /** Null unless COMMAND has its own process group. */
   readonly group: number | null;
-  /** The name of a variable that only COMMAND has got. */
+  /** The name of an environment variable that only COMMAND was given. */
   readonly mark: string;
 }
 
@@ -24,11 +23,11 @@ interface Listed {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
-  /** When the process began, in ticks since the start of the system. 0 if the system does not say. */
+  /** Start time in ticks since boot, to tell a reused id; 0 if unknown. */
   readonly begun: number;
 }
 
-/** Sends SIGTERM, and SIGKILL after `GRACE_MS`. Returns the ids of processes that still run, for example because another user owns them. */
+/** SIGTERM, then SIGKILL after `GRACE_MS`. Returns the survivors, for example processes of another user. */
 export async function endTree(tree: Tree): Promise<readonly number[]> {
   const find = finder(tree);
   let left = find();
@@ -58,7 +57,7 @@ export function send(pids: readonly number[], signal: NodeJS.Signals): void {
   }
 }
 
-/** The returned function lists the processes of the tree. It remembers them, because a process loses its parent when that ends. */
+/** The returned function lists the tree. It remembers what it found, because an orphan gets another parent. */
 function finder({ root, group, mark }: Tree): () => number[] {
   let known: ReadonlyMap<number, number> | null = null;
   return () => {
@@ -77,7 +76,7 @@ function finder({ root, group, mark }: Tree): () => number[] {
   };
 }
 
-/** Lists all processes, except those that have ended. On a system without /proc and ps, only `root` can be listed. */
+/** All live processes. Without /proc and ps, only `root`. */
 function listed(root: number | null): Listed[] {
   if (existsSync("/proc/self/stat")) {
     return readdirSync("/proc").flatMap((name) => {

@@ -16,8 +16,8 @@ import { printable } from "../terminal/text.ts";
 import type { Tree } from "./process-tree.ts";
 
 /**
- * Returns the words before `--`, and the words of COMMAND after it. `after` is null if there is no `--`. Commander joins both lists, so
- * this function finds the position of `--` in the whole command line.
+ * Splits the arguments at `--`; `after` is null without one. Commander drops the `--`, so it is looked up in the raw
+ * command line.
  */
 export function wordsOf(command: Command): {
   readonly own: readonly string[];
@@ -34,10 +34,7 @@ export function wordsOf(command: Command): {
   return { own: args.slice(0, args.length - length), after: args.slice(args.length - length) };
 }
 
-/**
- * Returns the environment of COMMAND. It names the cluster file, and the client key if the user chose one. The paths are absolute, because
- * COMMAND may change its folder.
- */
+/** The paths of the cluster file and the key are absolute, because COMMAND may change its directory. */
 export function environmentOf(
   { env }: Pick<Io, "env">,
   globals: Pick<Globals, "cluster" | "identity">,
@@ -51,19 +48,13 @@ export function environmentOf(
   };
 }
 
-/**
- * Returns a key as the value of an environment variable. If the key is text without a zero byte, it does not change. Otherwise the value
- * contains escape sequences, as `printable` creates them. The value is never empty, because a key has at least one byte.
- */
+/** A key for an environment variable: unchanged if it is text without a zero byte, else escaped. Never empty. */
 export function keyVariable(key: Uint8Array): string {
   const text = textOf(key);
   return text === null || text.includes("\0") ? printable(key) : text;
 }
 
-/**
- * The exit codes with which shells report that a command was not found, that it could not be started, or that a signal ended it. The number
- * of the signal is added to the last code.
- */
+/** Exit codes as in shells. The number of the signal is added to the last. */
 const NOT_FOUND = 127;
 const NOT_STARTED = 126;
 const SIGNALLED = 128;
@@ -72,24 +63,23 @@ export const codeOfSignal = (signal: NodeJS.Signals): number => SIGNALLED + cons
 
 export interface Running {
   readonly child: ChildProcess;
-  /** Resolves when COMMAND has ended and this process has read its output. The value is the exit code that a shell would report. */
+  /** Resolves with the exit code that a shell would report, once the output has been read. */
   readonly ended: Promise<number>;
 }
 
 /**
- * In a terminal, COMMAND stays in the job of `kv`, so that it can use the terminal. Otherwise it gets its own process group: nothing can
- * leave that by accident, and the SIGHUP at a logout does not reach it.
+ * In a terminal, COMMAND stays in the job of `kv`, so that it can use the terminal. Otherwise it gets its own process
+ * group: nothing leaves that by accident, and the SIGHUP of a logout does not reach it.
  */
 export function getsOwnGroup({ stdin, stdout, stderr }: Io): boolean {
   return process.platform !== "win32" && !(stdin.isTTY || stdout.isTTY || stderr.isTTY);
 }
 
-/** The processes of a COMMAND that `startCommand` is to start. */
 export function newTree(): { -readonly [K in keyof Tree]: Tree[K] } {
   return { root: null, group: null, mark: `KV_RUN_${randomBytes(8).toString("hex")}` };
 }
 
-/** Starts COMMAND, and keeps `tree` up to date. If the start fails, the reason goes to stderr. */
+/** Keeps `tree` up to date. If the start fails, the reason goes to stderr. */
 export function startCommand(
   [file = "", ...args]: readonly string[],
   io: Io,
@@ -104,7 +94,7 @@ export function startCommand(
   });
   const ended = new Promise<number>((end) => {
     child.on("error", (error: NodeJS.ErrnoException) => {
-      // If an error comes after the start, for example because a signal could not be sent, the child is still running.
+      // After an error that follows the start, such as a failed kill, the child still runs.
       if (child.pid !== undefined) return;
       const missing = error.code === "ENOENT";
       const why = missing ? "was not found" : `cannot be started (${error.code ?? error.message})`;

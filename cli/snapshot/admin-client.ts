@@ -1,6 +1,6 @@
 /**
- * Asks replicas for data that only clients with read rights may get. Each request is signed and encrypted (cli/cluster/admin-port.ts). Guarantee:
- * an answer has a limited size and the expected type. The caller must verify the content of the answer.
+ * Fetches the parts of a snapshot from admin ports, signed and encrypted (cli/cluster/admin-port.ts). An answer has a
+ * bounded size and the expected type; the caller must verify its content.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { type Digest, hex } from "../../protocol/base/bytes.ts";
@@ -18,13 +18,13 @@ export type Told<T> =
   /** `status` is the HTTP status, if there was an answer. */
   | { readonly value: null; readonly problem: string; readonly status?: number | undefined };
 
-/** The HTTP status with which a replica refuses a client that may not read every key, or whose clock is wrong. */
+/** The HTTP status for a client that may not read every key, or whose clock is wrong. */
 export const DENIED = 401;
 
 export interface AdminClientOptions extends Asker {
-  /** The members' addresses, if they differ from the addresses in the view. */
+  /** Addresses that replace those in the view. */
   readonly members?: readonly AdminAddress[];
-  /** Time limit of each request. */
+  /** For each request. */
   readonly timeoutMs: number;
 }
 
@@ -40,10 +40,7 @@ export class AdminClient {
     this.#options = options;
   }
 
-  /**
-   * Asks for the member's offer: a list of the checkpoints, the log and the roots that the member can send. If `rootsFrom` is above 0, the
-   * offer must contain a root of the instance `rootsFrom` or of a later instance.
-   */
+  /** If `rootsFrom` is above 0, the offer must have a root of that instance or a later one. */
   offer(member: AdminAddress, rootsFrom: number): Promise<Told<MessageOf<"OFFER">>> {
     return this.#ask(member, rootsFrom > 0 ? `/snapshot/offer?fresh=${rootsFrom}` : "/snapshot/offer", "OFFER");
   }

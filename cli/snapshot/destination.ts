@@ -1,7 +1,4 @@
-/**
- * The destination of a snapshot. A file is created or replaced only when the snapshot is complete. A pipe, a device or stdout also gets
- * only a complete snapshot, and is never replaced by a file.
- */
+/** Where a snapshot goes. Every destination gets only a complete snapshot, and a pipe or device is never replaced. */
 import { createReadStream, createWriteStream, realpathSync, type Stats, statSync } from "node:fs";
 import { rename } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -12,24 +9,21 @@ import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
 export type Destination =
-  /** The path of the file to write. If the user gives a symbolic link, this is the path of the file to which the link leads. */
+  /** Symbolic links in `path` are resolved. */
   | { readonly type: "file"; readonly path: string }
   | { readonly type: "pipe"; readonly path: string }
   | { readonly type: "stdout" };
 
-/**
- * These folders contain devices, and files that other processes have open. The snapshot is copied into such a file and never replaces it.
- */
+/** Devices and the open files of processes: the snapshot is copied into them. */
 const SYSTEM_FOLDERS = /^\/(?:dev|proc)\//;
 
-/** Checks the destination. This happens before the snapshot is fetched, because the snapshot may be large. @throws CommandExit (usage) */
+/** Checked before the snapshot is fetched, which may take long. @throws CommandExit (usage) */
 export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Destination {
   if (path === "-" || resolve(path) === "/dev/stdout") {
     if (stdout.isTTY) throw usageError("a snapshot cannot be written to a terminal; name a file, or use a pipe");
     return { type: "stdout" };
   }
-  // If the path ends with a slash, as in `backups/`, it names a folder, which must exist. `resolve` alone would remove the slash and look
-  // only for the folder above `backups`, so `.new` is added first.
+  // The suffix keeps `resolve` from dropping the slash of `backups/`, which names a folder that must exist.
   const folder = dirname(resolve(`${path}.new`));
   if (!statOf(folder)?.isDirectory()) {
     throw usageError(`there is no folder ${folder}; create it first, or name a file in another folder`);
@@ -48,10 +42,7 @@ function statOf(path: string): Stats | undefined {
   return statSync(resolve(path), { throwIfNoEntry: false });
 }
 
-/**
- * Lets `save` write the complete snapshot into a temporary file, then moves or copies it to its destination. If the process is stopped
- * before that, no file is left.
- */
+/** `save` writes a temporary file, which is then moved or copied to the destination. */
 export async function deliver<T>(io: Io, to: Destination, save: (file: string) => Promise<T>): Promise<T> {
   const beside = to.type === "file" ? dirname(resolve(to.path)) : tmpdir();
   return await inScratchFolder(beside, ".quorate-snapshot-", async (folder) => {

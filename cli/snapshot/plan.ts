@@ -1,7 +1,6 @@
 /**
- * Chooses the checkpoint to save and the roots that prove it (protocol section 6). All functions are pure. Their input is the
- * offers of the replicas: each replica lists the checkpoints, the log and the roots that it can send. A plan may fail because a replica
- * lied. Then `kv` tries the next plan, until one plan has enough roots from honest replicas.
+ * Chooses the checkpoint to save and the roots that prove it (protocol section 6), from the replicas' offers: the
+ * checkpoints, log and roots that each can send. A lie may spoil a plan, so there are several. All functions are pure.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -13,12 +12,11 @@ import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
 
 /**
- * A lying replica could offer a checkpoint that never ends. So a checkpoint may be at most this many times as large as the W-th largest
- * size that replicas report: at least one correct replica has reported this size or a larger one.
+ * A liar could offer an endless checkpoint. So its size is limited to this multiple of the W-th largest reported size,
+ * which at least one correct replica has reached.
  */
 const SIZE_FACTOR = 1.25;
 
-/** A replica's offer, with the parts of it that are proven. */
 export interface CheckedOffer {
   readonly replica: number;
   readonly decided: number;
@@ -26,7 +24,7 @@ export interface CheckedOffer {
   readonly checkpoints: readonly ImageHeader[];
   /** The roots with valid signatures. */
   readonly roots: readonly RootOfMember[];
-  /** The certificates in the offer prove which batches were decided up to this instance. */
+  /** The offer's certificates prove the decided batches up to this instance. */
   readonly proven: number;
 }
 
@@ -40,7 +38,7 @@ export interface Plan {
   readonly roots: readonly RootOfMember[];
 }
 
-/** Checks an offer. A root counts only if a member of the newest view signed it. */
+/** A root counts only if the member signed it in the newest view. */
 export function checkedOffer(
   crypto: Crypto,
   chain: ViewChain,
@@ -62,15 +60,15 @@ export function checkedOffer(
   return { replica, decided, logFirst, checkpoints, roots, proven: newest && valid ? newest.instance - 1 : 0 };
 }
 
-/** Returns the highest instance that W replicas claim to have decided. At least one of these replicas is correct. */
+/** The highest instance that W replicas claim to have decided, so at least one correct replica. */
 export function credibleDecided(view: View, offers: readonly CheckedOffer[]): number {
   const claims = offers.map(({ decided }) => decided).sort((a, b) => b - a);
   return claims[view.weakQuorum - 1] ?? 0;
 }
 
 /**
- * Returns all possible plans for a snapshot, the best one first. Any root may come from a lying member, so the best plans need the roots of
- * the fewest members. Among them, a plan whose log ends at a later instance is better, and then a plan with a shorter log.
+ * All plans, the best first. Any root may be a lie, so the best need the roots of the fewest members; ties go to the
+ * log that ends later, then to the shorter log.
  */
 export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly CheckedOffer[]): Plan[] {
   const view = chain.newest;
@@ -84,8 +82,7 @@ export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly Check
       const root = rootOf(crypto, chain.genesis, header);
       const own = donor.roots.some((signed) => signed.instance === header.instance && signed.root === root);
       if (!own) continue;
-      // In crash mode, the donor's own root is enough (W = 1). The snapshot then has no log, because votes have no signatures in this mode,
-      // so the file could not prove the log.
+      // In crash mode the donor's own root is enough (W = 1), and unsigned votes could not prove a log.
       const from = { donor: donor.replica, header, root, proven };
       const others = view.mode === "cft" ? [] : firstRoots(offers, from);
       const needed = view.weakQuorum - 1;
@@ -105,8 +102,8 @@ export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly Check
 }
 
 /**
- * Returns the first root of each member except the donor, from the checkpoint on, ordered by instance. To verify a snapshot, `kv` executes
- * the log after the checkpoint and compares the state with these roots. A later root of the same member would only need a longer log.
+ * The first root of each member but the donor, from the checkpoint on, by instance. Verification replays the log up to
+ * these roots, so a later root of the same member would only need a longer log.
  */
 function firstRoots(
   offers: readonly CheckedOffer[],

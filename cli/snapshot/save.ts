@@ -1,6 +1,6 @@
 /**
- * Saves a snapshot of a running cluster into one file (docs/internals/snapshot-format.md). `saveSnapshot` resolves only
- * after it has verified the whole file, in the same way as `kv snapshot verify`. Memory use is limited, also for large snapshots.
+ * Saves a snapshot of a running cluster into one file (docs/internals/snapshot-format.md), in bounded memory. A save
+ * succeeds only after the whole file has passed the checks of `kv snapshot verify`.
  */
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -23,7 +23,7 @@ const ASK_AGAIN_MS = 500;
 
 export interface SavePhase {
   readonly phase: "asking" | "chunks" | "log" | "verifying";
-  /** The completed share, from 0 to 1. Null while it is not known. */
+  /** From 0 to 1; null while unknown. */
   readonly share: number | null;
   readonly bytes: number;
   readonly donor: number | null;
@@ -32,33 +32,24 @@ export interface SavePhase {
 export interface SaveOptions {
   readonly crypto: Crypto;
   readonly clusterFile: ClusterFile;
-  /** The chain of views, from the view in the cluster file to the current view. */
   readonly chain: ViewChain;
   readonly client: AdminClient;
-  /**
-   * The path of the snapshot file. After a failed save, there may be other files in the same folder, so the caller must delete the whole
-   * folder.
-   */
+  /** A failed save may leave other files beside it, so the caller must delete the whole folder. */
   readonly path: string;
-  /**
-   * True if the snapshot must contain everything that was decided before the command began. If false, the snapshot contains the first
-   * checkpoint that `kv` can prove.
-   */
+  /** Include everything decided before the command began, instead of taking the first provable checkpoint. */
   readonly fresh: boolean;
-  /** How many milliseconds to wait until enough replicas offer the necessary data. */
+  /** How long to wait for enough offers. */
   readonly waitMs: number;
   readonly onPhase: (phase: SavePhase) => void;
-  /** Called with a line for the user when a replica sent no data or wrong data. `kv` then tries another replica. */
+  /** A replica sent no data or wrong data, and another one is tried. */
   readonly onTrouble: (line: string) => void;
 }
 
-/** The error when a snapshot cannot be saved according to one plan. `kv` then tries another plan. */
+/** The next plan is tried after this error. */
 class PlanFailed extends Error {}
 
-/** The reason why a member offers no data for a snapshot. */
 interface Problem {
   readonly text: string;
-  /** The HTTP status, if the member answered. */
   readonly status: number | undefined;
 }
 
@@ -66,7 +57,7 @@ interface Problem {
 export async function saveSnapshot(options: SaveOptions): Promise<SnapshotSummary> {
   const { crypto, path, clusterFile, onTrouble } = options;
   const tried = new Set<string>();
-  /** The donors whose state does not belong to a key-value store. */
+  /** Donors whose state is not a key-value store. A weak quorum of them includes a correct one. */
   const foreign = new Set<number>();
   for (;;) {
     const { plan, offers } = await choosePlan(options, tried);
@@ -92,10 +83,6 @@ export async function saveSnapshot(options: SaveOptions): Promise<SnapshotSummar
   }
 }
 
-/**
- * Returns the error for a cluster that runs another service. `kv` reports this error if a weak quorum of donors has the state of another
- * service, because at least one of them is correct.
- */
 function anotherService(): QuorateError {
   const why = "this cluster runs another service than the key-value store";
   return new QuorateError("DECODE_FAILED", `${why}; kv snapshot works only with that store`);
@@ -106,9 +93,8 @@ function nameOf({ donor, root, end, roots }: Plan): string {
 }
 
 /**
- * Asks the replicas for their offers until there is a new plan, which means another checkpoint or another proof than in the plans that `kv`
- * has tried. With `fresh`, the snapshot must contain everything that was decided before the command began. Such a new checkpoint seldom
- * exists, so `kv` asks the replicas to create one.
+ * Asks for offers until they allow a plan that was not tried yet. A checkpoint that is new enough for `fresh` seldom
+ * exists, so the replicas are asked for new roots.
  */
 async function choosePlan(
   options: SaveOptions,
@@ -128,9 +114,8 @@ async function choosePlan(
     const fresh = (candidate: Plan): boolean => !options.fresh || (least !== null && candidate.end >= least);
     const plan = plansOf(crypto, chain, offers).find((candidate) => fresh(candidate) && !tried.has(nameOf(candidate)));
     if (plan) return { plan, offers };
-    // At the next request, each replica computes a new root, unless it has a root for the instance `rootsFrom` or a later one. `kv` can
-    // compare roots only if they are for the same instance. So `rootsFrom` becomes the last decided instance if the cluster has decided
-    // nothing since the last request.
+    // Asked again, each replica computes a new root unless it has one from `rootsFrom` on. Roots can be compared only
+    // for the same instance, so `rootsFrom` moves to the last decided one when the cluster is idle.
     if (rootsFrom === 0 || decided === decidedBefore) rootsFrom = decided;
     decidedBefore = decided;
     if (isDenied(view, offers, problems)) throw denied();
@@ -145,7 +130,6 @@ function isRefusal({ status }: Problem): boolean {
   return status !== undefined && status >= 400 && status < 500;
 }
 
-/** Returns true if a weak quorum of replicas denies access, and the other replicas are too few for a snapshot. */
 function isDenied({ weakQuorum }: View, offers: readonly CheckedOffer[], problems: readonly Problem[]): boolean {
   return offers.length < weakQuorum && problems.filter(({ status }) => status === DENIED).length >= weakQuorum;
 }
@@ -183,7 +167,6 @@ async function askAll(
   return { offers: answers.flat(), problems };
 }
 
-/** Downloads the checkpoint, the log and the roots that a plan names, and writes them to a snapshot file. */
 class Download {
   readonly #options: SaveOptions;
   readonly #plan: Plan;
@@ -231,7 +214,7 @@ class Download {
     return { bytes: value.manifest, chunks };
   }
 
-  /** Fetches the chunks of the snapshot and writes them to the file. While it writes one chunk, it already fetches the next chunk. */
+  /** Prefetches one chunk. */
   async #chunks(writer: SnapshotWriter, chunks: readonly ChunkSummary[]): Promise<void> {
     const { donor, header } = this.#plan;
     let next = chunks.length > 0 ? this.#chunk(0, chunks) : null;
@@ -239,7 +222,7 @@ class Download {
     for (let index = 0; next; index++) {
       const chunk: Uint8Array = await next;
       next = index + 1 < chunks.length ? this.#chunk(index + 1, chunks) : null;
-      // The next round of the loop awaits `next` and handles its error. Without this line, Node would report an earlier error as unhandled.
+      // The next round handles the error; until then Node would report it as unhandled.
       next?.catch(() => {});
       await writer.add("chunk", chunk);
       bytes += chunk.length;
@@ -270,10 +253,7 @@ class Download {
     }
   }
 
-  /**
-   * Fetches the next part of the log, which begins at the instance `from`. `kv` asks the replicas that have this instance one after the
-   * other, until it can verify an answer. `kv` asks the donor last, because the donor has the most work.
-   */
+  /** The first verifiable part of the log from `from` on. The donor is asked last, because it has the most work. */
   async #segment(from: number, previous: string) {
     const { crypto, chain, client } = this.#options;
     const { donor, end } = this.#plan;

@@ -1,12 +1,9 @@
-/**
- * Formats changes of keys for `kv watch` and `kv history`. A text line cannot control a terminal, and the JSON form contains every byte of
- * keys and values.
- */
+/** Changes of keys for `kv watch` and `kv history`. The text form is safe for a terminal; JSON keeps every byte. */
 import type { LeaseId } from "../../client/base/lease.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { printable } from "./text.ts";
 
-/** A change, as the SDK returns it. `value` is missing when only keys were requested. */
+/** `value` is missing when only keys were requested. */
 export type ShownChange = { readonly keyBytes: Uint8Array; readonly revision: bigint } & (
   | {
       readonly type: "put";
@@ -18,7 +15,6 @@ export type ShownChange = { readonly keyBytes: Uint8Array; readonly revision: bi
   | { readonly type: "delete" }
 );
 
-/** Returns a line with the revision, `put` or `delete`, the key, and the value of a put, with tabs between them. */
 export function changeLine(change: ShownChange): string {
   return [String(change.revision), change.type, printable(change.keyBytes), ...shownValue(change)].join("\t");
 }

@@ -1,13 +1,10 @@
-/** Parses and formats durations. On the command line, a duration is a number with a unit: `500ms`, `3s`, `1.5s`, `1m`, `1h`. */
+/** Durations. On the command line they are a number with a unit: `500ms`, `3s`, `1.5s`, `1m`, `1h`. */
 import { InvalidArgumentError } from "commander";
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
 const DURATION_MS_MAX = 24 * UNIT_MS.h;
 
-/**
- * Parses a duration. Returns it in milliseconds. The shortest duration is 1 ms, and the longest is one day.
- * @throws InvalidArgumentError (a usage error) for anything else.
- */
+/** @throws InvalidArgumentError unless it is from 1 ms to one day */
 export function parseDurationMs(text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text);
   if (!match) throw new InvalidArgumentError("Write a number and a unit: 500ms, 3s, 1m.");
@@ -17,7 +14,7 @@ export function parseDurationMs(text: string): number {
   return durationMs;
 }
 
-/** Returns the short form of a duration for users: `850 ms`, `12.3 s`, `2 min 05 s`, `1 h 02 min`. */
+/** For example `850 ms`, `12.3 s`, `2 min 05 s`, `1 h 02 min`. */
 export function formatDurationMs(durationMs: number): string {
   if (durationMs < 1_000) return `${Math.round(durationMs)} ms`;
   if (durationMs < 99_950) return `${(durationMs / 1_000).toFixed(1)} s`;

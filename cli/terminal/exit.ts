@@ -1,6 +1,6 @@
 /**
- * The exit codes of the process: 0 ok, 1 key not found, 2 bad usage or input, 3 no quorum or timeout, 4 refused by the cluster. Every
- * failure prints one line that says what to do, never a stack trace. If the error has a stable code, the line contains it.
+ * Exit codes and the line on stderr. Every failure prints one line that says what to do, with the error's stable code
+ * if it has one, and never a stack trace.
  */
 import { CommanderError } from "commander";
 import { ASK_OUTCOME } from "../../client/base/errors.ts";
@@ -29,7 +29,6 @@ export class CommandExit extends Error {
   }
 }
 
-/** Creates the error for wrong usage or wrong input that the command itself finds. */
 export function usageError(message: string): CommandExit {
   return new CommandExit(EXIT.USAGE, message);
 }
@@ -86,14 +85,11 @@ const EXIT_OF_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
 
 export interface Ending {
   readonly exitCode: ExitCode;
-  /** The line that `kv` prints on stderr. If this text is empty, `kv` prints nothing. */
+  /** For stderr; empty if there is nothing to print. */
   readonly line: string;
 }
 
-/**
- * Converts a thrown value to the exit code and the line for stderr. `verb` is the command that was running. The hint of a usage error names
- * this command.
- */
+/** `verb` is the command that was running, for the hint of a usage error. */
 export function endingOf(error: unknown, verb: string | null): Ending {
   if (error instanceof CommandExit) return { exitCode: error.exitCode, line: prefixed(error.message) };
   if (error instanceof QuorateError) return { exitCode: EXIT_OF_CODE[error.code], line: prefixed(textOf(error)) };
@@ -105,10 +101,7 @@ export function endingOf(error: unknown, verb: string | null): Ending {
   return { exitCode: EXIT.DEFECT, line: prefixed(`defect in kv: ${String(message ?? error)}; please report it`) };
 }
 
-/**
- * Returns the error's message, and adds the code if the message does not contain it. Advice that names a call of the SDK is replaced by
- * advice for users of `kv`.
- */
+/** The message with its code. Advice that names a call of the SDK becomes advice for users of `kv`. */
 function textOf({ message, code }: QuorateError): string {
   const text = message.replace(ASK_OUTCOME, "the write may still take effect: read the key before writing again");
   return text.includes(code) ? text : `${text} [${code}]`;
@@ -117,14 +110,13 @@ function textOf({ message, code }: QuorateError): string {
 const TAKES_VALUE = new Set(["put", "cas"]);
 
 function usageEnding(error: CommanderError, verb: string | null): Ending {
-  // The user asked for help or for the version, and the text is on stdout already.
+  // Help or the version was asked for, and is on stdout already.
   if (error.exitCode === 0) return { exitCode: EXIT.OK, line: "" };
   if (error.code === "commander.help") return { exitCode: EXIT.USAGE, line: "" };
   const help = verb === null ? "kv --help" : `kv ${verb} --help`;
   const message = error.message.replace(/^error: /, "").replace(/\.$/, "");
   const right = rightWord(message);
-  // Commander suggests the verb with the most similar spelling, which may be wrong: it suggests `get` for `set`. The hint of `rightWord`
-  // replaces this suggestion.
+  // Commander's suggestion goes by spelling and may mislead (`get` for `set`), so ours replaces it.
   if (right !== null) {
     return {
       exitCode: EXIT.USAGE,

@@ -55,10 +55,7 @@ const OPTIONS: Readonly<Record<string, string>> = {
   "--ttl": "kv lease grant SECONDS, and then kv put KEY VALUE --lease ID",
 };
 
-/**
- * Returns what `kv` has instead of an unknown command or option, or null if the unknown word is not in the tables. `complaint` is the error
- * message of commander.
- */
+/** The equivalent of the unknown word in commander's error message, or null. */
 export function rightWord(complaint: string): string | null {
   const [, kind, word = ""] = /unknown (command|option) '([^'=]*)/.exec(complaint) ?? [];
   const words = kind === "command" ? VERBS : OPTIONS;

@@ -1,6 +1,7 @@
 /**
- * The signals of commands that run for long. They are those of `kv-server` (server/process/stop-request.ts): SIGINT and SIGTERM ask the
- * command to end, and a second one ends the process at once. SIGHUP ends it only if its terminal was closed. SIGUSR1 and SIGUSR2 do nothing.
+ * Signals of long-running commands, as in `kv-server` (server/process/stop-request.ts). SIGINT and SIGTERM ask the
+ * command to end, and a second one ends the process at once. SIGHUP ends it only if its terminal was closed. SIGUSR1
+ * and SIGUSR2 do nothing.
  */
 import { onAbort } from "../../client/base/cancelling.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -9,9 +10,9 @@ import { EXIT_AT_ONCE, terminalWatch } from "../../server/process/stop-request.t
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
 
 export interface Signals {
-  /** Its reason is the name of the signal that has asked the command to end. */
+  /** Aborts with the name of the signal as its reason. */
   readonly asked: AbortSignal;
-  /** While this is set, it gets all signals instead. */
+  /** While set, it gets all signals instead. */
   diverted: ((signal: NodeJS.Signals) => void) | null;
 }
 
@@ -21,7 +22,7 @@ export function wasInterrupted(): boolean {
   return interrupted;
 }
 
-/** Returns the result of `use`, or null if `use` was asked to end and threw ABORTED. */
+/** Null if `use` was asked to end and threw ABORTED. */
 export async function interruptible<T>(use: (signals: Signals) => Promise<T>): Promise<T | null> {
   const stop = new AbortController();
   const signals: Signals = { asked: stop.signal, diverted: null };

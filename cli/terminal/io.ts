@@ -1,4 +1,4 @@
-/** The parts of the process that a command may use: the three streams, the environment and the network. Tests pass their own. */
+/** What a command may use of its process: streams, environment and network. Tests pass their own. */
 
 import { once } from "node:events";
 import type { Readable, Writable } from "node:stream";
@@ -22,24 +22,24 @@ export interface InputStream extends Readable {
 
 export interface Io {
   readonly stdin: InputStream;
-  /** True if another program is certainly reading standard input, too (shared-input.ts). */
+  /** Whether another program is certainly reading stdin too (cli/input/shared-input.ts). */
   readonly sharesStdin: () => boolean;
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** The network to use. By default the real network. */
+  /** The real network by default. */
   readonly network?: Network;
 }
 
-/** The functions that connect to the replicas: to their gateways for clients and to their admin ports. */
+/** `transport` reaches the replicas' gateways, `fetch` their admin ports. */
 export interface Network {
   readonly transport: Transport;
   readonly fetch: typeof fetch;
-  /** The identity with which `kv` signs its requests to admin ports. Some replicas answer only requests with a signature. */
+  /** Some replicas answer only signed requests. */
   readonly asker?: Asker | null;
 }
 
-/** The client or administrator for whom `kv` asks. */
+/** The client or administrator whose key signs requests to admin ports. */
 export interface Asker {
   readonly cluster: Digest;
   readonly keys: PublicKeys;
@@ -47,9 +47,8 @@ export interface Asker {
 }
 
 /**
- * Writes a result. If the reader of stdout is slow, this function waits for the reader, so that an export does not fill the memory. On a
- * terminal, characters that could control the terminal are escaped, because any client may have stored them. Files and pipes get the bytes
- * unchanged.
+ * Writes with backpressure, so that an export does not fill the memory. On a terminal, control characters are escaped,
+ * because any client may have stored them. Files and pipes get the bytes unchanged.
  */
 export async function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
   const { stdout } = io;
@@ -57,7 +56,7 @@ export async function writeOut(io: Io, chunk: string | Uint8Array): Promise<void
   if (!stdout.write(written)) await once(stdout, "drain");
 }
 
-/** Reads a stream to its end and returns its bytes. Returns null as soon as the stream is longer than `bytesMax`. */
+/** Null as soon as the stream is longer than `bytesMax`. */
 export async function readAll(stream: Readable, bytesMax: number): Promise<Uint8Array | null> {
   const chunks: Buffer[] = [];
   let length = 0;

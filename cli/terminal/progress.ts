@@ -1,24 +1,21 @@
-/** Shows a progress line with count, rate and remaining time on stderr, if stderr is a terminal. Each update overwrites the line. */
+/** A line of status or progress on stderr, redrawn in place. Nothing is shown unless stderr is a terminal. */
 import { formatDurationMs } from "./duration.ts";
 import type { Io } from "./io.ts";
 
 const REDRAW_MS = 200;
 
 export interface ProgressState {
-  /** The amount of work that is done, in the unit of the progress line. */
   readonly count: number;
-  /** The completed share, from 0 to 1. Null if the total amount of work is not known. */
+  /** From 0 to 1; null if the total is unknown. */
   readonly share: number | null;
 }
 
 export interface Progress {
-  /** Draws the line, at most five times a second; `read` is called only when it is drawn. */
+  /** Throttled; `read` is called only when the line is drawn. */
   update(read: () => ProgressState): void;
-  /** Erases the line. */
   end(): void;
 }
 
-/** Creates a status line on stderr. It is shown only if stderr is a terminal, and it is overwritten at most five times a second. */
 export function lineOn(io: Io, now: () => number = () => performance.now()): StatusLine {
   const { stderr } = io;
   let drawnMs = Number.NEGATIVE_INFINITY;
@@ -39,7 +36,7 @@ export function lineOn(io: Io, now: () => number = () => performance.now()): Sta
 }
 
 export interface StatusLine {
-  /** Draws the line with the text that `read` returns. `read` is called only when the line is really drawn. */
+  /** Throttled; `read` is called only when the line is drawn. */
   draw(read: () => string): void;
   erase(): void;
 }
@@ -67,7 +64,7 @@ export function progressOn(io: Io, options: { label: string; unit: string; now?:
   };
 }
 
-/** Returns a line such as `imported 12000 records · 34% · 4000 records/s · 5.8 s left`. */
+/** For example `imported 12000 records · 34% · 4000 records/s · 5.8 s left`. */
 export function progressLine(state: ProgressState & { label: string; unit: string; elapsedMs: number }): string {
   const { label, unit, count, share, elapsedMs } = state;
   const rate = elapsedMs > 0 ? Math.round((count * 1_000) / elapsedMs) : 0;

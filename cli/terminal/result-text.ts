@@ -4,7 +4,7 @@ import { bytesField } from "../../protocol/base/bytes.ts";
 import type { Format } from "./io.ts";
 import { printable, tableText } from "./text.ts";
 
-/** An entry that commands can print. `value` is null when only keys were requested. */
+/** `value` is null when only keys were requested. */
 export interface ShownEntry {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
@@ -13,7 +13,7 @@ export interface ShownEntry {
   readonly version: number | bigint;
 }
 
-/** Returns one entry as JSON, without a newline. Programs read this JSON, so its fields must not change. */
+/** Without a newline. Programs read this JSON, so its fields must not change. */
 export function entryJson(entry: ShownEntry): string {
   return JSON.stringify({
     ...bytesField("key", entry.key),
@@ -78,7 +78,6 @@ interface Deleted {
   readonly revision: bigint;
 }
 
-/** Returns the output for a deleted key. If the key was missing, the forms `simple` and `raw` are empty. */
 export function deletedText(format: Format, outcome: Deleted): string {
   const revision = String(outcome.revision);
   if (format === "json") {

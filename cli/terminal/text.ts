@@ -1,10 +1,9 @@
-/**
- * Converts bytes and tables to text. Text from `printable` stays on one line and cannot move the cursor, and different bytes give different
- * texts. The JSON form of bytes contains every byte.
- */
+/** Bytes, sizes and tables as text that is safe for a terminal. */
 import { textOf } from "../../protocol/base/bytes.ts";
 
-/** Returns bytes as UTF-8 text, with control characters and the backslash escaped. Bytes that are not UTF-8 become `\xNN`. */
+/**
+ * One line that cannot move the cursor; different bytes give different texts. Bytes that are not UTF-8 become `\xNN`.
+ */
 export function printable(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text !== null) return printableText(text);
@@ -15,7 +14,7 @@ export function printable(bytes: Uint8Array): string {
 
 const NAMED: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t", "\\": "\\\\" };
 
-/** Escapes characters that could break a line or control a terminal: control characters, separators and direction marks. */
+/** Escapes the backslash, control characters, line separators and direction marks. */
 export function printableText(text: string): string {
   return text.replace(/[\\\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, (character) => {
     const code = character.codePointAt(0) ?? 0;
@@ -23,7 +22,7 @@ export function printableText(text: string): string {
   });
 }
 
-/** Prepares text of several lines for a terminal. Only characters that could control the terminal are escaped, and JSON stays valid. */
+/** Like `printableText`, but keeps line ends, tabs and backslashes, so JSON stays valid. */
 export function terminalText(text: string): string {
   return text.replace(
     /\r(?!\n)|[^\P{Cc}\r\n\t]|[\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu,
@@ -34,7 +33,6 @@ export function terminalText(text: string): string {
   );
 }
 
-/** Converts the bytes of a value to text that cannot control the terminal, like `terminalText`. */
 export function terminalBytes(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text !== null) return terminalText(text);
@@ -47,16 +45,15 @@ function hexByte(byte: number): string {
   return byte.toString(16).padStart(2, "0");
 }
 
-/** Decodes base64. Returns null if the text is not valid base64 with padding (RFC 4648). */
+/** Null unless the text is padded base64 (RFC 4648). */
 export function base64Bytes(text: string): Uint8Array | null {
   const decoded = Buffer.from(text, "base64");
   return decoded.toString("base64") === text ? decoded : null;
 }
 
-/** Returns a table with a header. Columns are as wide as their widest cell and two spaces apart. Each line ends with a newline. */
 export function tableText(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const lines = [header, ...rows];
-  // The table may have more rows than a function can have arguments, so this does not use Math.max(...).
+  // Not Math.max(...): a table may have more rows than a call may have arguments.
   const widths = header.map((_, column) =>
     lines.reduce((width, line) => Math.max(width, [...(line[column] ?? "")].length), 0),
   );

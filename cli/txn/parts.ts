@@ -32,7 +32,7 @@ const FIELDS = {
 } as const;
 const CONDITION = [...KEY, ...BOUNDS, "missing", "exists", "target", "relation", "operand", "operandBase64"];
 
-/** Returns the transaction for the SDK. `lines` has the line numbers of the text form. @throws LineError */
+/** `lines` has the line numbers of the text form. @throws LineError */
 export function txnFrom(json: unknown, lines: ReadonlyMap<unknown, number>, at = ""): NestedTxn<Uint8Array> {
   const fields = fieldsIn(json, at || "the transaction");
   const listed = <T>(name: "if" | "do" | "else", read: (fields: Fields, at: string) => T): T[] => {
@@ -54,7 +54,7 @@ export function txnFrom(json: unknown, lines: ReadonlyMap<unknown, number>, at =
   };
 }
 
-/** An error whose message already begins with the place of the mistake. */
+/** Its message already begins with the place of the mistake. */
 class PlacedError extends LineError {}
 
 function placed<T>(place: string, read: () => T): T {
@@ -161,7 +161,6 @@ function boundsIn(fields: Fields): BytesBounds {
   return { ...bound("prefix"), ...bound("from"), ...bound("to") };
 }
 
-/** Returns the range of a condition. At least one bound must be given. */
 function rangeIn(fields: Fields): BytesBounds {
   const bounds = boundsIn(fields);
   if (Object.keys(bounds).length === 0) throw new LineError("a condition needs a key or a range");

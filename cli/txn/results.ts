@@ -1,7 +1,4 @@
-/**
- * Formats the result of a transaction for `kv txn`. In JSON, the result of each operation has the same form as in the output of the command
- * with the same name.
- */
+/** The output of `kv txn`. In JSON, each operation's result looks like the output of the command of the same name. */
 import type { Deleted, DeletedRange, Entry, Key, KeyEntry, Page, Written } from "../../client/base/kv-types.ts";
 import type { Counted, NestedTxn, Operation } from "../../client/commands/txn-types.ts";
 import { utf8 } from "../../protocol/base/bytes.ts";
@@ -10,7 +7,6 @@ import { printable, tableText } from "../terminal/text.ts";
 
 type Value = Uint8Array;
 
-/** The result of one operation of a transaction. */
 export type OperationResult =
   | Written
   | Entry<Value>
@@ -82,7 +78,7 @@ function resultJson([operation, result]: Pair): string {
   return text.trimEnd();
 }
 
-/** Returns the rows of the table, with operation, key, revision and value. The first row is the transaction itself. */
+/** The first row is the transaction itself. */
 function rowsOf(txn: NestedTxn<Value>, committed: Committed): string[][] {
   const own = ["txn", "", String(committed.revision), outcomeOf(committed)];
   return [own, ...pairs(txn, committed).flatMap(resultRows)];

@@ -29,7 +29,7 @@ interface Word {
   readonly quoted: boolean;
 }
 
-/** For each operation, the fields for the words after its name. For example, the line `put a b` has the key `a` and the value `b`. */
+/** The fields for the words after an operation's name: `put a b` has the key `a` and the value `b`. */
 const PLACES: Readonly<Record<string, readonly string[]>> = {
   put: ["key", "value"],
   get: ["key"],
@@ -46,10 +46,7 @@ const OTHER_LINE_END = /[\v\f\u0085\u2028\u2029]/;
 const INVISIBLE = /[\p{Cc}\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060]/u;
 const EXAMPLE = "write for example: if KEY missing, put KEY VALUE, or else";
 
-/**
- * Converts a transaction from the text form to the JSON form. Stores the line number of each condition and operation in `lines`.
- * @throws LineError, which names the line
- */
+/** Records the line number of each condition and operation in `lines`. @throws LineError, which names the line */
 export function txnFromText(text: string, lines: Map<unknown, number>): TxnFields {
   const txn = { if: [] as Fields[], do: [] as Fields[], else: [] as Fields[] };
   let branch = txn.do;
@@ -83,7 +80,6 @@ export function txnFromText(text: string, lines: Map<unknown, number>): TxnField
   return txn;
 }
 
-/** Splits a line into words. A line that begins with # has no words. */
 function wordsIn(line: string): Word[] {
   const words: Word[] = [];
   let rest = line.trim();
@@ -148,7 +144,7 @@ function conditionIn(words: readonly Word[]): Fields {
   );
 }
 
-/** Separates the options from the other words. The options get the names that they have in JSON. */
+/** Options get the names that they have in JSON. */
 function optionsIn(words: readonly Word[]): { fields: Fields; others: string[] } {
   const fields: Fields = Object.create(null);
   const others: string[] = [];

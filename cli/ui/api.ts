@@ -9,9 +9,9 @@ export interface ClusterAnswer {
   readonly cluster: ClusterFile;
   /** The content of the client's key file. */
   readonly keyFile: string;
-  /** True if the page must connect with wss:. */
+  /** The page must connect with wss:. */
   readonly secure: boolean;
-  /** The verified views and addresses that `kv` has stored beside the cluster file, as base64, or null. */
+  /** The verified views and addresses stored beside the cluster file, as base64. */
   readonly views: string | null;
   readonly addresses: string | null;
 }
@@ -19,6 +19,6 @@ export interface ClusterAnswer {
 /** Answer to GET /api/status. */
 export interface StatusReport {
   readonly replicas: readonly StatusAnswer[];
-  /** The replicas that `kv dev` runs on this machine. Null if no `kv dev` runs this cluster. */
+  /** Null unless a `kv dev` runs this cluster on this machine. */
   readonly local: readonly LocalReplica[] | null;
 }

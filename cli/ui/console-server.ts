@@ -1,6 +1,6 @@
 /**
- * The local server of `kv ui`. It gives the page to the user's browser, together with the cluster file and the client's keys. The page then
- * talks to the replicas itself. Only the status reports come through this server, because a page cannot read the admin ports of replicas.
+ * The local server of `kv ui`. It hands the browser the page, the cluster file and the client's keys; the page then
+ * talks to the replicas itself. Only status reports pass through here, because a page cannot read admin ports.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -18,12 +18,12 @@ import type { ClusterAnswer, StatusReport } from "./api.ts";
 import { answerChange, type DevControl, findDevControl } from "./dev-control.ts";
 import { type GuardedServer, json, LOOPBACK, openGuarded, text } from "./guarded-server.ts";
 
-/** A replica that does not answer within this time is shown as not answering. It must not delay the reports of the others for long. */
+/** Short, because a silent replica delays the reports of the others. */
 const STATUS_MS_MAX = 900;
 
 const NO_DEV = "no kv dev runs this cluster on this machine";
 
-/** The files of the page. They contain no secrets. */
+/** Served without the token: they contain no secrets. */
 const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
   "/": ["index.html", "text/html; charset=utf-8"],
   "/main.js": ["main.js", "text/javascript; charset=utf-8"],
@@ -39,18 +39,18 @@ export interface ConsoleOptions {
   readonly port: number;
 }
 
-/** Returns the folder of the built page. If this module runs from its source file, the built page is in `dist`. */
+/** When this runs from source, the built page is in `dist`. */
 function pageFolder(): URL {
   return new URL(import.meta.url.endsWith(".ts") ? "../../dist/cli/ui/page/" : "./page/", import.meta.url);
 }
 
 /**
- * Returns the policy that the browser enforces for the page. The page may run only its own script, and connect only to this server and to
- * the replicas. Text can never become HTML, because no function of the page may create HTML from text (trusted types).
+ * The page may run only its own script, and connect only to this server and the replicas. Trusted types without any
+ * policy keep text from ever becoming HTML.
  */
 export function contentPolicy(members: readonly { readonly host: string; readonly clientPort: number }[]): string {
   const scheme = isSecure() ? "wss" : "ws";
-  // A policy cannot name IPv6 addresses. So if a member has one, the policy allows WebSockets to all addresses.
+  // A policy cannot name IPv6 addresses, so it then allows WebSockets to all.
   const named = members.some(({ host }) => isIPv6(host))
     ? [`${scheme}:`]
     : members.map(({ host, clientPort }) => `${scheme}://${host}:${clientPort}`);

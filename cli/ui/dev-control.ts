@@ -1,7 +1,6 @@
 /**
- * How `kv ui` finds the `kv dev` that runs a cluster on this machine, and changes the condition of its replicas. For this purpose, `kv dev`
- * has a small HTTP server on 127.0.0.1, which is called *control* here. Its port and its token are in the file `dev.json` beside the
- * cluster file. Only the user can read this file.
+ * The control server of `kv dev`, through which `kv ui` changes the condition of its replicas. Its port and token are
+ * in `dev.json` beside the cluster file, which only the user can read.
  */
 
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -32,7 +31,7 @@ function placeFile(directory: string): string {
   return join(directory, "dev.json");
 }
 
-/** Answers POST /api/replicas/ID, whose body is the condition that the user wants. The answer to every other request is 404. */
+/** Answers POST /api/replicas/ID, whose body names the wanted condition, and everything else with 404. */
 export async function answerChange(
   { method, path, body }: GuardedRequest,
   change: (replica: number, condition: Condition) => Promise<GuardedAnswer>,
@@ -52,7 +51,6 @@ function parsed(body: Uint8Array): unknown {
   }
 }
 
-/** Starts the control server, and writes the file by which `kv ui` finds it. `close` stops the server and removes the file. */
 export async function openDevControl(directory: string, local: Changeable): Promise<Pick<GuardedServer, "close">> {
   const server = await openGuarded({
     port: 0,
@@ -65,7 +63,7 @@ export async function openDevControl(directory: string, local: Changeable): Prom
     },
   });
   const file = placeFile(directory);
-  // The file may be left from a `kv dev` that was killed. A new file gets the right mode.
+  // A killed `kv dev` may have left the file, and only a new file gets the mode.
   rmSync(file, { force: true });
   writeFileSync(file, JSON.stringify({ port: server.port, token: server.token }), { mode: 0o600, flag: "wx" });
   return {
@@ -82,7 +80,7 @@ export interface DevControl {
   change(replica: number, condition: Condition): Promise<GuardedAnswer>;
 }
 
-/** Returns null if no `kv dev` runs the cluster with this cluster file. */
+/** Null if there is no usable `dev.json` beside the cluster file. */
 export function findDevControl(clusterPath: string): DevControl | null {
   let found: z.output<typeof place>;
   try {

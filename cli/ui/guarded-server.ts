@@ -1,12 +1,10 @@
 /**
- * An HTTP server for one user of this machine. It listens only on 127.0.0.1. Guarantees:
- * 1. Every request below `/api/` needs the token, which is new for each server. Other users of the machine can connect, but they do not
- *    know the token.
- * 2. A request must name the server as `127.0.0.1:PORT`. So a web site cannot reach this server by pointing its own domain name to
- *    127.0.0.1 (DNS rebinding).
- * 3. A request from a page of another web site is refused, even if it has the token.
+ * An HTTP server for one user of this machine, on 127.0.0.1 only. Guarantees:
+ * 1. Every request below `/api/` needs the token, which is new for each server. This keeps other local users out.
+ * 2. A request must name the server as `127.0.0.1:PORT`, against DNS rebinding.
+ * 3. A request from a page of another site is refused, even with the token.
  *
- * The token is not a cookie, because browsers send the cookies of 127.0.0.1 to the servers of all its ports.
+ * The token is not a cookie, because browsers send the cookies of 127.0.0.1 to all its ports.
  */
 import { randomBytes } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
@@ -34,19 +32,16 @@ export interface GuardedAnswer {
 export interface GuardedOptions {
   /** 0 means any free port. */
   readonly port: number;
-  /** Answers paths below `/api/`. If this function throws, the answer is 500. */
+  /** Answers paths below `/api/`. An exception becomes a 500. */
   api(request: GuardedRequest): Promise<GuardedAnswer>;
-  /**
-   * Answers all other paths. These answers must contain no secrets, because anybody on this machine can read them. If this function throws,
-   * the answer is 500.
-   */
+  /** Answers all other paths, for anybody on this machine, so without secrets. */
   open?(path: string): GuardedAnswer | null;
   /** Headers of every answer. */
   readonly headers?: (port: number) => Readonly<Record<string, string>>;
 }
 
 export interface GuardedServer {
-  /** The address to which the server's socket is bound, as the system reports it. */
+  /** As the system reports it. */
   readonly address: string;
   readonly port: number;
   readonly token: string;
@@ -61,17 +56,13 @@ export function json(value: unknown): GuardedAnswer {
   return { status: 200, type: "application/json; charset=utf-8", body: JSON.stringify(value) };
 }
 
-/**
- * Returns the reason why the server must refuse a request: it comes from another web site, or it names the server differently. Returns null
- * if there is no such reason.
- */
+/** Why a request breaks guarantee 2 or 3, or null. */
 export function foreign(headers: IncomingHttpHeaders, port: number): string | null {
   const own = `${LOOPBACK}:${port}`;
   if (headers.host !== own) return `use the address http://${own}/`;
   if (headers.origin !== undefined && headers.origin !== `http://${own}`) return "another web site must not use this";
   const site = headers["sec-fetch-site"];
-  // The value "none" means that the user has opened the address directly. A link on another site may open the page too, but it does not get
-  // the token.
+  // "none": the user opened the address directly. A link on another site may open the page, but gets no token.
   const isNavigation = headers["sec-fetch-mode"] === "navigate" && headers["sec-fetch-dest"] === "document";
   if (site === undefined || site === "same-origin" || site === "none" || isNavigation) return null;
   return "another web site must not use this";
@@ -133,7 +124,6 @@ export async function openGuarded(options: GuardedOptions): Promise<GuardedServe
   };
 }
 
-/** Listens, and returns the address and the port of the socket. */
 function listen(server: Server, port: number): Promise<AddressInfo> {
   return new Promise((resolve, reject) => {
     server.once("error", (cause: NodeJS.ErrnoException) => {

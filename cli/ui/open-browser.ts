@@ -1,6 +1,6 @@
 /**
- * Opens the console in the user's browser. All users of a machine can see the arguments of its processes. So the address with the token is
- * not an argument. Instead, the browser gets a file that only the user can read, and this file leads to the address.
+ * Opens the console in the user's browser. All users of a machine can see the arguments of its processes, so the
+ * address with the token goes into a private file that redirects to it.
  */
 import { spawn } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
@@ -10,13 +10,13 @@ import type { Io } from "../terminal/io.ts";
 
 const FILE = "open-console.html";
 
-/** Returns the program that opens an address in the user's browser, or null if there is no screen. */
+/** The program that opens a browser; null if there is no screen. */
 export function openerOf({ env }: Pick<Io, "env">, platform: NodeJS.Platform = process.platform): string | null {
   if (platform === "darwin") return "open";
   return env.DISPLAY || env.WAYLAND_DISPLAY ? "xdg-open" : null;
 }
 
-/** Writes the file that leads to the address, and returns its path. `url` must not contain characters with a special meaning in HTML. */
+/** Returns the file's path. `url` is not escaped, so it must have no characters that are special in HTML. */
 export function writeRedirect(folder: string, url: string): string {
   const path = join(folder, FILE);
   rmSync(path, { force: true });
@@ -25,7 +25,6 @@ export function writeRedirect(folder: string, url: string): string {
   return path;
 }
 
-/** Resolves with true if the program has started a browser. */
 export function openInBrowser(opener: string, file: string): Promise<boolean> {
   return new Promise((resolve) => {
     const child = spawn(opener, [pathToFileURL(file).href], { stdio: "ignore", detached: true });

@@ -1,6 +1,6 @@
 /**
- * The common parts of all commands for administrators: the options, the keys for signing, and a connection that can change clients' rights
- * and the level. The keys are in the files that `--admin-key` names, or in `admin.key` beside the cluster file.
+ * What all commands for administrators share: their options, their keys, and a connection that can change clients'
+ * rights and the level.
  */
 
 import { existsSync } from "node:fs";
@@ -36,7 +36,6 @@ export async function administratorsOf(
   return (await Promise.all((named ?? [beside]).map(readIdentityFile))) as [Identity, ...Identity[]];
 }
 
-/** Runs `use` with a connection that has the administrators' keys, and closes the connection afterwards. */
 export async function administered<T>(
   {
     globals,

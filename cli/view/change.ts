@@ -1,4 +1,4 @@
-/** Makes a change of the view for `kv view`. This module has the common options, and all steps from the user's request to the next view. */
+/** A change of the view for `kv view`: the common options, and the steps from the user's request to the next view. */
 
 import { createInterface } from "node:readline/promises";
 import { Command } from "commander";
@@ -34,7 +34,7 @@ import { viewText } from "./text.ts";
 
 const VALID_MS = 10 * 60_000;
 const WAIT_MS = 10 * 60_000;
-/** While `kv` waits for a replica, it asks the members for the current view. This is the time limit of each of these requests. */
+/** Time limit for asking the members for the current view, while `kv` waits for a replica. */
 const FOLLOW_MS = 2_000;
 
 export interface ChangeOptions {
@@ -46,22 +46,18 @@ export interface ChangeOptions {
   readonly signOnly?: string;
 }
 
-/** The change that the user wants. `kv` applies it to the current view as soon as it knows that view. */
+/** What the user wants, as a function of the current view. */
 export interface Intent {
-  /** Returns the change for this view. `ready` is the READY message of the replica, if the change needs one. */
+  /** `ready` is the replica's READY, if the change needs one. */
   change(view: View, ready: Ready): Change;
-  /**
-   * Returns the member that signs the READY message, with the keys and the address that it will have after the change. Returns null if the
-   * change needs no READY message.
-   */
+  /** The member that signs the READY, with the keys and address that it will have. Null if no READY is needed. */
   readonly joins: ((view: View) => Member) | null;
-  /** True if the replica must fetch the state before it signs the READY. */
+  /** The replica must fetch the state before it signs the READY. */
   readonly invited: boolean;
 }
 
 const NO_READY: Ready = { instance: 0, root: "\0".repeat(32), signature: new Uint8Array(64) };
 
-/** Creates a command that changes the view, with the options that all such commands take. */
 export function changeCommand(name: string, description: string, examples: readonly string[]): Command {
   return new Command(name)
     .description(description)
@@ -93,15 +89,12 @@ export function withWait(command: Command): Command {
   );
 }
 
-/** Returns the `Intent` for a change that needs no READY message. */
+/** A change that needs no READY. */
 export function unattended(change: (view: View) => Change): Intent {
   return { change, joins: null, invited: false };
 }
 
-/**
- * Does all steps of a change: connects, shows the plan, asks the user, waits until the replica is ready, signs the change, sends it to the
- * cluster, and shows the new view.
- */
+/** Shows the plan, asks the user, waits until the replica is ready, then signs and submits the change. */
 export async function applied(
   io: Io,
   command: Command,
@@ -141,8 +134,7 @@ export async function applied(
     io.stderr.write(planText(plan));
     if (!options.yes) await ask(io);
     const replan = async (): Promise<void> => {
-      // If the view has changed since the user agreed, the user must agree to the new plan. The view may change again while the user is
-      // reading the question, so this is a loop.
+      // A new view needs new consent. This is a loop because the view may change again while the user reads.
       while (administration.view.id !== plan.view) {
         plan = planned();
         io.stderr.write(planText(plan));
@@ -164,7 +156,6 @@ export async function applied(
   }
 }
 
-/** Returns the text that tells the user how many signatures the file has, and what to do next with it. */
 export function handedOnText(
   file: string,
   { administratorThreshold: needed }: View,
@@ -191,7 +182,7 @@ function planJson({ text, view, before, after }: Plan, done: boolean): string {
   return `${JSON.stringify({ change: text, applied: done, ...sizes })}\n`;
 }
 
-/** Asks the user whether to make the change. @throws CommandExit (usage) unless a user at a terminal answers yes */
+/** @throws CommandExit (usage) unless a user at a terminal confirms */
 export async function ask(io: Io): Promise<void> {
   if (!io.stdin.isTTY)
     throw usageError("there is no terminal on which to ask you; add --yes to make the change, or --dry-run to see it");
@@ -211,10 +202,7 @@ async function readyFor(
     network: Network;
     intent: Intent;
     waitMs: number;
-    /**
-     * Checks the plan again, because somebody else may have changed the view in the meantime. @throws QuorateError REFUSED if this change
-     * is not possible any more
-     */
+    /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
     replan(): Promise<void>;
   },
 ): Promise<Ready> {
@@ -254,9 +242,9 @@ export async function administrationOf(options: {
   cluster: ClusterChoice;
   network: Network;
   options: Pick<ChangeOptions, "adminKey" | "validFor">;
-  /** The administrators who sign. By default, `administrationOf` reads their keys from the files that the options name. */
+  /** By default read from the key files that the options name. */
   administrators?: readonly [Identity, ...Identity[]];
-  /** True if other administrators also sign this change, on their own machines. */
+  /** Other administrators will add their signatures on their own machines. */
   partial: boolean;
 }): Promise<ViewAdministration> {
   const { globals, cluster, network, partial } = options;

@@ -1,7 +1,4 @@
-/**
- * Reads the levels that members report at their admin ports. These reports show whether `kv view upgrade` can succeed, but they do not
- * prove it.
- */
+/** The levels that members report at their admin ports. They suggest, but do not prove, that an upgrade can succeed. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { levelInForce, levelsIn, type ReplicaStatus } from "../cluster/replica-status.ts";
@@ -9,9 +6,9 @@ import type { Network } from "../terminal/io.ts";
 import { statusAt } from "./readiness.ts";
 
 export interface Levels {
-  /** The level in force, or null if too few members answer. */
+  /** Null if too few members answer. */
   readonly inForce: number | null;
-  /** The newest level that each member knows. Members that do not answer are missing. */
+  /** The newest level that each answering member knows. */
   readonly newest: ReadonlyMap<ReplicaId, number>;
 }
 
@@ -19,13 +16,12 @@ export async function levelsOf(network: Network, view: View, timeoutMs?: number)
   return levelsAmong(view, await statusesOf(network, view, timeoutMs));
 }
 
-/** Returns what all members report about themselves. Members that do not answer are missing. */
+/** Members that do not answer are left out. */
 export async function statusesOf(network: Network, view: View, timeoutMs?: number): Promise<readonly ReplicaStatus[]> {
   const asked = await Promise.all(view.members.map((member) => askStatus(network, member, timeoutMs)));
   return asked.filter((status) => status !== null);
 }
 
-/** Returns the levels in the reports of the members. */
 export function levelsAmong(view: View, statuses: readonly ReplicaStatus[]): Levels {
   const said = statuses.map((status) => ({ id: status.replica, ...levelsIn(status) }));
   return {
@@ -42,10 +38,7 @@ async function askStatus(network: Network, member: Member, timeoutMs?: number): 
   return status?.replica === member.id ? status : null;
 }
 
-/**
- * Refuses a replica whose release does not know the level in force. Such a replica could never execute the batches of the cluster.
- * @throws QuorateError LEVEL_UNKNOWN
- */
+/** @throws QuorateError LEVEL_UNKNOWN if the joiner's release could not execute batches at the level in force */
 export async function requireLevel(network: Network, view: View, joiner: Member): Promise<void> {
   const [levels, status] = await Promise.all([levelsOf(network, view), askStatus(network, joiner)]);
   const own = status && levelsIn(status);

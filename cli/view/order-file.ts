@@ -1,6 +1,6 @@
 /**
- * Reads and writes a public file with a statement or a list of addresses. Several administrators sign it one after the other, each on their
- * own machine (`--sign-only`, `kv sign`), until there are enough signatures.
+ * The public file with a statement or a list of addresses that administrators sign one after the other, each on their
+ * own machine (`--sign-only`, `kv sign`).
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
@@ -22,7 +22,7 @@ import {
 } from "../../protocol/ordering/administration.ts";
 import { usageError } from "../terminal/exit.ts";
 
-/** How long the signed statement is valid by default. The administrators need time to pass the file on. */
+/** Default validity of such a statement: long enough to pass the file round. */
 export const HANDED_ROUND_MS = 24 * 60 * 60_000;
 
 export type Order =
@@ -36,10 +36,7 @@ const schema = z.strictObject({
   signed: z.string().regex(/^([0-9a-f]{2})+$/),
 });
 
-/**
- * Writes a statement or a list of addresses to a file, so that more administrators can sign it.
- * @throws CommandExit (usage) when that fails
- */
+/** @throws CommandExit (usage) */
 export function writeOrderFile(path: string, cluster: Digest, order: Order): void {
   const signed = order.type === "statement" ? encodeSignedStatement(order.signed) : encodeAddressList(order.list);
   const file = { format: 1, clusterId: hex(cluster), type: order.type, signed: hex(signed) };
@@ -50,7 +47,7 @@ export function writeOrderFile(path: string, cluster: Digest, order: Order): voi
   }
 }
 
-/** Reads the file without verifying its signatures. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, CLUSTER_MISMATCH */
+/** Signatures are not verified. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, CLUSTER_MISMATCH */
 export function readOrderFile(path: string, cluster: Digest): Order {
   let bytes: Uint8Array;
   try {

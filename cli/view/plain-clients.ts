@@ -1,17 +1,17 @@
 /**
- * Shows which clients connect without encryption, as the members of the cluster report it (docs/operations.md, "Encryption"). Each replica
- * reports only what it has seen since its last start, and a faulty replica may send a false report.
+ * The clients that connect without encryption, as the members report them (docs/operating/security.md). A replica knows
+ * only what it has seen since its last start, and a faulty one may lie.
  */
 import type { View } from "../../protocol/ordering/view.ts";
 import type { ReplicaStatus } from "../cluster/replica-status.ts";
 import { tableText } from "../terminal/text.ts";
 
 export interface PlainClients {
-  /** True if the cluster refuses clients that do not encrypt. */
+  /** The cluster refuses such clients. */
   readonly refused: boolean;
-  /** How many clients connected, or tried to connect, without encryption in the last 7 days. */
+  /** How many connected, or tried to, in the last 7 days. */
   readonly count: number;
-  /** The clients that were the last to connect, or to try to connect, without encryption. If there are many, some are missing here. */
+  /** The most recent of them; the list may be incomplete. */
   readonly newest: readonly { readonly client: string; readonly lastMs: number }[];
 }
 
@@ -29,9 +29,6 @@ export function plainClientsAmong(view: View, statuses: readonly ReplicaStatus[]
   return { refused: strict >= view.weakQuorum, count: Math.max(count, newest.length), newest };
 }
 
-/**
- * Returns a table of the clients without encryption. If there are none, the text only says whether the cluster refuses them, or is empty.
- */
 export function plainClientsText({ refused, count, newest }: PlainClients): string {
   if (count === 0) return refused ? "clients must encrypt their connections\n" : "";
   const clients = count === 1 ? "1 client" : `${count} clients`;

@@ -1,7 +1,6 @@
 /**
- * Computes the effects of a change of the membership. `kv` shows these effects before an administrator signs the change. All functions are
- * pure. Guarantee: if the cluster would refuse a change, this module refuses it with the same code. There is one exception: this module
- * cannot notice a wrong READY message, because that message does not exist yet.
+ * The effects of a change of the view, shown before an administrator signs it. All functions are pure. A change that
+ * the cluster would refuse is refused here with the same code, except for a wrong READY, which does not exist yet.
  */
 
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
@@ -26,23 +25,19 @@ export interface Sizes {
   readonly n: number;
   readonly f: number;
   readonly quorum: number;
-  /** How many replicas may be stopped at the same time without stopping the cluster. */
+  /** How many replicas may be down at once without stopping the cluster. */
   readonly mayStop: number;
 }
 
 export interface Plan {
-  /** The change, described for users. */
   readonly text: string;
   readonly view: number;
   readonly before: Sizes;
   readonly after: Sizes;
-  /** Facts that an operator should know. */
   readonly notes: readonly string[];
 }
 
-/**
- * Returns the plan for a change. @throws QuorateError REFUSED if the cluster would refuse the change, whatever the READY message contains
- */
+/** @throws QuorateError REFUSED if the cluster would refuse the change with any READY */
 export function planOf(crypto: Crypto, known: KnownAddresses, change: Change): Plan {
   const view = known.chain.newest;
   const made = changedView(crypto, view, { change, instance: 0 });
@@ -90,7 +85,7 @@ function place({ host, clientPort }: Pick<Member, "host" | "clientPort">): strin
   return hostPort(host, clientPort);
 }
 
-/** Names all three ports if the host and the port for clients stay, because the two addresses would look the same otherwise. */
+/** Names all three ports if the two addresses would otherwise look the same. */
 function moveText(from: Address, to: Address): string {
   const whole = (address: Address): string => `${place(address)},${address.peerPort},${address.adminPort}`;
   const text = place(from) === place(to) ? whole : place;
@@ -162,7 +157,6 @@ function notesOn(
   return notes;
 }
 
-/** Returns the plan as lines for a terminal. */
 export function planText(plan: Plan): string {
   const { before, after } = plan;
   const row = (what: string, field: keyof Sizes): string[] => [what, `${before[field]}`, `${after[field]}`];

@@ -1,9 +1,8 @@
 /**
- * Allows a replica that will become a member to fetch the state, and waits until it is ready (protocol section 7). Administrators
- * sign an invitation. `kv` sends it to every member repeatedly, because a member may be down, or may restart and forget the invitation.
- * When the replica has the state, it answers with its READY. Guarantees:
+ * Lets a joining replica fetch the state, and waits for its READY (protocol section 7). The administrators' invitation
+ * goes to every member repeatedly, because a member may be down, or may restart and forget it. Guarantees:
  * - A READY counts only if the cluster would accept the change with it.
- * - The wait ends if the change is not possible any more.
+ * - The wait ends if the change has become impossible.
  * - Apart from the READY, nothing that the replica sends is trusted.
  */
 
@@ -24,36 +23,31 @@ const REQUEST_MS_MAX = 2_000;
 const ANSWER_BYTES_MAX = 64 * 1024;
 const FETCHING = "it fetches the state";
 
-/** The replica for which `kv` waits, and the current view. */
 export interface Joining {
-  /**
-   * The current view, with the current addresses of its members. `kv` sends the invitation to these members, so that they let the replica
-   * fetch the state.
-   */
+  /** The current view, with its members' current addresses. */
   readonly view: View;
   /** The replica, with the keys and the address that it will have after the change. */
   readonly member: Member;
-  /** The replica, with the address at which `kv` can reach it before the change. */
+  /** The replica, with the address at which it answers before the change. */
   readonly at: Member;
-  /** The signed invitation. Null if the replica is already a member. */
+  /** Null if the replica is a member already. */
   readonly invitation: Uint8Array | null;
 }
 
 export interface Awaited {
   readonly network: Network;
   /**
-   * Returns the replica and the current view. `kv` calls this function repeatedly, because the view may change while `kv` waits.
-   * @throws QuorateError REFUSED when this change is not possible any more
+   * Called repeatedly, because the view may change. @throws QuorateError REFUSED if the change has become impossible
    */
   readonly look: () => Promise<Joining>;
-  /** Returns true if the cluster would accept the change with this READY. */
+  /** Whether the cluster would accept the change with this READY. */
   accepts(ready: Ready): boolean;
   readonly waitMs: number;
-  /** `detail` says how much of the state the replica has fetched, according to the replica. */
+  /** `detail` is the replica's own account of how much it has fetched. */
   onProgress(text: string, detail: string | null): void;
 }
 
-/** @throws QuorateError TIMEOUT, with the last report, when the replica is not ready in time; REFUSED */
+/** @throws QuorateError TIMEOUT with the replica's last answer; REFUSED */
 export async function readiness(options: Awaited): Promise<Ready> {
   const { network, waitMs } = options;
   const end = performance.now() + waitMs;
@@ -80,10 +74,6 @@ export async function readiness(options: Awaited): Promise<Ready> {
   }
 }
 
-/**
- * Looks up the current view and sends the invitation to its members. A member that is down gets the invitation at a later call of this
- * function.
- */
 async function invited({ network: { fetch }, look }: Awaited): Promise<Joining> {
   const joining = await look();
   const { view, invitation: body } = joining;
@@ -98,7 +88,7 @@ async function invited({ network: { fetch }, look }: Awaited): Promise<Joining> 
   return joining;
 }
 
-/** Returns the replica's answer, or the reason why there is none. */
+/** A string is the reason why there is no answer. */
 async function askReady(network: Network, member: Member): Promise<ReadyAnswer | string> {
   const got = await textAt(network, member, "/ready");
   if (!got) return `there is no answer from ${hostPort(member.host, member.adminPort)}`;
@@ -106,13 +96,11 @@ async function askReady(network: Network, member: Member): Promise<ReadyAnswer |
   return parseReady(got.text) ?? `it answers something else (HTTP ${got.status})`;
 }
 
-/** Returns how much of the state the replica has fetched, or null if the replica does not report it. */
 async function howFar(network: Network, member: Member): Promise<string | null> {
   const recovery = (await statusAt(network, member))?.recovery;
   return recovery ? recoveryText(recovery) : null;
 }
 
-/** Returns what a replica reports about itself, or null if there is no such answer. */
 export async function statusAt(
   { fetch, asker = null }: Network,
   member: Member,
@@ -122,9 +110,7 @@ export async function statusAt(
   return answer.problem === null ? parseStatus(Buffer.from(answer.bytes).toString("utf8")) : null;
 }
 
-/**
- * Returns the answer to a GET of this path, or null if there is no answer. If the answer is too long, this function returns an empty text.
- */
+/** Null if there is no answer; the text is empty if it is too long. */
 async function textAt(
   { fetch }: Network,
   member: Member,

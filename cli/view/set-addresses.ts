@@ -1,7 +1,6 @@
 /**
- * `kv view set-addresses`: signs a list of the replicas' new addresses. Administrators need this command if too many addresses have
- * changed. Then the replicas cannot form a quorum to order a change of the view (protocol section 7, "Addresses without a quorum").
- * The command also works if no replica answers.
+ * `kv view set-addresses`: signs a list of new addresses, when so many have changed that no quorum is left to order a
+ * change of the view (protocol section 7, "Addresses without a quorum"). No replica needs to answer.
  */
 
 import { Command, Option } from "commander";
@@ -97,9 +96,7 @@ export function setAddressesCommand(io: Io): Command {
     });
 }
 
-/**
- * Writes the list to a file. If signatures are missing, the file is for the other administrators. Otherwise it is for replicas and clients.
- */
+/** A `partial` list is for the other administrators, a complete one for replicas and clients. */
 async function write(
   file: string,
   of: { known: KnownAddresses; list: SignedAddressList; cluster: ClusterChoice; partial: boolean },
@@ -110,10 +107,7 @@ async function write(
   else await putInForce(cluster, chain, list);
 }
 
-/**
- * Writes a list of addresses that has enough signatures to the file beside the cluster file.
- * @throws CommandExit (usage) when that fails
- */
+/** Writes a fully signed list beside the cluster file. @throws CommandExit (usage) */
 export async function putInForce(cluster: ClusterChoice, chain: ViewChain, list: SignedAddressList): Promise<void> {
   try {
     await viewStoreOf(cluster).saveAddresses?.(encodeAddressFile(chain, list));
@@ -136,10 +130,7 @@ function signedList(
   return signAddressList(view.cluster, unsigned, signersOf(nodeCrypto, administrators));
 }
 
-/**
- * Returns the new addresses of the named replicas, and the addresses of an earlier list that are still valid.
- * @throws CommandExit (usage)
- */
+/** The named addresses, and those of an earlier list that still apply. @throws CommandExit (usage) */
 function addressesOf(known: KnownAddresses, places: readonly string[]): (Address & { id: ReplicaId })[] {
   const { newest } = known.chain;
   const named = new Map<ReplicaId, Address>();
@@ -185,7 +176,6 @@ function placeIn(
   return { id: member.id, address };
 }
 
-/** Returns a text with the address of each replica, according to the list. */
 export function listText(known: KnownAddresses): string {
   const { newest } = known.chain;
   const lines = reachedMembers(known).map((member) => {
@@ -196,7 +186,6 @@ export function listText(known: KnownAddresses): string {
   return `${lines.join("\n")}\n`;
 }
 
-/** Returns a text that says what the user must do with the written list. */
 export function stepsText(
   file: string,
   { chain, list }: KnownAddresses,

@@ -1,4 +1,7 @@
-/** The option `--sign-only`: signs a statement and writes it to a file, so that other administrators can sign it with `kv sign`. */
+/**
+ * `--sign-only`: signs a statement and writes it to a file. Other administrators add their signatures with `kv sign`,
+ * and the last one submits it.
+ */
 
 import { areAdministrators, signersOf } from "../../client/admin/statements.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -13,10 +16,6 @@ import { administratorsOf } from "./administrators.ts";
 import { administrationOf, handedOnText } from "./change.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
 
-/**
- * Signs a statement and writes it to a file. `kv` asks the cluster for its current view only if the newest view that `kv` knows does not
- * contain the given administrators. Other administrators sign the same file, and the last one submits the statement to the cluster.
- */
 export async function signedTo(
   file: string,
   { globals, io, adminKey }: { globals: Globals; io: Io; adminKey?: readonly string[] | undefined },
@@ -33,8 +32,7 @@ export async function signedTo(
 }
 
 /**
- * Returns the newest view that `kv` knows. If the given keys do not belong to the administrators of this view, asks the cluster for the
- * current view and returns the current view.
+ * The newest known view. The cluster is asked only if the keys are not those of that view's administrators.
  * @throws QuorateError NOT_ADMINISTRATOR
  */
 async function viewSignedFor(

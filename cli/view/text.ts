@@ -7,14 +7,13 @@ import { tableText } from "../terminal/text.ts";
 import type { Levels } from "./levels.ts";
 import { type PlainClients, plainClientsJson, plainClientsText } from "./plain-clients.ts";
 
-/** Facts that `kv` has observed: its connections to the members, which levels they know, and which clients do not encrypt. */
+/** What `kv` has learned from the members themselves. */
 export interface Observed {
   readonly states: ReadonlyMap<ReplicaId, Pick<ReplicaState, "connected" | "encrypted">>;
   readonly levels: Levels;
   readonly plainClients: PlainClients;
 }
 
-/** Returns the view as a table. Without `observed` the table has fewer columns. */
 export function viewText(view: View, observed: Observed | null): string {
   const { id, mode, n, f, quorum, administrators, administratorThreshold } = view;
   const head = `view ${id} (${mode}): n=${n} f=${f} quorum=${quorum}, ${administratorThreshold} of ${administrators.length} administrators sign${observed ? `, level ${observed.levels.inForce ?? "-"}` : ""}\n`;

@@ -1,6 +1,6 @@
 /**
- * `kv view upgrade`: raises the cluster to the newest level that this release knows, one level at a time. It first checks that every member
- * knows this newest level, because a level cannot be lowered again.
+ * `kv view upgrade`: raises the cluster, one level at a time, to the newest level of this release. It first checks that
+ * every member knows that level, because a level cannot be lowered.
  */
 
 import { setTimeout as pause } from "node:timers/promises";
@@ -85,7 +85,7 @@ export function upgradeCommand(io: Io): Command {
       if (!options.yes) await ask(io);
       await administered({ globals, io, cluster, adminKey: options.adminKey }, async (administration) => {
         for (let level = before + 1; level <= LEVEL_NEWEST; level++) {
-          // An error of the request is ignored if the members report the new level: then the upgrade succeeded.
+          // A failed request may still have taken effect; the members' reports tell.
           const done = (): Promise<boolean> => reached(network, view, { level, timeoutMs });
           await administration.upgrade(level).catch(async (error: unknown) => {
             if (!(error instanceof QuorateError) || !(await done())) throw error;
@@ -102,10 +102,7 @@ function planText(before: number, without: readonly ReplicaId[] = []): string {
   return `level ${before} -> ${LEVEL_NEWEST}\n${notes}${down}`;
 }
 
-/**
- * @throws CommandExit (usage); QuorateError LEVEL_UNKNOWN when a member does not know the level, QUORUM_UNAVAILABLE when a member does not
- *   answer
- */
+/** @throws CommandExit (usage); QuorateError LEVEL_UNKNOWN, or QUORUM_UNAVAILABLE if a member does not answer */
 function requireEverybody(view: View, { newest }: Levels, without: readonly ReplicaId[]): void {
   const stranger = without.find((id) => !memberOf(view, id));
   if (stranger !== undefined) throw usageError(`--without ${stranger}: this replica is not a member`);

@@ -1,10 +1,7 @@
-/**
- * A replicated counter. Its total stays correct even if f replicas lie. This file contains the whole service, and docs/library.md explains
- * it.
- */
+/** A whole replicated service: a counter that stays correct even if f replicas lie (docs/guides/own-service.md). */
 import { type Service, type ServiceState, textOf, utf8 } from "quorate/server";
 
-/** The command "+5" adds 5 and returns the new total, and "?" returns the total. For any other command, the result is "error". */
+/** The command "+5" adds 5 and returns the new total, "?" returns the total, and anything else returns "error". */
 export class Counter implements Service {
   readonly #state: ServiceState;
   #total = 0n;

@@ -20,7 +20,7 @@ export class Cache<T> {
     this.#prefix = prefix;
   }
 
-  /** Reads all keys with the prefix. The store sends them in pages, and all pages belong to the revision of the first one. */
+  /** Reads all keys with the prefix, page by page, all at the revision of the first page. */
   async load(): Promise<void> {
     const prefix = this.#prefix;
     let page = await this.#kv.page({ prefix });
@@ -36,8 +36,8 @@ export class Cache<T> {
   }
 
   /**
-   * Repeats each change of the store in the copy, and then calls `changed`. The changes of one transaction come one after the other, so for
-   * a short time the copy may contain only some of them.
+   * Applies each change of the store to the copy, then calls `changed`. The changes of one transaction arrive one by
+   * one, so for a moment the copy may have only some of them.
    */
   async follow({ signal, changed }: { signal?: AbortSignal; changed?: () => void } = {}): Promise<never> {
     for (;;) {
@@ -50,7 +50,7 @@ export class Cache<T> {
           changed?.();
         }
       } catch (error) {
-        // This program was away for so long that the store does not keep the next changes any more.
+        // The copy fell so far behind that the store has compacted the changes it needs.
         if (!(error instanceof QuorateError && error.code === "COMPACTED")) throw error;
         await this.load();
       }

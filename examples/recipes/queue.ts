@@ -14,7 +14,7 @@ import { compare, type Kv, op } from "quorate/client";
 /** If a program crashes, other programs wait this long before they work on its item. */
 const LEASE_SECONDS = 16;
 
-/** Adds an item and returns its id. The items are handled nearly in the order of their ids, which begin with the time. */
+/** Returns the item's id. Ids begin with the time, and items are handled roughly in their order. */
 export async function add(queue: Kv<string>, item: string): Promise<string> {
   const id = `${new Date().toISOString()}-${crypto.randomUUID()}`;
   await queue.put(`item/${id}`, item);
@@ -22,8 +22,8 @@ export async function add(queue: Kv<string>, item: string): Promise<string> {
 }
 
 /**
- * Works on one item after the other, until `signal` aborts or a call fails. If an item is then unfinished, other programs can work on it.
- * It is safe to call this function again.
+ * Works on one item after the other, until `signal` aborts or a call fails. Other programs then take over an unfinished
+ * item, and it is safe to call `work` again.
  */
 export async function work(
   queue: Kv<string>,
