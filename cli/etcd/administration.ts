@@ -1,6 +1,6 @@
 /**
- * etcd's services `Cluster`, `Maintenance` and `Auth`, as far as they make sense for an API server. For etcd's clients, the API server is
- * the only member of the cluster. Replicas do not appear, because these clients cannot connect to them.
+ * etcd's services `Cluster`, `Maintenance` and `Auth`, as far as they make sense here. The API server appears as the
+ * only member, because etcd's clients cannot connect to replicas.
  */
 import { crc32 } from "node:zlib";
 import type Long from "long";
@@ -15,8 +15,7 @@ import { ALARM, type Reports } from "./reports.ts";
 import { as, type Store } from "./store.ts";
 
 /**
- * The version of etcd whose API the API server serves. It must be at least 3.5.8: with lower versions, some clients do not ask for the
- * progress of their watches, because older releases of etcd answer such requests wrongly.
+ * At least 3.5.8: below that, some clients do not ask for the progress of their watches, which etcd answered wrongly.
  */
 export const ETCD_VERSION = "3.5.21";
 
@@ -33,7 +32,7 @@ export class ClusterService {
     this.#scheme = scheme;
   }
 
-  /** Returns the API server as the only member. Clients that look for further addresses then stay with this API server. */
+  /** Clients that look for further addresses thus stay with this API server. */
   async memberList(_: unknown, { address }: Call) {
     const urls = [`${this.#scheme}://${address}`];
     const member = { ID: this.#store.memberId, name: "quorate", peerURLs: urls, clientURLs: urls };
@@ -53,19 +52,19 @@ export class MaintenanceService {
     this.#reports = reports;
   }
 
-  /** Asks the cluster, so the answer shows that a quorum of replicas works. */
+  /** Asks the cluster, so an answer shows that a quorum works. */
   async status() {
     const store = this.#store;
     const asked = [store.history(), this.#reports.storeBytes(store.view), this.#reports.alarms(store.view)] as const;
     const [{ revision }, dbSize, alarms] = await Promise.all(asked);
     const errors = alarms.map((alarm) => `memberID:${store.memberId} alarm:${ALARM[alarm]} `);
     const raft = { raftIndex: revision, raftAppliedIndex: revision, raftTerm: store.term };
-    // The two sizes are equal, because the store needs no defragmentation.
+    // Equal, because the store needs no defragmentation.
     const sizes = { dbSize, dbSizeInUse: dbSize };
     return { header: store.header(revision), version: ETCD_VERSION, leader: store.memberId, errors, ...raft, ...sizes };
   }
 
-  /** Returns the alarms of the cluster. An alarm ends when its cause has ended, so a client cannot deactivate it. */
+  /** An alarm ends with its cause; a client cannot deactivate it. */
   async alarm({ action, alarm: wanted }: { readonly action: number; readonly alarm: number }) {
     if (action === ACTION.ACTIVATE) {
       throw new EtcdError(status.UNIMPLEMENTED, "replicas raise alarms themselves; see them with: kv status");
@@ -76,7 +75,7 @@ export class MaintenanceService {
     return { header: await store.newestHeader(), alarms: alarms.map((alarm) => ({ memberID: store.memberId, alarm })) };
   }
 
-  /** Does nothing, because the store needs no defragmentation. etcd sends this answer without a header, too. */
+  /** The store needs no defragmentation. etcd also answers without a header. */
   async defragment(): Promise<object> {
     return {};
   }
@@ -94,7 +93,7 @@ export class MaintenanceService {
     return { header: this.#store.header(), hash, compact_revision, hash_revision: revision };
   }
 
-  /** Computes a hash of all entries at a revision. Clusters with the same entries have the same hash. */
+  /** Clusters with the same entries at a revision have the same hash. */
   async #hashAt(asked: number): Promise<{ readonly hash: number; readonly revision: number }> {
     const wanted = { limit: Number.POSITIVE_INFINITY, reverse: false, keysOnly: false };
     let hash = 0;
@@ -110,7 +109,7 @@ export class MaintenanceService {
   }
 }
 
-/** etcd's service for users and passwords. The API server has none, because it uses the key of its own client for all programs. */
+/** There are no users and passwords: all programs act with the API server's own client key. */
 export class AuthService {
   readonly #store: Store;
 
@@ -122,7 +121,7 @@ export class AuthService {
     return { header: await this.#store.newestHeader(), enabled: false, authRevision: 1 };
   }
 
-  /** The error says that nobody needs a user name and a password. Clients that have sent them then continue without them. */
+  /** After this error, clients that have a user name and password go on without them. */
   async authenticate(): Promise<never> {
     throw authenticationOff();
   }

@@ -1,9 +1,8 @@
 /**
- * A server for etcd's v3 API on the client's own machine (docs/etcd-api.md). Each call becomes calls of the SDK, and a quorum of replicas
- * gives each answer. So programs for etcd need to trust only their own machine. gRPC and JSON share one port.
+ * The API server: etcd's v3 API, as gRPC and JSON on one port, on the client's own machine (docs/guides/etcd-api.md).
+ * Each call becomes calls of the SDK, so programs for etcd need to trust only their own machine.
  *
- * This module and the npm packages that it uses are large. So they are a bundle of their own, which only `kv etcd` and `kv import
- * --from-etcd` load (build/bundle.ts).
+ * With its large packages it is a bundle of its own, loaded only by `kv etcd` and `kv import --from-etcd`.
  */
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttp2Server, Http2ServerRequest, Http2ServerResponse } from "node:http2";
@@ -25,31 +24,30 @@ export { EtcdClient } from "./client.ts";
 export interface ApiServerOptions {
   readonly host: string;
   readonly port: number;
-  /**
-   * Opens another connection to the cluster, with the same client key as the first one. The API server closes this connection when it ends.
-   */
+  /** Opens another connection with the same client key; the API server closes it when it ends. */
   readonly connect: () => Promise<Kv<unknown>>;
-  /** Asks the replicas what they report about themselves. */
   readonly ask: AskReplicas;
   readonly tls?: TlsFiles | undefined;
-  /** Tells the user of a fault that does not end the API server. */
+  /** For faults that do not end the API server. */
   readonly warn: (text: string) => void;
 }
 
 export interface ApiServer {
-  /** The URL for etcd's clients. */
   readonly url: string;
   close(): Promise<void>;
 }
 
-/** Every HTTP/2 connection begins with these bytes. All other connections use HTTP/1.1. */
+/** The preface of HTTP/2. All other connections use HTTP/1.1. */
 const HTTP2_BEGINS = Buffer.from("PRI * HTTP/2");
 /** Without this, Node.js refuses further calls of a connection while 10 MB of answers wait. */
 const HTTP2_OPTIONS = { maxSessionMemory: Number.MAX_SAFE_INTEGER };
-/** Pings keep a connection open through proxies. The system finds a dead one, so a program that is only busy keeps its watches. */
+/**
+ * Pings keep a connection open through proxies. Only TCP keep-alive ends a dead one, so a busy program keeps its
+ * watches.
+ */
 const QUIET_MS = 10_000;
 
-/** Starts the API server. When it is closed, the connection `kv` stays open. @throws Error if the address cannot be used; QuorateError */
+/** Closing the API server leaves `kv` open. @throws Error if the address cannot be used; QuorateError */
 export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Promise<ApiServer> {
   const { host, port, tls, ask, warn } = options;
   const clock = systemClock();
@@ -93,7 +91,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
       socket.pause();
       socket.unshift(first);
       const isHttp2 = first.subarray(0, HTTP2_BEGINS.length).equals(HTTP2_BEGINS.subarray(0, first.length));
-      // The HTTP/2 server itself reads the bytes that have already arrived. So the socket must stay paused.
+      // The socket stays paused, because the HTTP/2 server itself reads the bytes that have arrived.
       if (isHttp2) {
         http2.emit("connection", socket);
         return;

@@ -1,4 +1,4 @@
-/** TLS of the API server. Each new connection gets what the files hold then, so a renewed certificate needs no restart. */
+/** TLS of the API server. The files are read for each new connection, so a renewed certificate needs no restart. */
 import { readFileSync } from "node:fs";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 
@@ -9,7 +9,7 @@ export interface TlsFiles {
   readonly ca?: string | undefined;
 }
 
-/** @throws Error if the files cannot be used now. Later, `warn` is told once, and the last good ones stay in use. */
+/** @throws Error if the files cannot be used now. Later failures warn once, and keep the last good files in use. */
 export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, warn: (text: string) => void): Server {
   let used = contentOf(files);
   let warned = "";
@@ -35,7 +35,7 @@ function contentOf({ cert, key, ca }: TlsFiles): TlsFiles {
   return { cert: pemOf(cert), key: pemOf(key), ca: ca === undefined ? undefined : pemOf(ca) };
 }
 
-/** Node.js takes an empty text for "none": no certificate, or the public authorities. A file is empty while it is rewritten. */
+/** A file is empty while it is rewritten, and Node.js takes that for no certificate, or for the public authorities. */
 function pemOf(path: string): string {
   const text = readFileSync(path, "utf8");
   if (text.includes("-----END ")) return text;

@@ -1,4 +1,4 @@
-/** Reads from a real etcd, for `kv import --from-etcd`. It speaks gRPC, because etcd's gateway for JSON may be switched off. */
+/** Reads from a real etcd, for `kv import --from-etcd`. It speaks gRPC, because etcd's JSON gateway may be off. */
 import {
   type ClientHttp2Session,
   connect,
@@ -39,7 +39,7 @@ interface RangeAnswer {
   readonly count: Long;
 }
 
-/** etcd limits a page only by the number of keys. So this number follows the size of the last page. */
+/** etcd limits a page only by its number of keys, so that number adapts to the size of the last page. */
 const PAGE_BYTES = 4 * 1024 * 1024;
 const PAGE_KEYS_FIRST = 32;
 const PAGE_KEYS_MAX = 4_096;
@@ -59,7 +59,7 @@ export class EtcdClient {
     this.#options = options;
   }
 
-  /** Counts the keys at the newest revision. `cluster` is the id of the cluster in hexadecimal digits. */
+  /** At the newest revision. `cluster` is the cluster's id in hexadecimal digits. */
   async count(
     bounds: Bounds,
   ): Promise<{ readonly count: number; readonly revision: number; readonly cluster: string }> {
@@ -91,7 +91,7 @@ export class EtcdClient {
     }
   }
 
-  /** Returns the time that a renewal gives to a lease, or null if the lease has ended. */
+  /** The time that a renewal gives; null if the lease has ended. */
   async leaseSeconds(id: string): Promise<number | null> {
     const request = { ID: leaseNumber(fromHex(id)) };
     const { TTL, grantedTTL } = await this.#ask<{ TTL: Long; grantedTTL: Long }>("Lease/LeaseTimeToLive", request);
@@ -102,7 +102,7 @@ export class EtcdClient {
     this.#session?.destroy();
   }
 
-  /** Asks again after a lost connection, a change of etcd's leader, or the end of a token. */
+  /** Retries after a lost connection, a change of etcd's leader, or an expired token. */
   async #ask<Answer>(name: string, request: object): Promise<Answer> {
     for (let attempt = 1; ; attempt++) {
       this.#token ??= this.#authenticate();

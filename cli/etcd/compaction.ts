@@ -1,6 +1,6 @@
 /**
- * Where the history begins for etcd's clients. In etcd, the first revision can be read, and a watch can begin with its changes. The store
- * has the state of its oldest revision, but not its changes. So the first revision for etcd's clients is the one after the oldest.
+ * Where the history begins for etcd's clients. In etcd, the first revision can be both read and watched. The store has
+ * the state of its oldest revision but not its changes, so for these clients the first revision is the one after it.
  */
 import type { Clock } from "../../client/base/ports.ts";
 import { refusal } from "../../client/base/results.ts";
@@ -16,7 +16,6 @@ import {
 import { codeOf, compacted, futureRevision, timedOut } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
 
-/** The part of `Store` that this module uses. */
 interface Store {
   readonly revision: number;
   history(options?: { readonly timeoutMs: number }): Promise<StoreResultOf<"history">>;
@@ -24,9 +23,9 @@ interface Store {
   watch(wanted: Wanted, after: number): Subscription;
 }
 
-/** To make a revision that changes nothing, the API server puts this key and deletes it. Watches of etcd's clients leave it out. */
+/** Put and deleted to make a revision that changes nothing. Watches of etcd's clients leave it out. */
 const FILLER = utf8("quorate/etcd");
-/** A compaction keeps the changes of its revision only if they are so few, because that also keeps the values that they have replaced. */
+/** A compaction keeps the changes of its revision only up to this many, because they pin the values they replaced. */
 const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
 const LOOK_EVERY_MS = 5_000;
@@ -39,7 +38,7 @@ export function isFiller(key: Uint8Array): boolean {
 export class Compaction {
   readonly #store: Store;
   readonly #clock: Clock;
-  /** The revision of the last compaction through this API server. The replicas keep older ones for some more seconds. */
+  /** The last compaction through this API server. The replicas keep older revisions for some more seconds. */
   #compacted = -1;
   #lookedMs = Number.NEGATIVE_INFINITY;
   #filling: Promise<void> | null = null;
@@ -70,7 +69,7 @@ export class Compaction {
   }
 
   /**
-   * Returns the first revision at which clients can both read and watch. If the store has not reached it, this method makes it. So an empty
+   * The first revision that clients can both read and watch. It is made if the store has not reached it, so an empty
    * cluster has revision 1, as in etcd.
    */
   async firstRevision(): Promise<number> {
@@ -85,8 +84,8 @@ export class Compaction {
   }
 
   /**
-   * Some clients watch from the revision of a read, not from the next one. In an idle cluster, the history shrinks to this revision and then
-   * lacks its changes. So reads first look for this case, now and then.
+   * Some clients watch from the revision of a read, not from the next one. The history of an idle cluster shrinks to
+   * that revision and then lacks its changes, so reads check for this now and then.
    */
   async beforeRead(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -100,7 +99,7 @@ export class Compaction {
     }
   }
 
-  /** The revision of the last compaction, or -1 as in etcd. It can be read. */
+  /** The revision of the last compaction, which can still be read; -1 without one, as in etcd. */
   async last(): Promise<number> {
     const { oldest, revision } = await this.#store.history();
     return Math.max(oldest === 0 ? -1 : Math.min(oldest + 1, revision), this.#compacted);

@@ -1,7 +1,6 @@
-/** Waits until a stream can take more answers. */
+/** Backpressure: waits until a stream can take more answers, or its client is gone. */
 import type { Writable } from "node:stream";
 
-/** Resolves when the stream has sent what it holds, or when the client is gone. */
 export function drained(stream: Pick<Writable, "once" | "off">, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {

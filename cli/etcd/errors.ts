@@ -1,5 +1,5 @@
 /**
- * The errors of etcd's API. etcd's clients recognize an error by its text, so the texts and codes are exactly those of etcd
+ * The errors of etcd's API. Clients recognize an error by its text, so texts and codes are exactly those of etcd
  * (api/v3rpc/rpctypes/error.go).
  */
 import type { ErrorCode } from "../../protocol/base/errors.ts";
@@ -21,7 +21,6 @@ export const status = {
   UNAUTHENTICATED: 16,
 } as const;
 
-/** The error with which a call to the API server ends: a status of gRPC, and a text. */
 export class EtcdError extends Error {
   override name = "EtcdError";
   readonly code: number;
@@ -57,7 +56,6 @@ export const stopped = etcd(status.UNAVAILABLE, "server stopped");
 export const timedOut = etcd(status.UNAVAILABLE, "request timed out");
 export const clientGone = (): EtcdError => new EtcdError(status.CANCELLED, "the client has cancelled the call");
 
-/** The errors of the SDK that have a counterpart in etcd. */
 const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {
   KEY_EMPTY: emptyKey,
   KEY_TOO_LARGE: tooLarge,
@@ -75,25 +73,21 @@ const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {
   QUORUM_UNAVAILABLE: noLeader,
   CLOSED: stopped,
   TIMEOUT: timedOut,
-  // The write may have been executed. etcd gives the same answer in this case, and its clients do not repeat such a write.
+  // The write may have been executed. etcd answers the same then, and its clients do not repeat the write.
   UNKNOWN_OUTCOME: timedOut,
 };
 
-/**
- * Returns the code of an error of the SDK. `instanceof` does not recognize such an error, because the SDK may be in another bundle than
- * this module.
- */
+/** The code of an error of the SDK. `instanceof` would fail, because the SDK may be in another bundle. */
 export function codeOf(error: unknown): string | undefined {
   const { code } = (error ?? {}) as { code?: unknown };
   return typeof code === "string" ? code : undefined;
 }
 
-/** Converts any error to an error of etcd's API. */
 export function etcdErrorOf(error: unknown): EtcdError {
   if (error instanceof EtcdError) return error;
   const code = codeOf(error);
   const { message, detail } = error as { message: string; detail?: { outcome?: unknown; reason?: unknown } };
-  // The SDK had already sent the write when it lost the quorum. So the replicas may still execute it.
+  // The write was sent before the quorum was lost, so it may still be executed.
   if (code === "QUORUM_UNAVAILABLE" && detail?.outcome === "unknown") return timedOut();
   if (code === "REFUSED" && detail?.reason === "CONFLICT") return keyNotFound();
   if (code === "ABORTED") return new EtcdError(status.CANCELLED, message);

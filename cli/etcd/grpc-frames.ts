@@ -1,4 +1,4 @@
-/** How gRPC puts messages into the body of an HTTP/2 stream: a flag for compression, four bytes with the length, and the message. */
+/** The framing of gRPC: a flag for compression, four bytes with the length, and the message. */
 import { unzipSync } from "node:zlib";
 import { EtcdError, status } from "./errors.ts";
 

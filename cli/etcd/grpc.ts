@@ -1,4 +1,4 @@
-/** Serves the calls in services.ts as gRPC, each on a stream of HTTP/2. Other streams of the same connection may carry JSON. */
+/** Serves the calls of services.ts as gRPC. Other streams of the same HTTP/2 connection may carry JSON. */
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { Type } from "protobufjs";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -14,7 +14,6 @@ export function isGrpc(headers: IncomingHttpHeaders): boolean {
   return /^application\/grpc($|[+;])/.test(headers["content-type"] ?? "");
 }
 
-/** `listening` is the address of the API server. */
 export function grpcListener(routes: Routes, listening: string) {
   return (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {
     const call = new GrpcCall(stream, headers, listening);
@@ -39,7 +38,7 @@ class GrpcCall implements Call {
     this.#listening = listening;
   }
 
-  /** Created when it is first read, because most calls do not need it. */
+  /** Created lazily, because most calls do not need it. */
   get signal(): AbortSignal {
     if (this.#signal) return this.#signal;
     const gone = new AbortController();
@@ -83,7 +82,7 @@ class GrpcCall implements Call {
     stream.removeAllListeners("readable").resume();
   }
 
-  /** Returns false if the caller should wait before it writes more. */
+  /** False if the caller should wait for the stream to drain. */
   #write({ response }: Route, answer: object): boolean {
     if (this.#isOver) return true;
     if (!this.#stream.headersSent) this.#stream.respond(HEADERS, { waitForTrailers: true });

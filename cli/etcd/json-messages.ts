@@ -1,4 +1,4 @@
-/** Converts between etcd's messages and their JSON form. Guarantee: a number is read with all its digits, or refused. */
+/** Converts between etcd's messages and their JSON form. A number is read with all its digits, or refused. */
 import type { Field, Type } from "protobufjs";
 import { fromJson } from "protobufjs/ext/protojson.js";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -6,10 +6,10 @@ import { jsonFaults } from "../../protocol/config/json-text.ts";
 import { JsonObjects } from "../input/json-objects.ts";
 import { EtcdError, status, tooLarge } from "./errors.ts";
 
-/** JSON contains bytes as base64, which needs a third more space than the bytes. Twice the limit of a request is enough for this. */
+/** Leaves space for base64, which adds a third. */
 export const JSON_BYTES_MAX: number = 2 * REQUEST_BYTES_MAX;
 
-/** Returns the requests in a body, each as soon as it has arrived. An empty body is one empty request. @throws EtcdError */
+/** Yields each request as soon as it has arrived. An empty body is one empty request. @throws EtcdError */
 export async function* requestsIn(type: Type, body: AsyncIterable<Uint8Array>): AsyncGenerator<never> {
   const objects = new JsonObjects(0);
   let isEmpty = true;
@@ -27,7 +27,7 @@ export async function* requestsIn(type: Type, body: AsyncIterable<Uint8Array>): 
 
 const notJson = (): EtcdError => new EtcdError(status.INVALID_ARGUMENT, "the body of the request is not a JSON object");
 
-/** `JSON.parse` would round long numbers. So each of them first becomes an object with its digits in this field. */
+/** `JSON.parse` would round long numbers, so each first becomes an object with its digits in this field. */
 const DIGITS = "\u0000digits";
 const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|(?<![\w.+-])-?[1-9]\d{15,}(?![\w.])/g;
 
@@ -48,7 +48,7 @@ function parsed(text: string): object {
   }
 }
 
-/** Converts JSON to a message as gRPC clients send it: fields that are missing have the value 0. @throws EtcdError */
+/** Missing fields get the value 0, as in a message from gRPC. @throws EtcdError */
 export function messageOf(type: Type, json: object): never {
   try {
     return type.decode(type.encode(fromJson(type, known(type, json) as object)).finish()) as never;
@@ -57,7 +57,7 @@ export function messageOf(type: Type, json: object): never {
   }
 }
 
-/** Leaves out unknown fields, as etcd does. The option of `fromJson` for this would also read a misspelt name of an enum as 0. */
+/** Drops unknown fields, as etcd does. The option of `fromJson` for this would also read a misspelt enum as 0. */
 function known(type: Type, json: unknown): unknown {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return json;
   const fields = Object.entries(json).flatMap(([name, value]) => {
@@ -85,7 +85,7 @@ function isBase64(text: string): boolean {
   return digits.length % 4 !== 1 && !/[^\w+/-]/.test(digits);
 }
 
-/** Converts an answer to JSON in etcd's form: 64-bit numbers are strings, bytes are base64, and fields with the value 0 are left out. */
+/** etcd's form: 64-bit numbers are strings, bytes are base64, and fields with the value 0 are left out. */
 export function jsonOf(type: Type, message: object): object {
   const decoded = type.decode(type.encode(message).finish());
   return withoutZeros(type.toObject(decoded, { longs: String, enums: String, bytes: String }), type);

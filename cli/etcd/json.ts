@@ -1,9 +1,6 @@
 /**
- * Serves etcd's API as JSON, on the port of the gRPC API: `POST /v3/kv/range` and others, over HTTP/1.1, HTTP/2 and WebSocket. Some programs
- * use only this form.
- *
- * A web page can send requests to a server on the user's own machine. Browsers then name the page in the header `Origin`, so requests with
- * this header are refused.
+ * Serves etcd's API as JSON (`POST /v3/kv/range` and others) over HTTP/1.1, HTTP/2 and WebSocket. Requests with an
+ * `Origin` header are refused, because any web page can make a browser call a server on the user's machine.
  */
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
@@ -22,7 +19,6 @@ type Response = Writable & {
   writeHead(code: number, headers: Readonly<Record<string, string>>): unknown;
 };
 
-/** For each path of a URL: the service, and the name of the call in this service. */
 const PATHS: Readonly<Record<string, readonly [service: string, call: string]>> = {
   "/v3/kv/range": ["etcdserverpb.KV", "Range"],
   "/v3/kv/put": ["etcdserverpb.KV", "Put"],
@@ -53,7 +49,7 @@ const PATHS: Readonly<Record<string, readonly [service: string, call: string]>> 
   "/v3/election/leader": ["v3electionpb.Election", "Leader"],
   "/v3/election/observe": ["v3electionpb.Election", "Observe"],
   "/v3/election/resign": ["v3electionpb.Election", "Resign"],
-  // The API server does not serve the following calls. Their callers get the reason (unserved.ts).
+  // Not served, but listed so that their callers get the reason (unserved.ts).
   "/v3/cluster/member/add": ["etcdserverpb.Cluster", "MemberAdd"],
   "/v3/cluster/member/remove": ["etcdserverpb.Cluster", "MemberRemove"],
   "/v3/cluster/member/update": ["etcdserverpb.Cluster", "MemberUpdate"],
@@ -78,7 +74,7 @@ const PATHS: Readonly<Record<string, readonly [service: string, call: string]>> 
   "/v3/auth/role/revoke": ["etcdserverpb.Auth", "RoleRevokePermission"],
 };
 
-/** The HTTP status for each status of gRPC. etcd uses the same ones. Every status that is missing here becomes 500. */
+/** By status of gRPC, as in etcd; 500 for all others. */
 const HTTP_STATUS: Readonly<Record<number, number>> = {
   [status.INVALID_ARGUMENT]: 400,
   [status.FAILED_PRECONDITION]: 400,
@@ -98,7 +94,6 @@ export class JsonServer {
   readonly #listening: string;
   readonly #webSockets = new WebSocketServer({ noServer: true, maxPayload: JSON_BYTES_MAX });
 
-  /** `listening` is the address of the API server. */
   constructor(routes: Routes, monitoring: Monitoring, listening: string) {
     this.#routes = routes;
     this.#monitoring = monitoring;
@@ -117,7 +112,7 @@ export class JsonServer {
       if (request.method !== "POST")
         return end(response, { code: 405, body: { error: "use POST", message: "use POST" } });
       const body = request.iterator({ destroyOnReturn: false });
-      // One answer is sent with its length, which simple clients need.
+      // A single answer is sent with its length, which simple clients need.
       const send = route.handler.streams ? call.send : async (json: object) => end(response, { code: 200, body: json });
       await answer(route, body, { ...call, send });
       if (!response.writableEnded) response.end();

@@ -4,13 +4,13 @@ import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { emptyKey, tooLarge } from "./errors.ts";
 import type { KeyRange } from "./messages.ts";
 
-/** All keys from `from` up to, but not including, `to`. If `to` is null, the range has no end. */
+/** `to` is exclusive; null if the range has no end. */
 export interface Bounds {
   readonly from: Uint8Array;
   readonly to: Uint8Array | null;
 }
 
-/** If a range has no end, its field `range_end` contains this one zero byte. */
+/** The `range_end` of a range without an end. */
 const ENDLESS = Uint8Array.of(0);
 
 /** @throws EtcdError if the key is empty or too long */
@@ -31,12 +31,14 @@ export function boundsOf(range: KeyRange): Bounds {
   return { from: requireKey(fitted(key) ?? key), to: sameBytes(end, ENDLESS) ? null : fitted(end) };
 }
 
-/** Clients append a byte to a key to get the next page. Returns a bound that is short enough and lies between the same possible keys. */
+/**
+ * Clients append a byte to a key to get the next page. Shortens such a bound without moving it past any possible key.
+ */
 function fitted(bound: Uint8Array): Uint8Array | null {
   return bound.length > KEY_BYTES_MAX ? prefixEndBytes(bound.subarray(0, KEY_BYTES_MAX)) : bound;
 }
 
-/** The range that has only this key: it ends before the next possible key. */
+/** The range of this one key. */
 export function only(key: Uint8Array): Bounds {
   const to = new Uint8Array(key.length + 1);
   to.set(key);
@@ -51,7 +53,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
-/** The bounds of all keys with a prefix. */
+/** The range of all keys with a prefix. */
 export function below(prefix: Uint8Array): Bounds {
   return { from: prefix, to: prefixEndBytes(prefix) };
 }

@@ -1,6 +1,6 @@
 /**
- * etcd's service `KV` (docs/etcd-api.md). A request becomes one command of the store, and needs one round trip to the cluster. Only ranges
- * above 256 KiB or 10,000 keys need more.
+ * etcd's service `KV`. A request becomes one command of the store, and takes one round trip to the cluster. Only ranges
+ * above 256 KiB or 10,000 keys take more.
  */
 import type Long from "long";
 import {
@@ -56,8 +56,8 @@ export class KvService {
       this.#execute(rangeOperation(request), { serializable }),
       asked > 0 ? this.#store.history({ serializable }) : null,
     ]);
-    // Many clients read entries, and then watch for changes after the revision in the header. If this revision were newer than the entries,
-    // these clients would miss changes. For a read at an older revision, the header names the newest revision, as in etcd.
+    // Many clients watch from the header's revision after a read, and would miss changes if it were newer than the
+    // entries. Only a read at an older revision names the newest one, as in etcd.
     return { header: this.#store.header(Math.max(revision, newest?.revision ?? 0)), ...fields };
   }
 
@@ -129,7 +129,7 @@ export class KvService {
     return { header: this.#store.header() };
   }
 
-  /** Deletes a range of any size in several steps, because the store deletes only a limited number of keys at one revision. */
+  /** One revision can delete only a limited number of keys. */
   async #deleteInSteps(request: DeleteRangeRequest): Promise<DeleteRangeResponse> {
     const store = this.#store;
     const { from, to } = boundsOf(request);
@@ -148,7 +148,7 @@ export class KvService {
     }
   }
 
-  /** Executes one operation. If it has several commands, they form a transaction. */
+  /** Several commands of one operation form a transaction. */
   async #execute<R>(
     { commands, changes, answer }: Operation<R>,
     options: ReadOptions = {},
@@ -162,7 +162,7 @@ export class KvService {
     const result = await (changes ? store.write(command) : store.read(command, options));
     const results: readonly StoreResult[] = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const revision = revisionOf(result);
-    // An operation reads before it writes. So if it has changed the store, its reads saw the previous revision.
+    // An operation reads before it writes, so after a change its reads saw the previous revision.
     const seen = results.some(hasChanged) ? revision - 1 : revision;
     return { revision, fields: await answer(results, new AtRevision(store, seen, options)) };
   }

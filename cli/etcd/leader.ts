@@ -1,12 +1,12 @@
 /**
- * What etcd calls "having a leader": a quorum of replicas answers this API server. Programs that ask for it (`hasleader`) get the error "no
- * leader" otherwise, and try another endpoint.
+ * What etcd calls having a leader: a quorum of replicas answers the API server. Otherwise programs that ask for one
+ * (`hasleader`) get the error "no leader", and try another endpoint.
  */
 import type { Clock } from "../../client/base/ports.ts";
 import { codeOf, noLeader } from "./errors.ts";
 import type { Store } from "./store.ts";
 
-/** Longer than a change of the leader. Ending all watches costs their programs much, so a short outage must not do it. */
+/** Longer than a leader change: ending all watches is costly for their programs, so a short outage must not do it. */
 export const ANSWER_MS = 5_000;
 const ASK_EVERY_MS = 1_000;
 
@@ -27,7 +27,7 @@ export class Leader {
     if (!this.#store.isConnected) throw noLeader();
   }
 
-  /** Runs a stream, and ends it when the cluster does not answer any more. @throws EtcdError */
+  /** Runs a stream, and ends it when the cluster stops answering. @throws EtcdError */
   during(signal: AbortSignal, serve: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const over = new AbortController();
     const forward = (): void => over.abort(signal.reason);

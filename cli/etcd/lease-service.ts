@@ -1,6 +1,6 @@
 /**
- * etcd's service `Lease`. The leases belong to the client whose key the API server uses, so every client of the API server may use them.
- * The API server itself renews no lease: its clients do this.
+ * etcd's service `Lease`. All leases belong to the API server's own client key, so each of its clients may use any of
+ * them. The API server renews none by itself.
  */
 import type Long from "long";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
@@ -25,7 +25,7 @@ interface TimeToLive extends Granted {
   readonly keys: readonly Uint8Array[];
 }
 
-/** Creates a lease. If `id` is 0, it gets a new id. @throws QuorateError LEASE_EXISTS, EtcdError */
+/** With `id` 0 the lease gets a new id. @throws QuorateError LEASE_EXISTS, EtcdError */
 export async function grantLease(
   store: Store,
   id: Long,
@@ -33,7 +33,7 @@ export async function grantLease(
   options: CallOptions = {},
 ): Promise<Omit<Granted, "header">> {
   if (ttl > LEASE_SECONDS_MAX) throw leaseTooLong();
-  // Like etcd, the API server replaces a time that is too short by the shortest possible one.
+  // etcd also raises a time that is too short.
   const seconds = Math.max(ttl, LEASE_SECONDS_MIN);
   const granted = id.isZero()
     ? await store.granting.grant(seconds, (command) => store.write(command, options))
@@ -58,7 +58,7 @@ export class LeaseService {
     return { header: this.#store.header(revision) };
   }
 
-  /** Renews the lease of each request. If the lease does not exist any more, the answer has the time 0. */
+  /** A lease that has ended is answered with the time 0. */
   async leaseKeepAlive(requests: AsyncIterable<LeaseId>, call: StreamCall<Granted>): Promise<void> {
     const answers = new Set<Promise<void>>();
     let fail: (error: unknown) => void = () => undefined;
@@ -67,20 +67,20 @@ export class LeaseService {
     });
     const renewAll = async (): Promise<void> => {
       for await (const { ID } of requests) {
-        // The loop does not wait for this answer. So the SDK can send several renewals to the cluster in one request.
+        // Not awaited, so that the SDK can bundle renewals into one request.
         const answer = this.#renew(ID, call).catch(fail);
         answers.add(answer);
         void answer.then(() => answers.delete(answer));
       }
       await Promise.all(answers);
     };
-    // A client may send one request and then only wait. So a failure ends the call immediately, and not only at the next request.
+    // A failure ends the call at once, because a client may send one request and then only wait.
     await Promise.race([failed, renewAll()]);
   }
 
   async #renew(ID: Long, call: StreamCall<Granted>): Promise<void> {
-    // The header tells the client at which revision the lease still existed. This must be a revision from before the renewal, because the
-    // lease may end directly after it, and its keys are then deleted.
+    // The header names a revision at which the lease still existed. It is read before the renewal, because the lease
+    // may end right after it.
     const { signal } = call;
     const header = await this.#store.newestHeader({ signal });
     const result = await this.#store.repeat({ type: "keepLeases", ids: [leaseBytes(ID)] }, { signal });

@@ -1,8 +1,8 @@
-/** Loads the code that speaks etcd's protocol, with its large packages. In the compiled package it is a script of its own. */
+/** Loads the API server with its large packages. In the compiled package it is a script of its own. */
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
-/** The program `kv` can load the script only with `require`, because its code runs without a module loader (build/start-program.ts). */
+/** The compiled `kv` must use `require`, because it runs without a module loader (build/start-program.ts). */
 export async function loadEtcd(): Promise<typeof import("./api-server.ts")> {
   const isSource = import.meta.url.endsWith(".ts");
   const path = new URL(isSource ? "./api-server.ts" : "./api-server.cjs", import.meta.url);

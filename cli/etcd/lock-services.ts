@@ -83,7 +83,7 @@ export class ElectionService {
     return { header: this.#store.header(revision), kv: keyValueOf(leader) };
   }
 
-  /** Sends the value that the winner of the election has written, and sends it again after each change. */
+  /** Sends the value of the election's winner, and again after each change. */
   async observe(requests: AsyncIterable<Named>, { signal, send }: StreamCall<Leader>): Promise<void> {
     for await (const { name } of requests) {
       let { leader, revision } = await this.#leaderOf(name);

@@ -1,7 +1,6 @@
 /**
- * The types of the messages for keys (definitions/store.ts). The fields have the names of etcd's wire format. A received message has a
- * value in every field, except in groups of fields of which a message can have only one (`oneof`). A message that the API server sends may
- * leave fields out. For the client, these fields have the value 0.
+ * The types of the messages in definitions/store.ts. A received message has a value in every field outside a `oneof`. A
+ * sent message may leave fields out, which the client reads as 0.
  */
 import type Long from "long";
 
@@ -21,7 +20,7 @@ export interface KeyValue {
   readonly lease?: Long | undefined;
 }
 
-/** A key, or all keys from `key` up to, but not including, `range_end`. If `range_end` is a zero byte, the range has no end. */
+/** One key, or the keys from `key` to below `range_end`. A `range_end` of one zero byte means no end. */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly range_end: Uint8Array;

@@ -1,17 +1,16 @@
 /**
- * Reads what did not fit into the answer to an operation. A page of the store has at most 10,000 entries and 256 KiB, but the clients of
- * etcd expect all entries in one answer. So the API server reads the other entries afterwards, from the history of the store. Invariant:
- * all entries of an answer belong to the state that the operation saw.
+ * Reads from the history what did not fit into an operation's result: a page of the store has at most 10,000 entries
+ * and 256 KiB, but etcd's clients expect all entries in one answer.
+ * Invariant: all entries of an answer belong to the state that the operation saw.
  */
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreEntry, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { type Bounds, compareBytes, contains } from "./key-range.ts";
 import { as, type ReadOptions, type Store } from "./store.ts";
 
-/** Which entries of a range the client wants. */
 export interface Wanted {
   readonly bounds: Bounds;
-  /** The greatest number of entries. Infinity means all entries. */
+  /** Infinity for all entries. */
   readonly limit: number;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
@@ -19,13 +18,11 @@ export interface Wanted {
 
 /** The state of the store that an operation saw. */
 export interface Moment {
-  /** Returns the wanted entries. `first` is the first page of them, which the operation itself has returned. */
+  /** `first` is the page that the operation itself returned. */
   entries(wanted: Wanted, first: StoreResultOf<"pageAt">): Promise<readonly StoreEntry[]>;
-  /**
-   * Returns the number of keys. `first` is the count that the operation itself has returned. It may cover only the first part of the range.
-   */
+  /** `first` is the operation's own count, which may cover only a part of the range. */
   count(bounds: Bounds, first: StoreResultOf<"counted">): Promise<number>;
-  /** Returns the state at another revision. With 0, it returns this `Moment` itself. */
+  /** The state at another revision; 0 means this one. */
   at(revision: number): Moment;
 }
 
@@ -40,7 +37,6 @@ export function pageCommand({ bounds, limit, reverse, keysOnly }: Wanted, revisi
   } as const;
 }
 
-/** The state of the store at one revision. */
 export class AtRevision implements Moment {
   readonly #store: Store;
   readonly #revision: number;
@@ -85,7 +81,6 @@ export class AtRevision implements Moment {
     return revision === 0 ? this : new AtRevision(this.#store, revision, this.#options);
   }
 
-  /** Reads all entries of a range. */
   async all(bounds: Bounds, keysOnly: boolean): Promise<readonly StoreEntry[]> {
     const wanted = { bounds, limit: Number.POSITIVE_INFINITY, reverse: false, keysOnly };
     return this.entries(wanted, await this.#page(wanted));
@@ -97,18 +92,16 @@ export class AtRevision implements Moment {
 }
 
 /**
- * The state between two changes of the same transaction. No revision has this state. But normally a transaction either puts a key once or
- * deletes it. So each entry is either as before the transaction or as after it. There is one exception: if the transaction deletes a key
- * that it has put, this class does not find the key (docs/etcd-api.md, "What differs").
+ * The state between two changes of one transaction, which no revision has. A transaction normally changes a key only
+ * once, so each entry is as before it or as after it. The exception: a key that the transaction puts and later deletes
+ * is not found (docs/guides/etcd-api.md).
  */
 export class Between implements Moment {
   readonly #before: AtRevision;
   readonly #after: AtRevision;
   readonly #changed: readonly Bounds[];
 
-  /**
-   * `revision` is the revision of the transaction. In this state, the transaction has already changed the keys `changed`, and no others.
-   */
+  /** `revision` is the transaction's; `changed` has exactly the keys that it has changed so far. */
   constructor(store: Store, revision: number, changed: readonly Bounds[]) {
     this.#before = new AtRevision(store, revision - 1);
     this.#after = new AtRevision(store, revision);

@@ -24,7 +24,7 @@ export class Monitoring {
   readonly #leader: Leader;
   readonly #routes: Routes;
   readonly #checks: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
-    // A restart of the API server does not bring replicas back. So it is alive as long as it answers.
+    // Alive as long as it answers: a restart of the API server would not bring replicas back.
     livez: { serializable_read: passes },
     readyz: {
       data_corruption: async () => ((await this.#alarms()).includes("CORRUPT") ? "alarm activated: CORRUPT" : null),
@@ -41,7 +41,7 @@ export class Monitoring {
     this.#routes = parts.routes;
   }
 
-  /** Returns null if there is no such page. */
+  /** Null if there is no such page. */
   async page(path: string, query: URLSearchParams): Promise<Page | null> {
     if (path === "/version") return { code: 200, body: { etcdserver: ETCD_VERSION, etcdcluster: CLUSTER_VERSION } };
     if (path === "/health") return this.#health(query);
@@ -113,7 +113,7 @@ function metric(name: string, help: string, samples: readonly Sample[]): string 
   return `# HELP ${name} ${help}.\n# TYPE ${name} ${name.endsWith("_total") ? "counter" : "gauge"}\n${lines.join("")}`;
 }
 
-/** Spells a status as Go does, because alert rules for etcd name it so. */
+/** In Go's spelling, which alert rules for etcd use. */
 function codeName(code: number): string {
   const [name = "UNKNOWN"] = Object.entries(status).find(([, each]) => each === code) ?? [];
   if (name === "OK") return name;

@@ -3,15 +3,12 @@ import Long from "long";
 
 const LARGEST = Long.fromNumber(Number.MAX_SAFE_INTEGER);
 
-/**
- * Converts a revision or a count. Values above 2^53 - 1 become 2^53 - 1. The store never reaches such a revision, so the meaning stays the
- * same.
- */
+/** Saturates at 2^53 - 1, which no revision or count of the store reaches. */
 export function numberOf(value: Long): number {
   return value.greaterThan(LARGEST) ? Number.MAX_SAFE_INTEGER : value.toNumber();
 }
 
-/** Converts the revision of a read. As in etcd, the newest revision is read if the revision is 0 or negative. */
+/** As in etcd, 0 and negative revisions mean the newest. */
 export function readRevisionOf(revision: Long): number {
   return Math.max(0, numberOf(revision));
 }
@@ -20,7 +17,7 @@ export function leaseBytes(id: Long): Uint8Array {
   return Uint8Array.from(id.toBytesBE());
 }
 
-/** Converts the id of a lease. If a key has no lease, the id is empty in the store and 0 in etcd. */
+/** No lease is an empty id in the store, and 0 in etcd. */
 export function leaseNumber(id: Uint8Array): Long {
   return id.length === 0 ? Long.ZERO : Long.fromBytesBE([...id], false);
 }

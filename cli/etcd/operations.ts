@@ -1,6 +1,6 @@
 /**
- * Converts etcd's requests for keys to commands of the store, and the results of these commands to etcd's answers. An operation can be
- * executed alone or in a transaction.
+ * Converts etcd's requests for keys to commands of the store, and their results to etcd's answers. An operation runs
+ * alone or in a transaction.
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -21,11 +21,11 @@ import { leaseBytes, leaseNumber, numberOf, readRevisionOf } from "./numbers.ts"
 import { as } from "./store.ts";
 
 export interface Operation<R> {
-  /** The commands that carry out this operation, at one revision and in this order. Reads come before writes. */
+  /** Executed at one revision, in this order. Reads come before writes. */
   readonly commands: readonly StoreCommand[];
-  /** The keys that the operation may change, or null if it changes nothing. */
+  /** The keys that it may change; null for a read. */
   readonly changes: Bounds | null;
-  /** Returns the answer without its header. `moment` is the state that the reads of this operation saw. @throws EtcdError, QuorateError */
+  /** `moment` is the state that its reads saw. @throws EtcdError, QuorateError */
   answer(results: readonly StoreResult[], moment: Moment): Promise<Omit<R, "header">>;
 }
 
@@ -72,12 +72,11 @@ export function rangeOperation(request: RangeRequest): Operation<RangeResponse> 
     };
   }
   const limit = limitOf(request);
-  // The store itself can return the entries in the order of their keys, and stop at a limit. For another order, or with a filter, the API
-  // server must read all entries of the range.
+  // The store can only order by key and stop at a limit. Any other order, or a filter, needs the whole range.
   const isStoreOrder = target === TARGET.KEY && filter === everything;
   const wanted = {
     bounds,
-    // The API server reads one entry more than the client wants. So it knows whether there are more.
+    // One entry more shows whether there are more.
     limit: isStoreOrder ? limit + 1 : Number.POSITIVE_INFINITY,
     reverse: isStoreOrder && order === SORT.DESCEND,
     keysOnly: request.keys_only && target !== TARGET.VALUE,
@@ -108,7 +107,7 @@ export function limitOf({ limit }: RangeRequest): number {
   return numberOf(limit) > 0 ? numberOf(limit) : Number.POSITIVE_INFINITY;
 }
 
-/** True if the answer is a range as the store reads it, page by page: in the order of the keys, and without a filter. */
+/** Whether the answer is a range as the store pages it: ascending by key, and unfiltered. */
 export function isPlainRange(request: RangeRequest): boolean {
   const isInOrder =
     request.sort_target === TARGET.KEY && (request.sort_order === SORT.NONE || request.sort_order === SORT.ASCEND);
@@ -131,7 +130,7 @@ function shown(entry: StoreEntry, { keys_only }: RangeRequest): KeyValue {
 
 const everything = (_: StoreEntry): boolean => true;
 
-/** Returns the function that selects entries by their revisions. A limit of 0 in the request means that there is no limit. */
+/** Selects entries by their revisions; a bound of 0 is no bound. */
 function filterOf(request: RangeRequest): (entry: StoreEntry) => boolean {
   const from = { mod: numberOf(request.min_mod_revision), create: numberOf(request.min_create_revision) };
   const to = { mod: numberOf(request.max_mod_revision), create: numberOf(request.max_create_revision) };
@@ -153,7 +152,7 @@ export function putOperation(request: PutRequest): Operation<PutResponse> {
     commands: request.prev_kv ? [{ type: "getAt", key, revision: 0 }, put] : [put],
     changes: only(key),
     async answer(results) {
-      // The client wants to keep the old value or lease of the key, but the key does not exist.
+      // The client wants to keep the value or lease of a key that does not exist.
       if (results.at(-1)?.type === "conflict") throw keyNotFound();
       as("written", results.at(-1));
       if (!request.prev_kv) return {};
@@ -207,14 +206,12 @@ function deleteKeyOperation({ prev_kv }: DeleteRangeRequest, bounds: Bounds): Op
   };
 }
 
-/** Returns true if this result of a command says that the store has changed. */
 export function hasChanged(result: StoreResult): boolean {
   return (
     result.type === "written" || result.type === "deleted" || (result.type === "deletedRange" && result.deleted > 0)
   );
 }
 
-/** Returns the store revision that a result names. */
 export function revisionOf(result: StoreResult): number {
   if (result.type === "written") return result.modRevision;
   return "revision" in result ? result.revision : 0;

@@ -1,7 +1,6 @@
 /**
- * The queue of the clients that want the same lock or the same leadership. It has the same keys as in etcd's libraries and in the SDK of
- * Quorate: each client has a key below `name/`, under its lease. The client whose key was created first has the lock. So clients of all
- * these libraries can wait for the same lock.
+ * The queue for a lock or an election. Each client has a key below `name/`, under its lease, and the oldest key holds
+ * the lock. etcd's libraries and Quorate's SDK use the same keys, so all of them can share a lock.
  */
 
 import Long from "long";
@@ -22,17 +21,15 @@ import { AtRevision, pageCommand } from "./moment.ts";
 import { leaseBytes } from "./numbers.ts";
 import { as, type Store } from "./store.ts";
 
-/** If the client names no lease, the API server creates one with this time. etcd uses the same time. */
+/** For a client that names no lease, as in etcd. */
 const LEASE_SECONDS = 60;
 
-/** A place in the queue. `createRevision` is the revision at which its key was created. */
 export interface Place {
   readonly key: Uint8Array;
   readonly createRevision: number;
   readonly lease: Long;
 }
 
-/** Returns the range with the keys of all clients that wait for the lock or the leadership `name`. */
 export function queueOf(name: Uint8Array): Bounds {
   return below(requireKey(concat([name, utf8("/")])));
 }
@@ -61,13 +58,13 @@ export async function waitForTurn(
       await store.waitUntilDeleted(before.key, revision, signal);
     }
   } catch (error) {
-    // The client does not wait any more, so its key must be deleted. If `leave` fails, the replicas delete the key when the lease ends.
+    // If this fails, the key goes when its lease ends.
     if (signal.aborted) void leave(store, place).catch(() => undefined);
     throw error;
   }
 }
 
-/** Creates the key of a client. If the client is already in the queue, it keeps its place. Returns the revision of the key's creation. */
+/** Returns the revision of the key's creation. A client that is in the queue already keeps its place. */
 async function enter(
   store: Store,
   { key, lease, value }: { readonly key: Uint8Array; readonly lease: Long; readonly value: Uint8Array },
@@ -80,7 +77,7 @@ async function enter(
     [{ type: "getAt", key, revision: 0 }],
   );
   if (succeeded) return as("written", results[0]).createRevision;
-  // The key may be that of another client, which has chosen the id of this ended lease. Then the lease is not found.
+  // The key may be another client's, which has chosen the id of this ended lease. Then the lease is not found.
   as("lease", await store.repeat({ type: "lease", id: leaseBytes(lease), keys: false, after: null }));
   const { entry } = as("entryAt", results[0]);
   const createRevision = entry?.createRevision ?? 0;
@@ -88,7 +85,7 @@ async function enter(
   return createRevision;
 }
 
-/** Writes another value to the key of a client in the queue. Returns the new revision, or null if the client has lost its place. */
+/** Changes the value of a place. Returns the new revision, or null if the client has lost its place. */
 export async function announce(
   store: Store,
   { key, createRevision, lease }: Place,
@@ -99,13 +96,13 @@ export async function announce(
   return succeeded ? revision : null;
 }
 
-/** Deletes the key of a client from the queue, so that the next client gets its turn. Returns the revision of the store. */
+/** Returns the revision of the store. */
 export async function leave(store: Store, { key, createRevision }: Omit<Place, "lease">): Promise<number> {
   const { revision } = await ifCreatedAt(store, { key, createRevision }, [{ type: "delete", key, ifRevision: null }]);
   return revision;
 }
 
-/** Returns all places of a queue, in the order of their creation. */
+/** All places of a queue, the oldest first. */
 export async function entriesOf(
   store: Store,
   bounds: Bounds,
@@ -121,10 +118,7 @@ function isPlace({ key, createRevision }: StoreEntry, place: Place): boolean {
   return createRevision === place.createRevision && sameBytes(key, place.key);
 }
 
-/**
- * Executes the commands `success` if the key was created at the revision `createRevision`, otherwise the commands `failure`. With
- * `createRevision` 0, the condition is that the key does not exist.
- */
+/** With `createRevision` 0, the condition is that the key does not exist. */
 async function ifCreatedAt(
   store: Store,
   { key, createRevision }: { readonly key: Uint8Array; readonly createRevision: number },

@@ -16,11 +16,11 @@ export interface Route {
 
 interface Counts {
   started: number;
-  /** How many calls have ended with each status. */
+  /** By status. */
   readonly ended: Map<number, number>;
 }
 
-/** The key is the path of a call in gRPC, such as `/etcdserverpb.KV/Range`. */
+/** By the path of a call in gRPC, such as `/etcdserverpb.KV/Range`. */
 export type Routes = ReadonlyMap<string, Route>;
 
 export function routesOf(services: Services, leader: Leader): Routes {
@@ -41,7 +41,7 @@ export function routesOf(services: Services, leader: Leader): Routes {
   return routes;
 }
 
-/** @throws EtcdError with the reason if the API server does not serve this call */
+/** @throws EtcdError with the reason if the call is not served */
 export function routeOf(routes: Routes, path: string): Route {
   const route = routes.get(path);
   if (route) return route;

@@ -1,4 +1,4 @@
-/** Lists the calls that the API server serves, with the function that answers each of them (docs/etcd-api.md). */
+/** The calls that the API server serves, each with its handler (docs/guides/etcd-api.md). */
 import { AuthService, ClusterService, MaintenanceService } from "./administration.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import { KvService } from "./kv-service.ts";
@@ -8,9 +8,8 @@ import type { Reports } from "./reports.ts";
 import type { Store } from "./store.ts";
 import { serveWatches } from "./watch-service.ts";
 
-/** Answers one request with one answer. */
 type Unary = (request: never, call: Call) => Promise<object>;
-/** Answers one or more requests with any number of answers. The call ends when the promise resolves. */
+/** The call ends when the promise resolves. */
 type Streaming = (requests: AsyncIterable<never>, call: StreamCall<object>) => Promise<void>;
 
 export interface UnaryHandler {
@@ -24,16 +23,14 @@ export interface StreamHandler {
 }
 
 export type Handler = UnaryHandler | StreamHandler;
-/** The calls of each service, by the name of the service and the name of the call. */
+/** By the names of service and call. */
 export type Services = Readonly<Record<string, Readonly<Record<string, Handler>>>>;
 
 const unary = (answer: Unary): Handler => ({ streams: false, answer });
 const streaming = (answer: Streaming): Handler => ({ streams: true, answer });
 
-/** The value of `status` in the answer of the health service. */
 const SERVING = 1;
 
-/** Returns all calls. `scheme` is the beginning of the API server's own URL. */
 export function servicesOf(store: Store, scheme: "http" | "https", reports: Reports): Services {
   const kv = new KvService(store);
   const lease = new LeaseService(store);

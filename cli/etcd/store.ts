@@ -1,6 +1,6 @@
 /**
- * The API server's connection to the cluster. Every answer comes from a quorum of replicas, except the answers to reads that the client
- * wants from one replica (`serializable`). Calls that are issued in the same turn of the event loop are sent in one request.
+ * The API server's connection to the cluster. Every answer comes from a quorum of replicas, except for `serializable`
+ * reads. The calls of one turn of the event loop share a request.
  */
 import { randomBytes } from "node:crypto";
 import Long from "long";
@@ -26,7 +26,7 @@ export interface CallOptions {
 }
 
 export interface ReadOptions extends CallOptions {
-  /** True if one replica is enough. Its answer may be old, and it is false if this replica lies. */
+  /** One replica is enough. Its answer may be old, or a lie. */
   readonly serializable?: boolean;
 }
 
@@ -34,10 +34,7 @@ export class Store {
   readonly #kv: Kv<unknown>;
   readonly #commands: Commands;
   readonly #clusterId: Long;
-  /**
-   * For etcd's clients, the API server is the only member of the cluster. This is its member id: the first bytes of its client id in
-   * Quorate.
-   */
+  /** The API server's id as the only member: the first bytes of its client id. */
   readonly memberId: Long;
   readonly watches: WatchConnections;
   readonly compaction: Compaction;
@@ -46,10 +43,9 @@ export class Store {
     const options = { timeoutMs: Number.POSITIVE_INFINITY };
     return as("entryAt", await this.read({ type: "getAt", key, revision }, options)).entry;
   });
-  /** The highest revision that a quorum has confirmed to this API server. */
   #revision = 0;
 
-  /** `kv` is the first connection to the cluster. `open` opens another one with the same client key. */
+  /** `open` opens further connections with the client key of `kv`. */
   constructor(kv: Kv<unknown>, open: () => Promise<Connection>, clock: Clock) {
     this.compaction = new Compaction(this, clock);
     this.watches = new WatchConnections(kv, open);
@@ -67,12 +63,12 @@ export class Store {
     return this.#kv.view;
   }
 
-  /** The number of the cluster's view plus 1. It takes the place of etcd's term, which is never 0. */
+  /** The view's number stands in for etcd's term, which is never 0. */
   get term(): number {
     return this.#kv.view.id + 1;
   }
 
-  /** The highest revision that this API server knows. Other clients may have reached a higher one. */
+  /** The highest revision that was proven to the API server. Other clients may have reached a higher one. */
   get revision(): number {
     return this.#revision;
   }
@@ -81,12 +77,11 @@ export class Store {
     return this.#kv.replicas().filter(({ connected }) => connected).length >= this.view.quorum;
   }
 
-  /** Returns the header of an answer. By default it has the highest revision that this API server knows. */
   header(revision = this.#revision): Header {
     return { cluster_id: this.#clusterId, member_id: this.memberId, revision, raft_term: this.term };
   }
 
-  /** Returns a header with the newest revision of the cluster, for an answer whose command names none. @throws QuorateError */
+  /** For an answer whose command names no revision. @throws QuorateError */
   async newestHeader(options: ReadOptions = {}): Promise<Header> {
     return this.header((await this.history(options)).revision);
   }
@@ -95,11 +90,11 @@ export class Store {
     return as("history", await this.read({ type: "history" }, options));
   }
 
-  /** Sends a command that changes nothing. @throws QuorateError */
+  /** @throws QuorateError */
   async read(command: StoreCommand, { serializable = false, ...options }: ReadOptions = {}): Promise<StoreResult> {
     const consistency = serializable ? "local" : "linearizable";
     const result = await this.#commands.read({ ...options, consistency }, () => command, same);
-    // One replica alone may lie about the newest revision, so the revision in its answer is not stored.
+    // One replica alone may lie about the revision.
     if (!serializable) this.#see(result);
     return result;
   }
@@ -111,14 +106,12 @@ export class Store {
     return result;
   }
 
-  /** Executes a command whose repetition does no harm. @throws QuorateError */
+  /** Executes an idempotent command. @throws QuorateError */
   repeat(command: StoreCommand, options: CallOptions = {}): Promise<StoreResult> {
     return this.#commands.repeat(options, () => command, same);
   }
 
-  /**
-   * Returns the newest revision. This function reads only one key of the range, because the client may have no right to read other keys.
-   */
+  /** Reads one key of the range, because the client may have no right to other keys. */
   async newestRevision(
     range: { readonly from: Uint8Array; readonly to: Uint8Array | null },
     options: CallOptions,
@@ -127,7 +120,7 @@ export class Store {
     return as("pageAt", await this.read({ type: "rangeAt", ...page }, options)).revision;
   }
 
-  /** Resolves when the key is deleted. The key must exist at the given revision. @throws QuorateError ABORTED, and others */
+  /** The key must exist at `revision`. @throws QuorateError ABORTED, and others */
   waitUntilDeleted(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
     return waitUntilDeleted(this.#commands, key, BigInt(revision), signal);
   }
@@ -137,7 +130,6 @@ export class Store {
     return this.#kv.service.watch(wanted, after);
   }
 
-  /** Stores a revision that a quorum has confirmed, if it is the highest one so far. */
   seen(revision: number): void {
     if (revision > this.#revision) this.#revision = revision;
   }
@@ -150,13 +142,13 @@ export class Store {
 
 const same = (result: StoreResult): StoreResult => result;
 
-/** Returns the result if it has this type. @throws QuorateError if it has another type */
+/** @throws QuorateError if the result has another type */
 export function as<T extends StoreResult["type"]>(type: T, result: StoreResult | undefined): StoreResultOf<T> {
   if (result?.type === type) return result as StoreResultOf<T>;
   throw result ? refusal(result) : unexpected("too few results");
 }
 
-/** Returns an id for etcd's messages. It is never 0, because 0 means "none" there. */
+/** Never 0, which means "none" in etcd. */
 function idOf(bytes: Uint8Array): Long {
   const id = Long.fromBytesBE([...bytes.subarray(0, 8)], true);
   return id.isZero() ? Long.UONE : id;

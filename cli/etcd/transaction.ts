@@ -1,6 +1,6 @@
 /**
- * Converts etcd's transactions to those of the store. All operations of a transaction are executed at one revision, or none of them. The
- * answer contains what each operation saw, also for ranges that are too large for the result of the store's transaction.
+ * Converts etcd's transactions to those of the store. The answer has what each operation saw, also for ranges that are
+ * too large for the result of the store's transaction.
  */
 import Long from "long";
 import { EMPTY } from "../../protocol/base/bytes.ts";
@@ -24,7 +24,7 @@ import { as, type Store } from "./store.ts";
 
 type Fields = Omit<ResponseOp[keyof ResponseOp] & object, "header">;
 
-/** An operation of a transaction, with the name of its answer in the message `ResponseOp`. */
+/** An operation, with the name of its answer in `ResponseOp`. */
 interface Step {
   readonly name: keyof ResponseOp;
   readonly operation: Operation<{ readonly header: unknown }>;
@@ -36,7 +36,7 @@ interface Transaction {
   readonly failure: readonly (Step | Transaction)[];
 }
 
-/** What happened in a transaction: the branch that was executed, with the results of each step. */
+/** The branch that was executed, with the results of each step. */
 interface Executed {
   readonly succeeded: boolean;
   readonly parts: readonly (Executed | { readonly step: Step; readonly results: readonly StoreResult[] })[];
@@ -44,7 +44,7 @@ interface Executed {
 
 const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 
-/** Executes a transaction. @throws EtcdError, QuorateError */
+/** @throws EtcdError, QuorateError */
 export async function executeTransaction(store: Store, request: TxnRequest): Promise<TxnResponse> {
   const transaction = transactionOf(store, request);
   requireSize(transaction);
@@ -83,7 +83,7 @@ const RELATION = ["=", ">", "<", "!="] as const;
 /** No number is below 0, so this condition is always false. */
 const NEVER = { target: TARGETS.indexOf("version"), relation: RELATIONS.indexOf("<"), number: 0, bytes: EMPTY };
 
-/** Converts a condition. Returns no condition if it is always true. @throws EtcdError */
+/** Empty if the condition is always true. @throws EtcdError */
 function comparisonOf(compare: Compare): Comparison[] {
   const bounds = boundsOf(compare);
   const name = COMPARED[compare.target] ?? "version";
@@ -101,11 +101,11 @@ function comparisonOf(compare: Compare): Comparison[] {
   };
   const number = operand[name] ? numberOf(operand[name]) : 0;
   if (number >= 0) return [{ ...compared, number, bytes: EMPTY }];
-  // The client compares with a negative number. The versions and revisions of keys are always higher.
+  // Versions and revisions are above every negative number.
   return sign === ">" || sign === "!=" ? [] : [{ ...bounds, ...NEVER }];
 }
 
-/** Refuses a transaction that is larger than the store allows. @throws EtcdError */
+/** @throws EtcdError if the transaction is larger than the store allows */
 function requireSize(transaction: Transaction): void {
   const { parts, depth } = sizeOf(transaction);
   if (parts > TXN_PARTS_MAX || depth > TXN_DEPTH_MAX) throw tooManyOperations();
@@ -144,7 +144,6 @@ function commandOf({ conditions, success, failure }: Transaction): StoreCommandO
   };
 }
 
-/** Finds the results of each part of the branch that was executed. */
 function executedOf({ success, failure }: Transaction, result: StoreResult): Executed {
   const { succeeded, results } = as("txn", result);
   let at = 0;
@@ -157,7 +156,7 @@ function executedOf({ success, failure }: Transaction, result: StoreResult): Exe
   return { succeeded, parts };
 }
 
-/** For one operation of an executed transaction: the state that the operation read, and the store's revision after the operation. */
+/** The state that a step read, and the store's revision after it. */
 interface Seen {
   readonly moment: Moment;
   readonly revision: number;
@@ -187,10 +186,7 @@ function seenBy(store: Store, executed: Executed, revision: number): ReadonlyMap
   );
 }
 
-/**
- * Returns the state that a step has read. `changed` are the keys that earlier steps changed. `changesFollow` is true if this step or a
- * later one changes the store.
- */
+/** `changed`: the keys that earlier steps changed. `changesFollow`: this step or a later one changes the store. */
 function momentOf(
   store: Store,
   revision: number,

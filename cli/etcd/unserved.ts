@@ -3,7 +3,6 @@
 const MEMBERS = "this API server is the only member that etcd's clients see; change the replicas with: kv view";
 const USERS = "this API server uses the key of its own client and has no users; grant rights with: kv client grant";
 
-/** Why the API server does not serve these calls. The complete name of each call is the key. */
 export const UNSERVED: Readonly<Record<string, string>> = {
   ...of("etcdserverpb.Cluster", MEMBERS, ["MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote"]),
   ...of("etcdserverpb.Maintenance", "a snapshot of etcd cannot hold this store; save one with: kv snapshot save", [

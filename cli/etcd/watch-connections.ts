@@ -1,26 +1,21 @@
-/**
- * The connections for the watches of etcd's clients. One connection to the cluster can have 1,024 watches, so the API server opens further
- * connections when it needs them.
- */
+/** Spreads the watches of etcd's clients over as many connections as they need; one can have 1,024 watches. */
 import type { ServiceProxy } from "../../client/session/service-proxy.ts";
 import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
 
-/** Half of the watches of a connection remain free, for waiting locks and for watches that begin again. */
+/** The other half stays free, for waiting locks and for watches that begin again. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 2;
 
-/** The part of a `Kv` that watches need. */
 export interface Connection {
   readonly service: Pick<ServiceProxy, "watch">;
   close(): Promise<void>;
 }
 
-/** A place for one watch on a connection. Each connection has a limited number of places. */
+/** A connection's capacity for one watch. */
 export interface WatchPlace {
-  /** Begins the watch. Close it before you begin it again. */
+  /** Close the subscription before you open the next. */
   watch(wanted: Wanted, after: number): Subscription;
-  /** Another watch can then use this place. */
   release(): void;
 }
 
@@ -33,13 +28,13 @@ export class WatchConnections {
   readonly #open: () => Promise<Connection>;
   readonly #connections: Shared[];
 
-  /** `first` is the connection for the first watches. The method `close` does not close it. */
+  /** `close` leaves `first` open. */
   constructor(first: Connection, open: () => Promise<Connection>) {
     this.#open = open;
     this.#connections = [{ connection: Promise.resolve(first), watches: 0 }];
   }
 
-  /** @throws QuorateError: the errors of `open` */
+  /** @throws what `open` throws */
   async take(): Promise<WatchPlace> {
     let shared = this.#connections.find(({ watches }) => watches < WATCHES_MAX);
     if (!shared) {

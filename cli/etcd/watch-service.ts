@@ -2,7 +2,7 @@
  * etcd's service `Watch`: one call carries several watches. Guarantees:
  * - The answer to a creation comes before the first change of the new watch.
  * - Answers have the order of the requests.
- * - All parts of a large answer come one directly after the other, as etcd's clients expect.
+ * - The fragments of a large answer follow each other directly, as etcd's clients expect.
  */
 import Long from "long";
 import type { StreamCall } from "./calls.ts";
@@ -31,7 +31,6 @@ export interface WatchRequest {
   readonly progress_request?: object | null;
 }
 
-/** Which keys are watched, and the revision after which the watch begins. */
 interface Beginning {
   readonly bounds: Bounds;
   readonly after: number;
@@ -60,10 +59,10 @@ const FILTER = { NO_PUT: 0, NO_DELETE: 1 } as const;
 const EVENT = { PUT: 0, DELETE: 1 } as const;
 /** The id in answers that belong to no watch, or to all watches of the call. */
 const NO_WATCH = Long.NEG_ONE;
-/** If an answer would become larger than this, the API server divides it. etcd uses the same limit. */
+/** Larger answers are split, as in etcd. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
 
-/** Serves one `Watch` call of a client of etcd. The promise resolves when the client cancels the call or loses its connection. */
+/** Resolves when the client cancels the call or loses its connection. */
 export async function serveWatches(
   store: Store,
   requests: AsyncIterable<WatchRequest>,
@@ -85,7 +84,7 @@ class Watches {
   readonly #store: Store;
   readonly #call: StreamCall<WatchResponse>;
   readonly #watchers = new Map<string, Watcher>();
-  /** Resolves when the API server has answered all earlier requests of the call. Then it answers the next one. */
+  /** The tail of the queue of answers. */
   #turn: Promise<void> = Promise.resolve();
   #nextId = 0;
   #asksForProgress = false;
@@ -115,10 +114,7 @@ class Watches {
     this.#watchers.clear();
   }
 
-  /**
-   * Begins the work for a request immediately. Returns a function that sends the answer. The caller runs this function when all earlier
-   * requests have their answers.
-   */
+  /** Begins the work at once. The returned function sends the answer, when its turn has come. */
   #answerTo({ create_request: create, cancel_request: cancel, progress_request: progress }: WatchRequest) {
     if (create) {
       const begin = this.#beginOf(create);
@@ -155,15 +151,14 @@ class Watches {
       watcher = this.#open(request, beginning);
     } catch (error) {
       const code = codeOf(error);
-      // If the cluster reports another error than NOT_PERMITTED, the whole call ends, and the client tries again.
+      // Other errors of the cluster end the whole call, and the client tries again.
       if (code !== undefined && code !== "NOT_PERMITTED") throw error;
       const cancel_reason = code ? etcdErrorOf(error).details : (error as Error).message;
       await this.#send({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason });
       return;
     }
     const isNow = request.start_revision.isZero();
-    // If the client gives no start revision, the header names the revision after which the watch begins. If the client creates the watch
-    // again later, it continues from there.
+    // Without a start revision, the header names the one after which the watch begins: clients resume from it.
     const header = this.#store.header(isNow ? watcher.position : undefined);
     await this.#send({ header, watch_id: watcher.id, created: true });
     const isKept = isNow || this.#store.compaction.keeps(watcher.position + 1);
@@ -191,14 +186,13 @@ class Watches {
     return watcher;
   }
 
-  /** Returns the id that the client has chosen, or the next free one. */
+  /** The id that the client has chosen, or the next free one. */
   #idOf(asked: Long): Long {
     if (!asked.isZero()) return asked;
     while (this.#watchers.has(String(this.#nextId))) this.#nextId++;
     return Long.fromNumber(this.#nextId++);
   }
 
-  /** Sends changes until the watch ends. */
   async #follow(watcher: Watcher): Promise<void> {
     try {
       await watcher.follow();
@@ -230,8 +224,8 @@ class Watches {
   }
 
   /**
-   * Tells the client a revision up to which all watches of the call have sent their changes. While the API server prepares this answer, it
-   * ignores further requests of this kind.
+   * Tells a revision up to which all watches of the call have sent their changes. Further such requests are ignored
+   * meanwhile.
    */
   async #tellProgress(): Promise<void> {
     const [first] = this.#watchers.values();
@@ -240,7 +234,7 @@ class Watches {
     try {
       const newest = (await this.#store.history()).revision;
       const watchers = [...this.#watchers.values()];
-      // A client may create a watch that begins at a future revision. Such a watch has no progress yet, so there is no answer.
+      // A watch that begins at a future revision has no progress yet, so there is no answer.
       if (watchers.some(({ position }) => position > this.#store.revision)) return;
       await Promise.all(watchers.map((watcher) => (watcher.position < newest ? watcher.renew() : undefined)));
       if (this.#call.signal.aborted) return;
@@ -251,10 +245,7 @@ class Watches {
     }
   }
 
-  /**
-   * Sends events. If an answer becomes too large, the events of the next revision go into a new answer. If the client allows it, even the
-   * events of one revision are divided.
-   */
+  /** Splits large answers between revisions, and with `fragment` also within one. */
   async #tell(
     watch_id: Long,
     {
@@ -269,7 +260,7 @@ class Watches {
       const last = events[end - 1]?.kv.mod_revision ?? upTo;
       const continues = last === events[end]?.kv.mod_revision;
       const header = this.#store.header(end === events.length ? upTo : last);
-      // Do not wait between two parts of a revision, so that no answer of another watch comes between them.
+      // No await between the fragments of a revision, so that no other watch's answer comes between them.
       ready = this.#send({ header, watch_id, events: events.slice(at, end), ...(continues ? { fragment: true } : {}) });
       if (!continues) await ready;
       at = end;
@@ -298,7 +289,7 @@ function endOfAnswer(events: readonly Event[], from: number, fragment: boolean):
   return events.length;
 }
 
-/** The approximate size of an entry in an answer. */
+/** An estimate. */
 function bytesOf(entry: KeyValue | undefined): number {
   return entry ? 32 + entry.key.length + (entry.value?.length ?? 0) : 0;
 }

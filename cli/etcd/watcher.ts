@@ -1,6 +1,5 @@
 /**
- * One watch of a client of the API server. It sends every change once and in order. `position` says how far it has come: all changes up to
- * this revision were sent.
+ * One watch of a client of the API server. It sends every change once and in order, and has sent all up to `position`.
  */
 import type Long from "long";
 import type { Wanted } from "../../client/watch/stream.ts";
@@ -9,7 +8,7 @@ import type { StoreEntry, WireChange } from "../../protocol/store/store-commands
 import type { Store } from "./store.ts";
 import type { WatchPlace } from "./watch-connections.ts";
 
-/** A change with the entry that the key had before. `previous` is undefined if the client did not ask for it. */
+/** `previous` is the key's entry before the change; undefined unless the client asked for it. */
 export interface Told {
   readonly change: WireChange;
   readonly previous?: StoreEntry | null | undefined;
@@ -17,18 +16,18 @@ export interface Told {
 
 export interface WatcherOptions {
   readonly id: Long;
-  /** The place of the watch on a connection. The watch releases this place when it is closed. */
+  /** Released when the watch is closed. */
   readonly place: WatchPlace;
   readonly wanted: Wanted;
   /** The watch begins with the first change after this revision. */
   readonly after: number;
-  /** True if each change must contain the entry that the key had before. */
+  /** Send each change with the key's previous entry. */
   readonly previous: boolean;
   /** Sends the changes up to the revision `upTo`. There may be none. */
   readonly tell: (changes: readonly Told[], upTo: number) => Promise<void>;
 }
 
-/** The API server reads the previous entries for at most this many changes at once, because each entry may be large. */
+/** Previous entries are read in groups of about this many, because each may be large. */
 const READ_AT_ONCE = 64;
 
 export class Watcher {
@@ -38,9 +37,9 @@ export class Watcher {
   readonly #place: WatchPlace;
   #position: number;
   #subscription: Subscription;
-  /** Callers of `renew` that wait until this object opens a new subscription. */
+  /** Callers of `renew` that wait for a new subscription. */
   #asking: (() => void)[] = [];
-  /** Callers of `renew` that wait for the first answer to the new subscription. */
+  /** Callers of `renew` that wait for its first answer. */
   #waiting: (() => void)[] = [];
   #closed = false;
 
@@ -89,9 +88,8 @@ export class Watcher {
   }
 
   /**
-   * Asks the cluster whether there are changes after `position`. If there are none, replicas normally report this only every 10 seconds.
-   * But when a watch begins, they report it immediately. So this method ends the subscription, and `follow` opens a new one that begins
-   * after `position`. The promise resolves after the first answer to the new subscription.
+   * Brings `position` up to date. Replicas report that nothing changed only every 10 seconds, but at once when a watch
+   * begins. So this ends the subscription, `follow` opens a new one, and its first answer resolves the promise.
    */
   renew(): Promise<void> {
     return new Promise((resolve) => {
@@ -109,7 +107,7 @@ export class Watcher {
     for (const resolve of [...this.#asking, ...this.#waiting]) resolve();
   }
 
-  /** Returns the next changes that a quorum has confirmed. Returns null if the watch was closed, or has a new subscription. */
+  /** The next proven changes; null if the watch was closed, or has a new subscription. */
   async #next() {
     try {
       return await this.#subscription.feed.next();
@@ -124,16 +122,16 @@ export class Watcher {
     }
   }
 
-  /** Adds to each change the entry that the key had before. The SDK sends all the reads for this in one request. */
+  /** The SDK bundles these reads into one request. */
   #withPrevious(changes: readonly WireChange[]): Promise<Told[]> {
     const { previous, compaction } = this.#store;
-    // As in etcd, the changes of the revision of a compaction have no previous entries.
+    // As in etcd, the changes at the revision of a compaction have no previous entries.
     const before = (change: WireChange) => (compaction.keeps(change.revision - 1) ? previous.before(change) : null);
     return Promise.all(changes.map(async (change) => ({ change, previous: await before(change) })));
   }
 }
 
-/** Returns the end of the next part of the changes. Changes of the same revision stay together. */
+/** Changes of one revision stay together. */
 function endOfPart(changes: readonly WireChange[], from: number): number {
   let end = Math.min(from + READ_AT_ONCE, changes.length);
   while (end < changes.length && changes[end]?.revision === changes[end - 1]?.revision) end++;

@@ -1,4 +1,4 @@
-/** Reads the definitions of etcd's services. Messages keep the field names of etcd, and 64-bit numbers become `Long` objects. */
+/** Parses the definitions of etcd's services. Fields keep etcd's names, and 64-bit numbers become `Long` objects. */
 import Long from "long";
 import protobuf from "protobufjs";
 import { ADMINISTRATION, ELECTIONS, HEALTH, LOCKS } from "./services.ts";
@@ -8,7 +8,7 @@ import { KEY_VALUE, STORE } from "./store.ts";
 protobuf.util.Long = Long;
 protobuf.configure();
 
-/** Returns all definitions. The definitions refer to each other, so all of them must be in one `Root` object. */
+/** One `Root` for all, because they refer to each other. */
 export function loadDefinitions(): protobuf.Root {
   const root = new protobuf.Root();
   for (const text of [KEY_VALUE, STORE, ADMINISTRATION, LOCKS, ELECTIONS, HEALTH]) {
@@ -18,7 +18,6 @@ export function loadDefinitions(): protobuf.Root {
   return root;
 }
 
-/** Returns the types of the request and the answer of a call. */
 export function typesOf(method: protobuf.Method): {
   readonly request: protobuf.Type;
   readonly response: protobuf.Type;

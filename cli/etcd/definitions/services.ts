@@ -1,7 +1,6 @@
 /**
- * The part of etcd's v3 API that does not concern single keys: members, maintenance, locks and elections. Names and numbers of fields are
- * those of etcd's wire format (rpc.proto, v3lock.proto and v3election.proto of etcd 3.6). Calls that the API server does not serve need no
- * definition (see unserved.ts).
+ * Members, maintenance, locks and elections of etcd's v3 API, with the field names and numbers of rpc.proto,
+ * v3lock.proto and v3election.proto in etcd 3.6. Calls that are not served need no definition (../unserved.ts).
  */
 
 export const ADMINISTRATION = `
@@ -204,7 +203,7 @@ message ResignResponse {
 }
 `;
 
-/** The service by which load balancers ask whether a gRPC server is healthy (grpc/health/v1/health.proto). */
+/** The health check of load balancers (grpc/health/v1/health.proto). */
 export const HEALTH = `
 syntax = "proto3";
 package grpc.health.v1;

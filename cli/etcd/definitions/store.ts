@@ -1,6 +1,5 @@
 /**
- * The part of etcd's v3 API that concerns keys, watches and leases, in the language of Protocol Buffers. Names and numbers of fields are
- * those of etcd's wire format (kv.proto and rpc.proto of etcd 3.7).
+ * Keys, watches and leases of etcd's v3 API, with the field names and numbers of kv.proto and rpc.proto in etcd 3.7.
  */
 
 export const KEY_VALUE = `
