@@ -64,14 +64,12 @@ export function encryptionCommand(io: Io): Command {
     });
 }
 
-/**
- * Returns a line that says whether clients must encrypt. Users read it, and administrators read it before they sign a change of this rule.
- */
+/** Administrators also read this before they sign the change. */
 export function encryptionText(required: boolean): string {
   return required ? "clients must encrypt their connections\n" : "clients need not encrypt their connections\n";
 }
 
-/** Returns a text that names the clients that the cluster would refuse if clients had to encrypt. */
+/** Names the clients that the cluster would refuse if they had to encrypt. */
 async function concerned(io: Io, globals: Globals, cluster: ClusterChoice): Promise<string> {
   await followViews(globals, io, cluster);
   const view = reachedView(await knownAddresses(cluster));

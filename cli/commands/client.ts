@@ -1,4 +1,4 @@
-/** `kv client`: shows and changes the clients and their rights. Administrators decide about the rights, and the cluster stores them. */
+/** `kv client`: shows and changes the clients and their rights, which administrators decide and the cluster stores. */
 
 import { readFileSync } from "node:fs";
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
@@ -26,7 +26,6 @@ const EXPIRES_MS_MAX = 3_650 * DAY_MS;
 
 interface AdminOptions {
   readonly adminKey?: readonly string[];
-  /** The file that `--sign-only` names. Only commands that change something have this option. */
   readonly signOnly?: string;
 }
 
@@ -252,7 +251,6 @@ function parseHex(text: string): Uint8Array {
   return fromHex(text);
 }
 
-/** Parses a duration into milliseconds. The minimum is one minute. */
 function parseExpiry(text: string): number {
   const match = /^(\d{1,7})(m|h|d)$/.exec(text);
   if (!match) throw new InvalidArgumentError("Write a number of minutes, hours or days: 90m, 12h, 30d.");
@@ -271,7 +269,7 @@ function prefixJson(prefix: Uint8Array): { text?: string; hex: string } {
 function timeText(ms: number | null): string | null {
   if (ms === null) return null;
   const date = new Date(ms);
-  // If the time is too large for a `Date`, return the number of milliseconds.
+  // The time may be too large for a `Date`.
   return Number.isNaN(date.getTime()) ? `${ms}` : date.toISOString();
 }
 

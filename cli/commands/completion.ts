@@ -1,7 +1,4 @@
-/**
- * `kv completion`: prints a shell script that completes the names of commands and options, and the values that an option can have. The
- * script is generated from the definitions of the commands.
- */
+/** `kv completion`: a shell script that completes commands, options and their choices, made from their definitions. */
 import { Argument, Command, type Option } from "commander";
 import { shellWord } from "../../protocol/config/shell-words.ts";
 import { helpTail } from "../input/globals.ts";
@@ -33,18 +30,18 @@ export function completionCommand(io: Io): Command {
     });
 }
 
-/** zsh can use the completion script for bash after these lines. */
+/** After these lines, zsh can use the script for bash. */
 const ZSH = `autoload -U +X compinit && compinit
 autoload -U +X bashcompinit && bashcompinit
 `;
 
 interface Place {
-  /** The words of the command after `kv`, for example `client grant`. For `kv` itself this text is empty. */
+  /** The words after `kv`, for example `client grant`; empty for `kv` itself. */
   readonly path: string;
   readonly command: Command;
 }
 
-/** Returns the subcommands of a command, without those that the help does not show. */
+/** Without the hidden ones. */
 function verbsOf(command: Command): Command[] {
   const visible = command.createHelp().visibleCommands(command);
   return command.commands.filter((verb) => visible.includes(verb));
@@ -126,7 +123,7 @@ function fishOption(option: Option, condition: string): string {
   return `complete -c kv -n ${condition} ${names}${value} -d ${fishText(description)}`;
 }
 
-/** Inside quotes, fish uses a backslash to escape characters. */
+/** Unlike other shells, fish escapes with a backslash inside single quotes. */
 function fishText(text: string): string {
   return `'${text.replace(/[\\']/g, "\\$&")}'`;
 }

@@ -1,7 +1,6 @@
 /**
- * `kv dev`: runs a whole cluster on this machine, with one kv-server process per member. The members are those of the newest view in the
- * files beside the cluster file. If you kill a replica, `kv dev` does not restart it. So users can see how the
- * cluster works without this replica. The console (`kv ui`) can start it again.
+ * `kv dev`: runs a whole cluster on this machine, one kv-server for each member of the newest known view. A killed
+ * replica is not restarted, so that users see the cluster work without it; the console can start it again.
  */
 
 import { existsSync } from "node:fs";
@@ -54,22 +53,17 @@ export function devCommand(io: Io): Command {
     });
 }
 
-/** Returns two lists: the members that have a folder in this directory, and the members that have none. */
 export function membersIn(directory: string, { members }: View): { here: Member[]; elsewhere: Member[] } {
   const isHere = ({ id }: Member): boolean => existsSync(join(directory, `replica-${id}`, "node.yaml"));
   return { here: members.filter(isHere), elsewhere: members.filter((member) => !isHere(member)) };
 }
 
-/**
- * Returns the newest known view of the cluster in the directory, with the current addresses of its members. If the directory contains no
- * cluster, this function creates one.
- */
+/** The newest known view, with current addresses. Creates a cluster if the directory has none. */
 async function existingOrNew(options: DevOptions, io: Io, command: Command): Promise<View> {
   const isNew = isFree(options.dir);
   if (isNew) {
     await writeOut(io, `creating ${options.dir}\n`);
-    // This check comes before the cluster is created. Otherwise the next `kv dev` would find a cluster whose ports are taken, and
-    // --base-port cannot change the ports of an existing cluster.
+    // Checked before the cluster exists, because --base-port cannot change its ports afterwards.
     const accept = ({ members }: ClusterFile): Promise<void> =>
       refuseTakenPorts(members, "choose others with --base-port");
     await createCluster({ ...options, host: "127.0.0.1", clients: "open" }, null, accept);
@@ -80,7 +74,7 @@ async function existingOrNew(options: DevOptions, io: Io, command: Command): Pro
   return { ...view, members: await knownMembers(choice) };
 }
 
-/** @throws QuorateError DIRECTORY_EXISTS if the directory contains a cluster that differs from the options */
+/** @throws QuorateError DIRECTORY_EXISTS if the cluster in the directory differs from the options */
 function refuseOther(io: Io, view: View, { options, command }: { options: DevOptions; command: Command }): void {
   const ports = view.members.map(({ clientPort }) => clientPort);
   if (command.getOptionValueSource("basePort") === "cli" && !ports.includes(options.basePort)) {
@@ -189,8 +183,7 @@ function stopRequest(): { signal: Promise<"asked">; wasAsked: () => boolean; rel
 
 function usageText(io: Io, directory: string, view: View): string {
   const kv = programWord("kv", io);
-  // The printed commands need no --cluster if they find this cluster by default: if it is in the default directory and KV_CLUSTER is not
-  // set.
+  // The printed commands need no --cluster if they find this cluster by default.
   const isDefault = directory === DEFAULT_DIRECTORY && !io.env.KV_CLUSTER;
   const cluster = isDefault ? "" : sameCluster({ cluster: join(directory, "cluster.json") });
   return [

@@ -1,6 +1,6 @@
 /**
- * `kv etcd`: serves etcd's v3 API on this machine (docs/etcd-api.md). Guarantee: other machines can use the API server only if the user
- * allows this with an option, because every program that uses the API server has all rights of the key of `kv etcd`.
+ * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Other machines are let in only by an
+ * option, because every program that reaches the API server has all rights of its key.
  */
 import { Command, InvalidArgumentError, Option } from "commander";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -17,7 +17,7 @@ import { usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
-/** The default time limit for a request to the cluster. The option `--timeout` changes it. */
+/** The default of `--timeout`. */
 const TIMEOUT_MS = 10_000;
 
 /** How long the API server waits for the report of a replica. */
@@ -100,7 +100,7 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
   return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
 }
 
-/** Asks all replicas what they report about themselves. Leaves out those that do not answer soon. */
+/** Leaves out the replicas that do not answer soon. */
 async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
   const choice = chooseCluster(globals);
   const { askerFor } = await import("../cluster/admin-port.ts");
@@ -113,7 +113,7 @@ async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
   );
 }
 
-/** Runs the API server until this process gets a signal. @throws QuorateError LEVEL_TOO_LOW, PORT_IN_USE */
+/** Runs until a signal. @throws QuorateError LEVEL_TOO_LOW, PORT_IN_USE */
 async function serve(kv: BytesKv, options: ApiServerOptions, io: Io, asked: AbortSignal): Promise<void> {
   const level = await kv.level();
   if (level < STORE_LEVEL) {

@@ -109,7 +109,6 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
     });
 }
 
-/** Deletes all keys with the prefix. `key` is the KEY argument, which must not be given together with a prefix. */
 async function deletePrefix(
   io: Io,
   given: { globals: Globals; key: string | undefined; options: DeleteOptions; end: (code: ExitCode) => void },

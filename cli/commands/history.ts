@@ -63,7 +63,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
     });
 }
 
-/** Prints the versions of a key, and returns their number. */
+/** Returns the number of versions. */
 export async function writeVersions(
   io: Io,
   format: "simple" | "json" | "table",
@@ -152,7 +152,7 @@ export function compactCommand(io: Io): Command {
     });
 }
 
-/** Formats a single number for the output. In JSON, revisions are strings. */
+/** In JSON, revisions are strings. */
 export function numberText(format: Format, name: string, value: number | bigint): string {
   if (format === "raw") return String(value);
   if (format === "json") return `${JSON.stringify({ [name]: typeof value === "bigint" ? String(value) : value })}\n`;

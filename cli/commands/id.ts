@@ -1,6 +1,4 @@
-/**
- * `kv id`, `kv client-key` and `kv admin-key`: show the id and public keys in a key file, and create keys for clients and administrators.
- */
+/** `kv id`, `kv client-key` and `kv admin-key`: show the public part of a key file, and create keys. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { Command } from "commander";
@@ -22,10 +20,6 @@ import { type Format, type Io, writeOut } from "../terminal/io.ts";
 
 const KEY_MODE = 0o600;
 
-/**
- * Returns the public part of a key file for the output: the client's id in the cluster, and the public keys to which an administrator
- * grants rights.
- */
 function idText(format: Format, file: string, identity: Identity): string {
   const id = hex(clientIdOf(nodeCrypto, identity));
   const keys = hex(publicKeysBytes(identity));

@@ -92,7 +92,8 @@ async function fileCopy(file: string | undefined, options: ImportOptions, io: Io
   }
   if (leasedKeys === "lease")
     throw usageError("a file does not say how long its leases last; use --leased-keys skip or permanent");
-  // The owner of a snapshot gets the advice even without a cluster. But a wrong cluster file is reported without waiting for stdin.
+  // A file is opened first, so that a snapshot gets its advice even without a cluster. Stdin is read last, so that a
+  // wrong cluster file is reported at once.
   const opened = file === "-" ? null : await readerOf(openFile(file));
   return async (kv, arrival) => {
     const read = opened ?? (await readerOf({ stream: io.stdin, bytesTotal: null }));

@@ -1,7 +1,4 @@
-/**
- * `kv init`: writes the files of a new cluster. With --join, it writes the files of one new replica. With --rotate-key, it writes new keys
- * for a replica.
- */
+/** `kv init`: writes the files of a new cluster, of one joining replica (--join), or a replica's next keys. */
 
 import { join } from "node:path";
 import { Command, Option } from "commander";
@@ -32,7 +29,6 @@ import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
 export interface InitOptions {
-  /** The number of replicas. By default the smallest number that tolerates one fault. */
   readonly replicas?: number;
   readonly mode: Mode;
   readonly dir: string;
@@ -56,7 +52,7 @@ interface InitCommandOptions extends InitOptions {
   readonly rotateKey?: string;
 }
 
-/** Options for a new cluster only. A replica that joins an existing cluster takes these settings from that cluster. */
+/** A replica that joins takes these settings from its cluster. */
 const FOUNDING_OPTIONS = [
   "mode",
   "replicas",
@@ -68,7 +64,7 @@ const FOUNDING_OPTIONS = [
   "level",
 ] as const;
 
-/** Adds the options for a new cluster to a command. `kv init` and `kv dev` have them. */
+/** The options that `kv init` and `kv dev` share. */
 export function addClusterOptions(command: Command): Command {
   const number = (flags: string, text: string, range: { min: number; max: number }): Option =>
     new Option(flags, text).argParser(integerIn(range));
@@ -208,7 +204,7 @@ export function initCommand(io: Io): Command {
     });
 }
 
-/** Refuses options that cannot be used together. @throws CommandExit (usage) */
+/** @throws CommandExit (usage) */
 function refuseMixed({ join, rotateKey, id, replaces }: InitCommandOptions, command: Command): void {
   if (join && rotateKey !== undefined) throw usageError("--join and --rotate-key cannot be used together");
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
@@ -261,8 +257,7 @@ async function prepareKeys(io: Io, globals: Globals, nodeFile: string): Promise<
 }
 
 /**
- * @throws QuorateError SNAPSHOT_INVALID (also if the snapshot does not belong to the cluster that the user named); CONFIG_MISSING,
- *   CONFIG_INVALID
+ * @throws QuorateError SNAPSHOT_INVALID (also for another cluster than the named one), CONFIG_MISSING, CONFIG_INVALID
  */
 async function originOf(io: Io, file: string | undefined, globals: Globals): Promise<NewOrigin | null> {
   if (file === undefined) return null;
@@ -302,7 +297,7 @@ interface Sizes {
   readonly n: number;
   readonly f: number;
   readonly quorum: number;
-  /** The number of instances in a leader's turn. 0 means that a leader stays until it fails. */
+  /** Instances in a leader's turn; 0 if a leader stays until it fails. */
   readonly rotation: number;
 }
 

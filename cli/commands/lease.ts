@@ -1,6 +1,4 @@
-/**
- * `kv lease`: grants, renews, revokes and lists leases. A lease that nobody renews ends by itself, and the cluster then deletes its keys.
- */
+/** `kv lease`: grants, renews, revokes and lists leases. */
 import { setTimeout as pause } from "node:timers/promises";
 import { Argument, Command } from "commander";
 import type { LeaseState } from "../../client/base/kv-types.ts";
@@ -103,15 +101,14 @@ function keepCommand(io: Io): Command {
     });
 }
 
-/** `kv` renews a lease this many times within the duration of the lease. */
+/** Within the time of a lease. */
 const RENEWALS = 3;
 const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
-/** If a renewal gets no answer, `kv` waits this long before it tries again. */
 const RETRY_MS = 1_000;
 
 /**
  * Renews a lease until the signal aborts.
- * @throws QuorateError when the lease is over, or when no renewal was answered for the full duration of the lease.
+ * @throws QuorateError if the lease is over, or no renewal was answered for its full time
  */
 export async function keepOn(renew: () => Promise<number>, seconds: number, asked: AbortSignal): Promise<void> {
   const until = (ms: number) => pause(ms, undefined, { signal: asked }).catch(() => {});

@@ -1,8 +1,8 @@
 /**
  * `kv lock`: runs a command while this client holds a lock. Guarantees:
- * - The command starts only when this client has the lock.
- * - If the lock may be lost, this process ends the command before another client can get the lock.
- * - When the command has ended, this process ends what the command has left running, and then releases the lock.
+ * - The command starts only when the lock is held.
+ * - If the lock may be lost, the command is ended before another client can get the lock.
+ * - What the command leaves running is ended before the lock is released.
  * - If this process is killed or stopped, its guard ends the command.
  */
 import { Command, Option } from "commander";
@@ -28,7 +28,7 @@ export interface LockTask {
   readonly name: string;
   readonly words: readonly string[];
   readonly globals: Pick<Globals, "cluster" | "identity">;
-  /** How long to wait for the lock, and when that time ends. By default there is no limit. */
+  /** How long to wait for the lock, and when that time ends; no limit by default. */
   readonly wait?: { readonly ms: number; readonly until: number } | undefined;
   readonly signals: Signals;
 }
@@ -77,7 +77,7 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
 
 type Locking = Pick<BytesKv, "lock" | "tryLock">;
 
-/** Runs the command while this client has the lock. Returns the exit code of the command. */
+/** Returns the exit code of the command. */
 export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<number> {
   const lock = await taken(kv, task);
   try {
@@ -93,7 +93,7 @@ export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<n
 
 async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask): Promise<Lock> {
   if (!wait) return await kv.lock(name, { signal: asked });
-  // The try has the time that it needs, so a free lock is taken however short the wait is.
+  // The first try is not limited by the wait, so a free lock is always taken.
   let obstacle: Error | null = null;
   const tried = await kv.tryLock(name, { signal: asked }).catch((error: unknown) => {
     if (!isNoAnswer(error)) throw error;
@@ -157,7 +157,7 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
   }
 }
 
-/** Returns a condition for `kv txn`, in its text form. The condition is true as long as this client has the lock. */
+/** A condition in the text form of `kv txn`, true as long as this client holds the lock. */
 function heldText({ held, fencingNumber }: Lock): string {
   const key = held.of instanceof Uint8Array ? textOf(held.of) : held.of;
   return `if ${JSON.stringify(key)} createRevision = ${fencingNumber}`;

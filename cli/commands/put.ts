@@ -23,7 +23,7 @@ export interface PutOptions extends ArgumentForm {
   readonly lease?: string;
 }
 
-/** Converts the conditions of a put to the options of the SDK. @throws CommandExit (usage) when both are given. */
+/** @throws CommandExit (usage) if both conditions are given */
 export function putConditions(options: PutOptions): { ifRevision?: bigint; ifAbsent?: true } {
   if (options.ifRevision !== undefined && options.ifAbsent) {
     throw usageError("--if-revision and --if-absent cannot be used together");
@@ -32,7 +32,7 @@ export function putConditions(options: PutOptions): { ifRevision?: bigint; ifAbs
   return options.ifAbsent ? { ifAbsent: true } : {};
 }
 
-/** Creates the command `kv put`. If the condition of a put is false, the SDK throws CONFLICT, and the command ends with exit code 4. */
+/** A false condition makes the SDK throw CONFLICT, which is exit code 4. */
 export function putCommand(io: Io): Command {
   return new Command("put")
     .description("write a value")

@@ -1,7 +1,4 @@
-/**
- * `kv range`: prints the entries with a prefix, or the entries from one key up to, but not including, another key. It reads them page by
- * page.
- */
+/** `kv range`: prints the entries with a prefix or between two keys, reading them page by page. */
 import { Command, Option } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
@@ -31,7 +28,7 @@ export interface RangeOptions extends RangeBounds {
 
 const FLUSH_CHARACTERS = 64 * 1024;
 
-/** Converts the options of a range for the SDK. Without options the range has all keys. @throws CommandExit (usage) */
+/** All keys if no bound is given. @throws CommandExit (usage) */
 export function rangeOf(options: RangeBounds): { prefix: Uint8Array } | { from?: Uint8Array; to?: Uint8Array } {
   const { prefix, from, to } = options;
   if (prefix !== undefined) {
@@ -112,10 +109,7 @@ async function* scan(
   }
 }
 
-/**
- * Prints the entries as a table. To compute the widths of the columns, this function keeps all entries in memory. So users should give
- * --limit for a large range.
- */
+/** Holds all entries in memory, for the widths of the columns. */
 async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>): Promise<void> {
   const collected: ShownEntry[] = [];
   for await (const entry of entries) collected.push(entry);
@@ -126,7 +120,7 @@ function simpleLine(entry: ShownEntry): string {
   return entry.value === null ? printable(entry.key) : `${printable(entry.key)}\t${printable(entry.value)}`;
 }
 
-/** Writes one line per entry. Several lines are written together. If the program that reads stdout is slow, this function waits for it. */
+/** Buffered, and with backpressure. Returns the number of lines. */
 export async function writeLines<T>(io: Io, entries: AsyncIterable<T>, line: (entry: T) => string): Promise<number> {
   let pending = "";
   let count = 0;

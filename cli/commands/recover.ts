@@ -1,7 +1,6 @@
 /**
- * `kv recover`: repairs a replica whose data is damaged or may be damaged. The command runs on the replica's machine and moves the data to
- * another folder. The replica then fetches all data from the other replicas. Until this is finished, the replica does not vote, so it
- * counts as one of the f faulty replicas.
+ * `kv recover`: moves a replica's possibly damaged data aside, on its own machine, so that it fetches everything from
+ * the others. Until then it does not vote, and counts as one of the f faulty replicas.
  */
 import { Command, Option } from "commander";
 import { globalsOf, helpTail } from "../input/globals.ts";

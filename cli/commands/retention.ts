@@ -114,7 +114,7 @@ function setCommand(io: Io): Command {
     });
 }
 
-/** An administrator need not be a client. Without a client's key, a quorum of equal reports at the admin ports proves the limits. */
+/** An administrator need not be a client: a quorum of equal reports at the admin ports also proves the limits. */
 async function limitsInForce(
   globals: Globals,
   io: Io,
@@ -138,7 +138,7 @@ async function limitsInForce(
   throw usageError("too few admin ports report the limits in force; name all three, or a client's key with --identity");
 }
 
-/** Returns a line with the limits of the history. Users read this line, and administrators read it before they sign new limits. */
+/** Administrators also read this before they sign new limits. */
 export function historyLimitsText({ seconds, changes, bytes }: HistoryLimits): string {
   return `keep at most ${seconds} seconds of history, ${changes} changes, ${bytes} bytes\n`;
 }

@@ -1,7 +1,4 @@
-/**
- * `kv sign`: adds an administrator's signature to a statement that another administrator has signed. When enough administrators have
- * signed, `kv sign` sends the statement to the cluster.
- */
+/** `kv sign`: adds an administrator's signature to a file of `--sign-only`, and submits it once there are enough. */
 
 import { Command } from "commander";
 import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
@@ -95,10 +92,7 @@ export function signCommand(io: Io): Command {
     });
 }
 
-/**
- * Adds a signature to a list of addresses. This works without a quorum, because administrators need such a list when the replicas cannot
- * form a quorum.
- */
+/** Needs no quorum, since such a list is for the time when there is none. */
 async function signAddresses(
   io: Io,
   of: { path: string; cluster: ClusterChoice; options: SignOptions; globals: Globals; list: SignedAddressList },
@@ -132,10 +126,7 @@ function outdated(path: string): QuorateError {
   return new QuorateError("REFUSED", message, { reason: "OTHER_VIEW" });
 }
 
-/**
- * Returns a description of the statement. The user reads it before signing the statement.
- * @throws QuorateError REFUSED when the cluster would refuse it, CONFIG_INVALID
- */
+/** What the user reads before signing. @throws QuorateError REFUSED if the cluster would refuse it, CONFIG_INVALID */
 function textOf(known: KnownAddresses, { type, body }: SignedStatement, path: string): string {
   const unreadable = new QuorateError("CONFIG_INVALID", `${path} does not contain a change that kv sign knows`, {
     path,

@@ -1,4 +1,6 @@
-/** `kv snapshot save|verify`: one file that contains the state of a cluster and its proof (docs/internals/snapshot-format.md). */
+/**
+ * `kv snapshot save|verify`: one file with the state of a cluster and its proof (docs/internals/snapshot-format.md).
+ */
 import { accessSync, constants } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, resolve } from "node:path";
@@ -100,7 +102,6 @@ function saveCommand(io: Io): Command {
         const summary = await deliver(io, destination, save);
         line.erase();
         const said = format === "json" ? snapshotJson(path, summary) : savedText(path, summary);
-        // If stdout receives the snapshot itself, the summary goes to stderr.
         if (destination.type === "stdout") io.stderr.write(said);
         else await writeOut(io, said);
       } finally {
@@ -133,10 +134,7 @@ function verifyCommand(io: Io): Command {
     });
 }
 
-/**
- * Returns a folder for temporary files that are as large as the snapshot. This is the folder of the snapshot file. If that folder is not
- * writable, it is the system's temporary folder.
- */
+/** A folder for temporary files as large as the snapshot: its own if that is writable, else the system's. */
 function roomBeside(file: string): string {
   const folder = dirname(resolve(file));
   try {
@@ -147,7 +145,7 @@ function roomBeside(file: string): string {
   }
 }
 
-/** Verifies a snapshot and shows the progress on stderr. @throws QuorateError SNAPSHOT_INVALID */
+/** Shows its progress on stderr. @throws QuorateError SNAPSHOT_INVALID */
 export async function verified(
   io: Io,
   file: string,
@@ -186,7 +184,6 @@ function savedText(path: string, summary: SnapshotSummary): string {
   return `saved ${path}: revision ${revision}, ${entries}, ${formatBytes(bytes)}, instance ${instance}\n`;
 }
 
-/** Returns a remark about the keys with a lease, if there are any. */
 function leasedText({ leased }: SnapshotSummary): string {
   return leased === 0 ? "" : ` (${leased} with a lease, which a new cluster does not get)`;
 }

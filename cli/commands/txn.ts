@@ -1,7 +1,4 @@
-/**
- * `kv txn`: reads a transaction from standard input, as text or as JSON, and executes it. The cluster makes all changes of the transaction
- * or none of them.
- */
+/** `kv txn`: reads a transaction from stdin, as text or as JSON, and executes it. */
 import { Command } from "commander";
 import { refusal } from "../../client/base/results.ts";
 import type { NestedTxn } from "../../client/commands/txn-types.ts";
@@ -63,7 +60,7 @@ Names with Base64 at the end, such as keyBase64, are for bytes that are not UTF-
     });
 }
 
-/** Parses a transaction from its text or JSON form. @throws CommandExit (usage), which names the place of the mistake */
+/** @throws CommandExit (usage), which names the place of the mistake */
 export function readTxn(input: Uint8Array): NestedTxn<Uint8Array> {
   const text = exactFileText(input);
   if (text === null)

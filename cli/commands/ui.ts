@@ -1,6 +1,5 @@
 /**
- * `kv ui`: serves the console, a page for the user's own browser, until Ctrl-C. The page comes from the user's own machine, because a page
- * from a replica could lie.
+ * `kv ui`: serves the console until Ctrl-C. It comes from the user's own machine, because a replica's page could lie.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
@@ -51,7 +50,7 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
       await writeOut(io, `console  ${server.url}\n`);
       io.stderr.write("kv: Ctrl-C ends it. The address contains a secret token: give it to nobody.\n");
       const ended = whenAsked(asked);
-      // On some systems, the program that opens the browser runs as long as the browser. So this function does not wait for `show`.
+      // Not awaited: on some systems the opener runs as long as the browser.
       if (open) void show(io, server.url, ended);
       await ended;
     });
@@ -60,10 +59,7 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
   }
 }
 
-/**
- * Creates a folder whose files the browser can read. In Ubuntu, browsers are often snap packages: these can read files in the home folder,
- * but not in the folder for temporary files.
- */
+/** In the home folder if possible, because browsers from snap packages cannot read the temporary one. */
 function newFolder(): string {
   try {
     return mkdtempSync(join(homedir(), "quorate-"));
@@ -72,7 +68,7 @@ function newFolder(): string {
   }
 }
 
-/** Opens the page in the browser. The file that leads to the page exists only until `ended` resolves. */
+/** The file that redirects to the page exists only until `ended` resolves. */
 async function show(io: Io, url: string, ended: Promise<void>): Promise<void> {
   const { openerOf, openInBrowser, writeRedirect } = await import("../ui/open-browser.ts");
   const opener = openerOf(io);

@@ -1,7 +1,4 @@
-/**
- * `kv view`: shows the members of the cluster and lets administrators change them. A command that changes something first shows the effects
- * of the change.
- */
+/** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
 import { readFileSync } from "node:fs";
 import { Command, Option } from "commander";
@@ -87,10 +84,7 @@ function showCommand(io: Io): Command {
     });
 }
 
-/**
- * `kv view show` sends a read to find out the current view. This function gets the error of that read. It ignores the error if a quorum
- * refused the read, because the client then already knows the current view. It throws all other errors again.
- */
+/** The read of `kv view show` only serves to learn the current view, which a quorum's refusal does too. */
 function unlessRefused(error: unknown): void {
   const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
   if (!refused) throw error;
@@ -225,10 +219,7 @@ function setAdministratorsCommand(io: Io): Command {
     );
 }
 
-/**
- * Returns the administrators' public keys in ascending order, without duplicates.
- * @throws CommandExit (usage), QuorateError CONFIG_MISSING
- */
+/** In ascending order. @throws CommandExit (usage), QuorateError CONFIG_MISSING */
 function administratorKeys(names: readonly string[]): readonly Uint8Array[] {
   const keys = new Map(names.map(signKeyIn).map((key) => [latin1(key), key]));
   if (keys.size < names.length) throw usageError("the same key is given twice");
@@ -281,7 +272,7 @@ function refuseForeign(path: string, ours: boolean): void {
   });
 }
 
-/** Returns the text of a JSON file. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
+/** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
 function readJson(path: string): string {
   let bytes: Uint8Array;
   try {

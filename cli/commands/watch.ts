@@ -94,17 +94,17 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
 /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE; CommandExit (usage) */
 function wantedOf(key: string | undefined, options: WatchCommandOptions): Wanted {
   const { prefix, fromRevision } = options;
-  // If the user writes `--prefix $P -- COMMAND` and the variable is empty, the option gets `--` as its value.
+  // With an empty variable, `--prefix $P -- COMMAND` gives the option `--` as its value.
   if (prefix === "--") throw usageError("--prefix has no value; put quotes around a variable that may be empty");
   if (key !== undefined && prefix !== undefined) throw usageError("--prefix cannot be used together with KEY");
   if (key !== undefined) return { key: keyArgument(key, options), fromRevision };
   return prefix === undefined ? { fromRevision } : { prefix: argumentIn(prefix, options, "--prefix"), fromRevision };
 }
 
-/** Handles one change and returns an exit code. If the exit code is not 0, the watch ends. */
+/** An exit code other than 0 ends the watch. */
 type Handler = (change: ShownChange, asked: AbortSignal) => Promise<number>;
 
-/** Returns the exit code of the watch. After a signal it is 0, even if the signal has ended a command. @throws QuorateError ABORTED */
+/** The exit code of the watch: 0 after a signal, even one that ended a command. @throws QuorateError ABORTED */
 export async function handleChanges(
   kv: Watcher,
   { io, wanted, handle, asked }: { io: Pick<Io, "stderr">; wanted: Wanted; handle: Handler; asked: AbortSignal },
@@ -144,11 +144,11 @@ export async function runFor(change: ShownChange, { words, io, globals, asked }:
   let ending: Promise<unknown> | undefined;
   const forget = onAbort(asked, () => {
     process.on("exit", kill);
-    // After Ctrl-C the command may take its time. In a terminal it has got this signal itself.
+    // After Ctrl-C the command may take its time. In a terminal it got that signal itself.
     if (asked?.reason !== "SIGINT") ending = endTree(tree);
     else if (tree.group !== null) send([-tree.group], "SIGINT");
   });
-  // The command may end before it has read the value. Then writing the value fails, and this does not matter.
+  // The command may end without reading the value.
   child.stdin?.on("error", () => {});
   child.stdin?.end((isPut && change.value) || EMPTY);
   await Promise.all([escaped(child.stdout, stdout), escaped(child.stderr, stderr)]);

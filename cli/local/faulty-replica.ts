@@ -1,6 +1,6 @@
 /**
- * A replica that misbehaves, so that users of `kv dev` can see what the cluster does then. `kv-server` does not contain this code. The
- * program runs the real server, but replaces some of its parts. The data on disk stays right, so kv-server can continue with it.
+ * A replica that misbehaves, for `kv dev`: the real server with some parts replaced. `kv-server` does not contain
+ * this code. The data on disk stays right, so kv-server can continue with it.
  *
  *   faulty-replica --config FILE --way "cut off"   has no links to other replicas, but still answers clients
  *   faulty-replica --config FILE --way lying       gives clients wrong answers to reads, and votes for batches that do not exist

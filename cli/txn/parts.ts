@@ -1,6 +1,6 @@
 /**
- * Converts the conditions and operations of a transaction from the JSON form to the objects of the SDK. Every field is checked, and an
- * unknown field is refused. An error names the place of the mistake: a line of the text form, or a path such as `do[0]`.
+ * Converts the JSON form of a transaction to the objects of the SDK, and refuses unknown fields. An error names the
+ * place of the mistake: a line of the text form, or a path such as `do[0]`.
  *
  * ```json
  * {

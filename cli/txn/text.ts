@@ -1,6 +1,5 @@
 /**
- * Reads the text form of a transaction, which users write. Each line is a condition, an operation or `else`, and operations look like
- * commands of `kv`:
+ * The text form of a transaction. Each line is a condition, an operation or `else`:
  *
  * ```text
  * if seat/12 missing
@@ -10,8 +9,8 @@
  * get seat/12
  * ```
  *
- * A word in double quotes is a string as in JSON, and a word in single quotes is taken as it is. The result is the JSON form of the same
- * transaction, in which options are named fields. So parts.ts can check the content for both forms.
+ * A word in double quotes is a JSON string, and one in single quotes is taken as it is. The result is the JSON form,
+ * so that parts.ts checks the content of both.
  */
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import { LineError } from "../input/jsonl.ts";

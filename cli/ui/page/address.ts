@@ -1,11 +1,10 @@
 /**
- * The part of the address after `#` says what the page shows, so that links and the back button work. Keys may be any bytes, so the address
- * contains them as base64.
+ * The fragment of the address says what the page shows, so that links and the back button work. Keys may be any bytes,
+ * so they appear in it as base64.
  */
 
 export type Place =
   | { readonly type: "cluster" }
-  /** The keys that begin with `prefix`. */
   | { readonly type: "keys"; readonly prefix: Uint8Array }
   | { readonly type: "changes" }
   | { readonly type: "new" }

@@ -5,7 +5,6 @@ import { button, make, set, write } from "./dom.ts";
 import { lineOf } from "./value-text.ts";
 
 const SHOWN = 60;
-/** The screen changes at most this often, however many changes there are. */
 const DRAW_MS = 250;
 
 interface Seen {

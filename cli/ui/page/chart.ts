@@ -20,7 +20,7 @@ export class Chart {
   readonly #least: number;
   #lines: readonly ChartLine[] = [];
 
-  /** `names` are the names of the lines. The chart shows the first line in the strongest colour. The scale goes up to at least `least`. */
+  /** The first of the lines in `names` gets the strongest colour. The scale reaches at least `least`. */
   constructor(title: string, names: readonly string[], least: number) {
     this.#least = least;
     this.#values = names.map(() => make("b", {}, "–"));
@@ -63,7 +63,7 @@ export class Chart {
     if (!this.#picture.matches(":hover")) this.#tell(-1);
   }
 
-  /** Shows the value of each line at the point `at`. The last point is -1, the one before it is -2. */
+  /** Shows the values at a point; -1 is the last. */
   #tell(at: number): void {
     this.#lines.forEach(({ line, unit }, index) => {
       const element = this.#values[index];
@@ -80,7 +80,7 @@ function valueText(value: number | null | undefined, unit: string): string {
   return value === null || value === undefined ? "–" : `${shortNumber(value)}${unit ? ` ${unit}` : ""}`;
 }
 
-/** Returns the path of a line that ends at the right edge. Where a value is missing, the path has a gap. */
+/** The line ends at the right edge, and has gaps where values are missing. */
 function pathOf(line: Line, top: number): string {
   const step = WIDTH / (POINTS - 1);
   let drawing = false;

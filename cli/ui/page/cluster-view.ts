@@ -1,4 +1,4 @@
-/** The first page of the console: it shows with one sentence, one table and two charts whether the cluster works. */
+/** The first page of the console: one sentence, one table and two charts say whether the cluster works. */
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { StatusAnswer } from "../../cluster/replica-status.ts";
 import type { Condition } from "../../local/conditions.ts";
@@ -92,7 +92,7 @@ export class ClusterView {
         write(this.#said, (error as Error).message);
         set(this.#said, "hidden", false);
       }
-      // The button that was pressed has disappeared. The keyboard focus goes to the one in its place.
+      // The pressed button has disappeared, so the keyboard focus goes to the one in its place.
       if (document.activeElement === document.body) cell.querySelector<HTMLElement>("button:not([hidden])")?.focus();
     };
     const faults = FAULTS.map(([label, condition]) =>

@@ -11,7 +11,7 @@ function fill(element: Element, attributes: Attributes, children: readonly Child
   element.append(...children.filter((child) => child !== null));
 }
 
-/** Sets an attribute, or removes it if the value is false, null or undefined. */
+/** False, null and undefined remove the attribute. */
 export function set(element: Element, name: string, value: Attributes[string]): void {
   const text = value === true ? "" : value === false || value === null || value === undefined ? null : String(value);
   if (element.getAttribute(name) === text) return;
@@ -45,15 +45,12 @@ export function button(label: string, onClick: () => void, attributes: Attribute
   return element;
 }
 
-/** Changes a text only if it differs, so that screen readers and selections are not disturbed. */
+/** Leaves an equal text alone, so that screen readers and selections are not disturbed. */
 export function write(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
 
-/**
- * Makes the children of `parent` match `items`, in their order. An element is kept as long as its item has the same id, so that the
- * keyboard focus stays where it is.
- */
+/** Reconciles the children of `parent` with `items`. Elements are reused by id, so the keyboard focus stays. */
 export function sync<T, E extends HTMLElement>(
   parent: Element,
   items: readonly T[],

@@ -1,6 +1,8 @@
 /**
- * Shows one key, and changes it. Guarantee: a change or a deletion happens only if nobody else has changed the key since the user saw it.
- * If the key has a lease, it keeps the lease. Typed text disappears only when it is saved, or when the user discards it.
+ * Shows and edits one key. Guarantees:
+ * - A change or deletion happens only if nobody else has changed the key since the user saw it.
+ * - A key keeps its lease.
+ * - Typed text disappears only when it is saved, or when the user discards it.
  */
 import { ConflictError, type Entry, type Kv, type Put, UnknownOutcomeError } from "../../../client/browser.ts";
 import { button, make, set, write } from "./dom.ts";
@@ -11,19 +13,18 @@ const READ_AGAIN_MS = 1_000;
 const LATE = "The cluster has not answered in time. The change may still happen, so look at the key again later.";
 
 interface Context {
-  /** The prefix in the search field. It becomes the beginning of a new key. */
+  /** The text of the search field, with which a new key begins. */
   readonly prefix: string;
-  /** The address of the list of keys, which is shown after a deletion. */
+  /** The address to go to after a deletion. */
   readonly list: string;
-  /** Called when this view has changed the store. */
+  /** The view has changed the store. */
   changed(): void;
-  /** Called when `unsaved` may have changed. */
+  /** `unsaved` may have changed. */
   typed(): void;
-  /** Called when the new key of this view exists. */
   created(key: Uint8Array): void;
 }
 
-/** The version of the key that the user sees. A change may replace only this version. */
+/** The version that the user sees; a change may replace only this one. */
 interface Base {
   /** 0 if the key does not exist. */
   readonly revision: bigint;
@@ -52,7 +53,7 @@ export class EntryView {
   readonly #delete = button("Delete", () => void this.#deletePressed());
   readonly #theirs = button("Show the new value", () => void this.#read({ replace: true }), { hidden: true });
   readonly #discard = button("Discard my text", () => this.#discardPressed(), { hidden: true });
-  /** What the user had typed when the field got the value of somebody else. */
+  /** What the user had typed when the field took somebody else's value. */
   readonly #mine = make("textarea", { id: "mine", readonly: true, rows: 6 });
   readonly #aside = make(
     "div",
@@ -64,13 +65,13 @@ export class EntryView {
   #key: Uint8Array | null;
   #base: Base = { revision: 0n, lease: null };
   #form: Shown["form"] = "text";
-  /** The text as it was read. If the field still has this text, the user has changed nothing. */
+  /** The text as it was read, to tell whether the user has edited it. */
   #read0 = "";
   #name0 = "";
   #wasRead = false;
   #deleting = false;
 
-  /** If `key` is null, this view creates a new key. */
+  /** With a null `key`, the view creates a new one. */
   constructor(kv: Kv<Uint8Array>, key: Uint8Array | null, context: Context) {
     this.#kv = kv;
     this.#key = key;
@@ -108,7 +109,6 @@ export class EntryView {
     this.#stop.abort();
   }
 
-  /** True if the user has typed something that is not saved yet. */
   get unsaved(): boolean {
     return this.#edited || this.#mine.value !== "" || this.#name.value !== this.#name0;
   }
@@ -136,7 +136,7 @@ export class EntryView {
     set(this.#said, "hidden", text === "");
   }
 
-  /** Reads the key and shows it. If the user has typed another value, the page shows the new one only with `replace`. */
+  /** An edited value is overwritten only with `replace`. */
   async #read({ replace } = { replace: false }): Promise<void> {
     const key = this.#key;
     if (!key) return;
@@ -203,7 +203,7 @@ export class EntryView {
     this.#versions.replaceChildren(...(rows.length > 1 ? rows : []));
   }
 
-  /** Reads the key, and then follows its changes. A change of the key does not replace what the user has typed. */
+  /** Reads the key, and again after each change. */
   async #follow(key: Uint8Array): Promise<void> {
     await this.#read();
     while (!this.#wasRead && !this.#stop.signal.aborted) {
@@ -219,7 +219,7 @@ export class EntryView {
         if (changed) await this.#read();
       }
     } catch {
-      // Below level 2 there are no watches. The page then learns of other changes only when the user saves or deletes the key.
+      // Below level 2 there are no watches; other changes then show only as a conflict.
     }
   }
 
@@ -250,7 +250,7 @@ export class EntryView {
     });
   }
 
-  /** Called when the user presses the button "Delete". The first press asks for confirmation, and the second one deletes the key. */
+  /** The first press asks for confirmation, the second deletes. */
   async #deletePressed(): Promise<void> {
     const key = this.#key;
     if (!key) return;
@@ -285,7 +285,7 @@ export class EntryView {
       else if (this.#key) this.#tellConflict();
       else this.#tell("This key exists already.");
     } finally {
-      // If the page shows only the beginning of a value, the user must not save it, because the rest would be lost.
+      // A value of which only the beginning is shown must not be saved: the rest would be lost.
       set(this.#save, "disabled", this.#value.readOnly);
     }
   }

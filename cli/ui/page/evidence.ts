@@ -1,6 +1,6 @@
 /**
- * Collects what shows that a replica contradicts the others: different answers to the page itself, and reports of the other replicas. One
- * replica cannot accuse another one alone, because it may lie. So a report counts only if W replicas say the same (one of them is correct).
+ * Collects evidence that a replica contradicts the others: its answers to this page, and the others' reports. An
+ * accuser may lie, so a report counts only if W replicas agree, one of which is correct.
  */
 import type { StatusAnswer } from "../../cluster/replica-status.ts";
 
@@ -10,9 +10,7 @@ export type Kind = (typeof KINDS)[number];
 /** How long a contradiction is shown after it was last seen. */
 const SHOWN_MS = 60_000;
 
-/**
- * Faults that no correct replica commits. Other codes also count delays and messages that came too late, which are no contradictions.
- */
+/** Faults that no correct replica commits. Other codes also count delays and late messages. */
 const DISHONEST =
   /SIGNATURE|VOTE_CONFLICT|CERTIFICATE|DIVERGES|LINK_INVALID|PROPOSE_(INVALID|ENVELOPES|CLUSTER|UPGRADE)/;
 
@@ -20,21 +18,20 @@ export interface Contradiction {
   readonly replica: number;
   readonly kind: Kind;
   readonly lastMs: number;
-  /** How often the contradiction was seen. */
   readonly count: number;
-  /** The replicas that reported the contradiction. Empty if this page itself noticed it. */
+  /** Empty if this page itself noticed it. */
   readonly witnesses: readonly number[];
-  /** What the contradiction is about: the number of an instance, or the code of the newest fault. Empty if there is neither. */
+  /** The number of an instance or the code of the newest fault; may be empty. */
   readonly what: string;
 }
 
-/** After the user has started a lying replica again, the others may still report its earlier faults for this long. */
+/** After a liar was restarted, the others may report its earlier faults for this long. */
 const FORGIVEN_MS = 10_000;
 
-/** A replica counts as answering if it has replied to this page within this time. */
+/** A replica counts as answering for this long after its last reply to this page. */
 const ANSWERING_MS = 10_000;
 
-/** A reply of one replica to a question that all correct replicas answer alike. */
+/** One replica's reply to a question that all correct replicas answer alike. */
 export interface Reply {
   readonly replica: number;
   readonly answer: string;
@@ -49,12 +46,12 @@ interface Seen {
 
 export class Evidence {
   readonly #seen = new Map<string, Seen>();
-  /** The number of faults in the last report, by reporter, accused replica and code. */
+  /** The last reported counts, by reporter, accused replica and code. */
   readonly #faults = new Map<string, number>();
   readonly #frames = new Map<number, number>();
   readonly #repliedMs = new Map<number, number>();
   readonly #forgivenUntilMs = new Map<number, number>();
-  /** For each replica that sends reports: the newest instance whose votes it has reported. */
+  /** By reporter: the newest instance whose votes it has reported. */
   readonly #votesUpTo = new Map<number, number>();
 
   #add(replica: number, kind: Kind, fact: { nowMs: number; witness?: number; what?: string; count?: number }): void {
@@ -69,22 +66,18 @@ export class Evidence {
     this.#seen.set(name, seen);
   }
 
-  /** Returns the replicas that have answered this page lately. */
   answering(nowMs: number): ReadonlySet<number> {
     const recent = [...this.#repliedMs].filter(([, repliedMs]) => nowMs - repliedMs <= ANSWERING_MS);
     return new Set(recent.map(([replica]) => replica));
   }
 
-  /**
-   * Deletes all evidence against this replica. For `FORGIVEN_MS`, new reports about the replica do not count, because they may still
-   * describe what it did earlier.
-   */
+  /** Drops all evidence against a replica, and ignores new evidence for `FORGIVEN_MS`. */
   forget(replica: number, nowMs: number): void {
     this.#forgivenUntilMs.set(replica, nowMs + FORGIVEN_MS);
     for (const kind of KINDS) this.#seen.delete(`${replica} ${kind}`);
   }
 
-  /** If a quorum of replicas has given the same reply to a read, every other reply counts as a contradiction. */
+  /** Every reply that differs from a quorum's is a contradiction. */
   read(replies: readonly Reply[], quorum: number, nowMs: number): void {
     for (const { replica } of replies) this.#repliedMs.set(replica, nowMs);
     const counts = new Map<string, number>();
@@ -94,7 +87,7 @@ export class Evidence {
     for (const { replica, answer } of replies) if (answer !== right) this.#add(replica, "reads", { nowMs });
   }
 
-  /** If the SDK has counted new invalid frames from a replica, they count as a contradiction of this replica. */
+  /** New invalid frames, as the SDK counts them, are contradictions. */
   connections(states: readonly { readonly replica: number; readonly faults: number }[], nowMs: number): void {
     for (const { replica, faults } of states) {
       const more = faults - (this.#frames.get(replica) ?? 0);
@@ -103,23 +96,19 @@ export class Evidence {
     }
   }
 
-  /**
-   * Collects evidence from the status reports of all replicas. Each report says which replicas sent messages that no correct replica sends,
-   * and which replicas voted for a batch that was not decided. The reports also show whether the replicas decided different batches.
-   */
+  /** Takes from the status reports: dishonest messages, votes for undecided batches, and differing histories. */
   reports(answers: readonly StatusAnswer[], nowMs: number): void {
     for (const { replica: witness, status } of answers) {
       for (const { replica, code, count } of status?.faults ?? []) {
         const name = `${witness} ${replica} ${code}`;
         const before = this.#faults.get(name);
         this.#faults.set(name, count);
-        // The first report of a replica contains all faults that it has seen since its start, which may be days ago. So these faults do not
-        // count.
+        // A first report has all faults since the replica's start, which may be days old.
         if (before === undefined || count <= before || !DISHONEST.test(code)) continue;
         this.#add(replica, "messages", { nowMs, witness, what: code, count: count - before });
       }
       if (!status) continue;
-      // The first report may contain votes from before the page was opened, which do not count either.
+      // Nor do the votes of a first report count: they may predate the page.
       const upTo = this.#votesUpTo.get(witness) ?? Number.POSITIVE_INFINITY;
       const steps = status.steps ?? [];
       this.#votesUpTo.set(witness, Math.max(0, ...steps.map(({ instance }) => instance)));
@@ -153,10 +142,7 @@ export class Evidence {
     }
   }
 
-  /**
-   * Returns the contradictions that the page must show now. If the page itself has not noticed a contradiction, at least `weakQuorum`
-   * replicas must have reported it.
-   */
+  /** Those to show now: seen by this page itself, or reported by `weakQuorum` replicas. */
   contradictions(weakQuorum: number, nowMs: number): Contradiction[] {
     const found: Contradiction[] = [];
     for (const [name, { lastMs, count, witnesses, what }] of this.#seen) {

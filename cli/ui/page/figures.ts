@@ -1,10 +1,10 @@
 /** Turns the reports and measurements of the last minutes into the lines of the charts. */
 import type { StatusAnswer } from "../../cluster/replica-status.ts";
 
-/** How many points a chart has. The page gets about one report per second. */
+/** Points of a chart; about one per second. */
 export const POINTS = 120;
 
-/** A line of a chart. Null is a gap: there was no answer. */
+/** Null is a gap: there was no answer. */
 export type Line = readonly (number | null)[];
 
 /** Keeps the last `POINTS` values. */
@@ -33,15 +33,15 @@ interface Totals {
   readonly reads: number;
 }
 
-/** How many changes and reads the cluster executes per second. They are computed from two reports that follow each other. */
+/** Changes and reads per second, from consecutive reports. */
 export class Throughput {
   readonly writes = new Series();
   readonly reads = new Series();
   #before: Totals | null = null;
 
   /**
-   * A read normally reaches all replicas, and each correct replica counts it. So the median of the counters is right even if a replica
-   * lies. `ownReads` is how many reads this page has sent. The chart does not show these reads.
+   * A read normally reaches all replicas, so the median of their counters is right even if one lies. The chart leaves
+   * out `ownReads`, those of this page.
    */
   add(answers: readonly StatusAnswer[], ownReads: number, nowMs: number): void {
     const told = answers.flatMap(({ status }) => (status ? [status] : []));
@@ -55,7 +55,7 @@ export class Throughput {
     const allReads = median(told.map((status) => status.requests?.unordered ?? 0));
     const before = this.#before;
     const others = allReads - ownReads;
-    // The reports may be older than the last read of this page, and then `others` is too small. After a restart, replicas count from 0.
+    // Reports older than this page's last read make `others` too small. After a restart, replicas count from 0.
     const reads = before && allReads >= before.allReads ? Math.max(others, before.reads) : others;
     this.#before = { atMs: nowMs, revision, allReads, reads };
     if (!before) return;
@@ -65,18 +65,18 @@ export class Throughput {
   }
 }
 
-/** Returns the value in the middle of the sorted values. If there are two, it returns the higher one. */
+/** Of two middle values, the higher. */
 export function median(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
 }
 
-/** The smallest number of the form 1, 2 or 5 times a power of ten that is not below `value`. */
+/** Up to 1, 2 or 5 times a power of ten. */
 export function roundUp(value: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(value, 1e-9)));
   return [1, 2, 5, 10].map((factor) => factor * power).find((round) => round >= value * 0.999_999) ?? 10 * power;
 }
 
-/** Returns a number as a label. Large numbers have fewer digits after the point: 0.42, 31.4, 1,234. */
+/** For example 0.42, 31.4 or 1,234. */
 export function shortNumber(value: number): string {
   const digits = value >= 100 || value === 0 ? 0 : value >= 10 ? 1 : 2;
   return value.toLocaleString("en", { maximumFractionDigits: digits });

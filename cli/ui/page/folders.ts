@@ -1,6 +1,6 @@
 /**
- * Reads the keys with a prefix as a list of folders and keys. A folder stands for all keys that are equal up to the next slash. The keys
- * inside a folder are skipped, so the list is short and fast, however many keys the folder has.
+ * Lists the keys with a prefix as folders and keys. A folder stands for all keys that are equal up to the next slash.
+ * Its keys are skipped, so the list is quick however many there are.
  */
 import type { Entry, Kv } from "../../../client/browser.ts";
 import { prefixEndBytes } from "../../../protocol/base/bytes.ts";
@@ -11,19 +11,16 @@ export type Item =
 
 const SLASH = 0x2f;
 const PAGE_KEYS = 50;
-/**
- * The page sends at most this many requests for one list. If values are large, each answer contains only a few keys, and the list may be
- * incomplete. The user can then ask for more.
- */
+/** Requests for one list. With large values the list may then be incomplete, and the user can ask for more. */
 const PAGES_MAX = 60;
 
-/** Returns the folder that stands for this key in the list of this prefix. Returns null if the list shows the key itself. */
+/** Null if the list of this prefix shows the key itself. */
 export function folderOf(key: Uint8Array, prefix: Uint8Array): Uint8Array | null {
   const slash = key.indexOf(SLASH, prefix.length);
   return slash < 0 || slash === key.length - 1 ? null : key.slice(0, slash + 1);
 }
 
-/** Returns the prefix that contains this one: "a/b/" for "a/b/c" and for "a/b/c/". */
+/** "a/b/" for "a/b/c" and for "a/b/c/". */
 export function parentOf(prefix: Uint8Array): Uint8Array {
   return prefix.length < 2 ? new Uint8Array() : prefix.slice(0, prefix.lastIndexOf(SLASH, prefix.length - 2) + 1);
 }

@@ -1,4 +1,4 @@
-/** The second page: the keys of the store, as folders and keys. While a short list is on the screen, the page reads it again regularly. */
+/** The second page of the console: the store as folders and keys. */
 import type { Kv } from "../../../client/browser.ts";
 import { addressOf, type Place, placeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
@@ -9,7 +9,7 @@ import { lineOf, textIn } from "./value-text.ts";
 
 const STEP = 50;
 const REFRESH_MS = 2_000;
-/** If the list has more items than this, the page does not read it again by itself. */
+/** Longer lists are not refreshed. */
 const REFRESHED_MAX = 200;
 const TYPING_MS = 150;
 const ALL_KEYS = "all keys";
@@ -29,7 +29,7 @@ export class KeysView {
   });
   readonly #up = make("a", { class: "up" }, "");
   readonly #draftList = make("ul", { class: "drafts" });
-  /** The views with text that is not saved, by their addresses. They stay alive while the user looks at something else. */
+  /** Views with unsaved text, by address. They stay alive while the user looks at something else. */
   readonly #drafts = new Map<string, EntryView>();
   readonly #list = make("ul", { class: "keys" });
   readonly #state = make("p", { class: "quiet", role: "status" }, "Reading…");
@@ -40,7 +40,7 @@ export class KeysView {
   /** The address of the list that is on the screen. */
   #listed = "";
   #timer: ReturnType<typeof setTimeout> | undefined;
-  /** The number of the newest read. The results of older reads are ignored. */
+  /** Numbers the reads, so that the results of older ones are ignored. */
   #reading = 0;
   #open: { readonly address: string; readonly view: EntryView | ChangesView } | null = null;
 
@@ -77,7 +77,7 @@ export class KeysView {
       this.#wanted = STEP;
       const text = textIn(place.prefix);
       if (this.#field.value !== text) this.#field.value = text ?? "";
-      // A link can lead to a folder whose prefix is not valid text. Nobody can type such a prefix, so the field shows it as its placeholder.
+      // A link can lead to a prefix that is not text. Nobody can type that, so it becomes the placeholder.
       set(this.#field, "placeholder", text === null ? lineOf(place.prefix) : ALL_KEYS);
     }
     const address = place.type === "keys" || place.type === "changes" ? "changes" : addressOf(place);
@@ -111,7 +111,6 @@ export class KeysView {
     });
   }
 
-  /** True if the user has typed a value that is not saved yet. */
   get unsaved(): boolean {
     return this.#drafts.size > 0;
   }
@@ -169,7 +168,7 @@ export class KeysView {
       });
   }
 
-  /** Says why the list cannot be read. A list of other keys disappears. */
+  /** Says why the list cannot be read, and removes a list of another prefix. */
   #tell(problem: string): void {
     write(this.#state, problem);
     set(this.#state, "hidden", false);

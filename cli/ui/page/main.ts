@@ -1,6 +1,6 @@
 /**
- * The page of `kv ui`. It connects to all replicas with the SDK, which checks each answer with a quorum. Only the status reports come from
- * the local server, and the page compares them with each other.
+ * The page of `kv ui`. It connects to all replicas with the SDK, which checks each answer with a quorum. Only the
+ * status reports come from the local server, and the page compares them with each other.
  */
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
@@ -17,7 +17,6 @@ import { measure } from "./probe.ts";
 import { Server, TokenMissing, takeToken, tokenIn } from "./server.ts";
 
 const INTERVAL_MS = 1_000;
-/** While the page is not on the screen, it asks the replicas less often. */
 const HIDDEN_INTERVAL_MS = 10_000;
 const CONNECT_AGAIN_MS = 1_000;
 /** The browser needs some time to draw the first picture. */
@@ -31,7 +30,6 @@ function say(tone: string, headline: string, detail: string, serves = false): vo
   write(byId("detail"), detail);
 }
 
-/** Returns the headline and the detail for an error of the local server. */
 function failureText(error: Error): [headline: string, detail: string] {
   if (error instanceof TokenMissing) return ["This page needs its token", error.message];
   // The browser throws this error if nobody listens at the port.
@@ -47,24 +45,21 @@ function bytesOf(base64: string | null): Uint8Array | null {
   return base64 === null ? null : Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
 }
 
-/**
- * Returns the store in which the SDK finds the views that `kv` has verified. If the SDK learns of a newer view, `kv` gets this view too.
- */
+/** Gives the SDK the views that `kv` has verified, and hands newer ones back to `kv`. */
 function viewStore({ views, addresses }: ClusterAnswer, server: Server, unsaved: () => boolean): ViewStore {
   return {
     load: () => bytesOf(views),
     loadAddresses: () => bytesOf(addresses),
     async save(stored) {
       await server.saveViews(stored);
-      // The browser lets the page connect only to the replicas that were members when the page was loaded. So the page must be loaded
-      // again, but not over typed text.
+      // The content policy names only the members at the time of loading. So the page reloads, but not over typed text.
       const reload = (): void => (unsaved() ? void setTimeout(reload, INTERVAL_MS) : location.reload());
       reload();
     },
   };
 }
 
-/** Returns n, f and the quorums from the cluster file. The page uses them until it is connected and knows the newest view. */
+/** From the cluster file, until the page is connected and knows the newest view. */
 function sizesOf({ cluster: { f, mode, members } }: ClusterAnswer) {
   const sizes = { n: members.length, f, mode };
   return { ...sizes, quorum: quorumOf(sizes), weakQuorum: weakQuorumOf(sizes) };
@@ -80,14 +75,13 @@ class Page {
   readonly #view: ClusterView;
   #kv: Kv<Uint8Array> | null = null;
   #keys: KeysView | null = null;
-  /** Why the page could not connect, or null. */
   #problem: string | null = null;
-  /** True when the page knows which replicas answer it, or that it cannot connect. */
+  /** The page knows which replicas answer it, or that it cannot connect. */
   #tried = false;
   #report: StatusReport | null = null;
-  /** How many reads this page has sent to measure the latency. */
+  /** Reads that this page has sent to measure the latency. */
   #reads = 0;
-  /** How many writes of this page in a row got no answer. Null before the first one. */
+  /** Consecutive writes of this page without an answer; null before the first write. */
   #writesFailed: number | null = null;
   /** The replicas that `kv dev` made lie. */
   readonly #liars = new Set<number>();
@@ -110,7 +104,6 @@ class Page {
     this.#route();
   }
 
-  /** Shows the page that the address names. */
   #route(): void {
     const place = placeIn(location.hash);
     const isKeys = place.type !== "cluster";
@@ -126,14 +119,14 @@ class Page {
     else this.#keys?.hide();
   }
 
-  /** Shows the cluster until the user closes the page. Connecting keeps the browser busy, so the first picture comes before. */
+  /** Draws once before it connects, because connecting keeps the browser busy. */
   async run(): Promise<void> {
     await this.#look();
     await pause(DRAW_MS);
     await Promise.all([this.#watch(), this.#connect()]);
   }
 
-  /** Connects to the replicas. Without a quorum, the page tries again until there is one. */
+  /** Tries until there is a quorum, then keeps measuring. */
   async #connect(): Promise<void> {
     const { cluster, keyFile, secure } = this.#cluster;
     const identity = identityFromKeyFile(keyFile);
@@ -150,7 +143,7 @@ class Page {
       }
     }
     this.#route();
-    // The first question is slower than all others, because the browser has not compiled the code yet. So the page does not show its time.
+    // The first measurement is discarded, because the browser still compiles the code.
     this.#reads++;
     await measure(this.#kv);
     for (;;) {
@@ -179,7 +172,7 @@ class Page {
     }
   }
 
-  /** Deletes the evidence against a replica that `kv dev` made lie, as soon as the user has started this replica normally again. */
+  /** Drops the evidence against a liar of `kv dev` once it was restarted normally. */
   #forgetCured(local: readonly LocalReplica[], nowMs: number): void {
     for (const { replica, condition } of local) {
       if (condition === "lying") this.#liars.add(replica);

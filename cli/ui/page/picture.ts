@@ -1,6 +1,6 @@
 /**
- * Says in words how the cluster is: one headline, one line for each replica, and what needs attention. All texts come from here, so that
- * tests can read them without a browser.
+ * Says in words how the cluster is: a headline, a line for each replica, and what needs attention. All these texts come
+ * from here, so that tests can read them without a browser.
  */
 import { credibleMaximum } from "../../../client/requests/quorum.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
@@ -16,18 +16,18 @@ export interface Row {
   readonly replica: number;
   readonly tone: Tone;
   readonly leads: boolean;
-  /** What the replica does, and how far it is behind the furthest one. */
+  /** What the replica does, and how far it lags. */
   readonly state: string;
   readonly revision: string;
-  /** The condition in which `kv dev` has put the replica. Null if `kv dev` does not run it. */
+  /** Null unless `kv dev` runs the replica. */
   readonly local: LocalReplica | null;
 }
 
 export interface Note {
-  /** Two notes with the same id are about the same thing. So the page changes the text of the old note instead of adding a new one. */
+  /** A note with the same id is updated in place. */
   readonly id: string;
   readonly tone: Tone;
-  /** Null if the headline of the page already says what the note is about. */
+  /** Null if the headline says it already. */
   readonly title: string | null;
   readonly text: string;
   readonly todo: string | null;
@@ -37,7 +37,7 @@ export interface Picture {
   readonly tone: Tone;
   readonly headline: string;
   readonly detail: string;
-  /** False if the cluster does not answer, or its answers may be wrong. Then every page of the console shows the headline. */
+  /** False if the cluster does not answer, or may answer wrongly. Every page of the console then shows the headline. */
   readonly serves: boolean;
   readonly rows: readonly Row[];
   readonly notes: readonly Note[];
@@ -48,18 +48,18 @@ export interface Known {
   readonly answers: readonly StatusAnswer[];
   readonly local: readonly LocalReplica[] | null;
   readonly contradictions: readonly Contradiction[];
-  /** The replicas that have answered this page itself lately. */
+  /** The replicas that have lately answered this page itself. */
   readonly answering: ReadonlySet<number>;
-  /** Why this page cannot connect to the replicas, or null. */
+  /** Why this page cannot connect. */
   readonly problem: string | null;
-  /** How many writes of this page in a row got no answer. Null before the first one. */
+  /** Consecutive writes of this page without an answer; null before the first write. */
   readonly writesFailed?: number | null;
 }
 
 /** One write may fail while the leader changes. */
 const WRITES_FAILED_MAX = 1;
 
-/** A replica that is fewer instances behind than this counts as up to date, because the reports are not from exactly the same moment. */
+/** In instances. A smaller lag counts as up to date, because the reports are not from the same moment. */
 const LAG_SHOWN = 100;
 
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"];
@@ -161,7 +161,7 @@ function stateText(
 
 function rowsOf(known: Known, leader: number | null): Row[] {
   const { answers, answering, local, contradictions } = known;
-  // This is the highest instance that a correct replica has certainly executed.
+  // The highest instance that a correct replica has certainly executed.
   const top = credibleMaximum(
     known.view,
     answers.flatMap(({ status }) => status?.executed ?? []),
@@ -183,7 +183,7 @@ function rowsOf(known: Known, leader: number | null): Row[] {
   });
 }
 
-/** Returns the leader that most replicas name. */
+/** The leader that most replicas name. */
 export function leaderOf(answers: readonly StatusAnswer[]): number | null {
   const votes = new Map<number, number>();
   for (const { status } of answers)
@@ -196,7 +196,6 @@ function active({ state = "voting" }: ReplicaStatus): boolean {
   return state !== "halted" && state !== "recovering";
 }
 
-/** True if `kv dev` has put the replica into another condition than `running`, or is changing its condition now. */
 function isDown(local: Known["local"], replica: number): boolean {
   const own = local?.find((each) => each.replica === replica);
   return own !== undefined && (own.changing || own.condition !== "running");

@@ -1,6 +1,6 @@
 /**
- * Measures how long the cluster needs to answer this page, and compares the replies of the replicas. The questions do not depend on the
- * data and change nothing, so all correct replicas give the same answer.
+ * Measures the cluster's latency for this page, and collects the replicas' replies for comparison. The question neither
+ * reads nor changes data, so all correct replicas answer it alike.
  */
 import type { Kv, ReplicaReply } from "../../../client/browser.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
@@ -9,11 +9,11 @@ import type { Reply } from "./evidence.ts";
 
 const QUESTION = encodeStoreCommand({ type: "noop", payload: new Uint8Array(), replyBytes: 8 });
 const ANSWER_MS_MAX = 4_000;
-/** After a quorum has answered, the page waits this long for the replies of slower replicas. */
+/** How long slower replicas may reply after the quorum. */
 const LATE_REPLIES_MS = 50;
 
 export interface Measured {
-  /** The time until a quorum has answered, in milliseconds. Null if there was no answer. */
+  /** Until a quorum answered; null if none did. */
   readonly readMs: number | null;
   readonly writeMs: number | null;
   /** The first reply of each replica. */
@@ -32,8 +32,7 @@ async function timeOf(ask: () => Promise<unknown>): Promise<number | null> {
 
 export async function measure({ service }: Kv<Uint8Array>): Promise<Measured> {
   const replies = new Map<number, Reply>();
-  // The page compares the results of the replicas, not the digests of their replies, because such a digest also covers other commands that
-  // were sent together with this one.
+  // Results are compared, not the replies' digests, which also cover other commands of the same request.
   const onReply = ({ replica, status, result }: ReplicaReply): void => {
     if (status === "OK" && result && !replies.has(replica)) replies.set(replica, { replica, answer: hex(result) });
   };

@@ -5,15 +5,11 @@ import type { ClusterAnswer, StatusReport } from "../api.ts";
 
 const PLACE = "quorate-token";
 
-/** Returns the token if this is the end of the address that `kv ui` prints, otherwise null. */
 export function tokenIn(hash: string): string | null {
   return /^#([\w-]{20,})$/.exec(hash)?.[1] ?? null;
 }
 
-/**
- * Takes the token out of the address, so that it does not stay in the history of the browser. The browser tab stores the token, so that the
- * user can load the page again.
- */
+/** Moves the token from the address to the tab's storage: it stays out of the history, and survives a reload. */
 export function takeToken(): string {
   const inAddress = tokenIn(location.hash);
   if (inAddress !== null) {

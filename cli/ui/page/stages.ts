@@ -11,12 +11,12 @@ export interface Bar {
   readonly toUs: number;
 }
 
-/** The moment when the vote of another member arrived at a replica. */
+/** The arrival of another member's vote. */
 export interface Arrival {
   readonly from: number;
   readonly stage: Stage;
   readonly atUs: number;
-  /** True if the vote was for another batch than the one that was decided. */
+  /** The vote was for another batch than the decided one. */
   readonly other: boolean;
 }
 
@@ -40,8 +40,7 @@ export interface Journey {
 }
 
 /**
- * The picture ends at this many times the median time of the replicas. Otherwise, one very slow or lying replica would make all other bars
- * too short to see.
+ * The picture ends at this multiple of the median time, so that a slow or lying replica cannot dwarf the other bars.
  */
 const LONGEST = 10;
 
@@ -49,10 +48,7 @@ export function milliseconds(us: number): string {
   return `${(us / 1_000).toFixed(us < 10_000 ? 1 : 0)} ms`;
 }
 
-/**
- * Returns the picture of one instance: the newest one that all answering replicas report. If there is none, the picture shows the instance
- * that most replicas report. Returns null if no replica reports an instance.
- */
+/** The newest instance that all reporting replicas have, else the one that most have; null if there is none. */
 export function journeyOf(answers: readonly StatusAnswer[]): Journey | null {
   const reports = new Map<number, Map<number, Steps>>();
   let reporting = 0;
@@ -71,7 +67,6 @@ export function journeyOf(answers: readonly StatusAnswer[]): Journey | null {
   if (instance === undefined || !steps || !any) return null;
   const lanes = answers.map(({ replica }) => laneOf(replica, steps.get(replica)));
   const ends = lanes.map((lane) => lane.endUs).filter((end) => end > 0);
-  // A lying replica could report a very long time. This must not make the bars of the others too short to see.
   const endUs = Math.min(Math.max(...ends), LONGEST * median(ends));
   return { instance, leader: any.leader, requests: any.requests, lanes, endUs };
 }
@@ -87,8 +82,7 @@ function laneOf(replica: number, steps: Steps | undefined): Lane {
     if (toUs > fromUs) bars.push({ stage, fromUs, toUs });
     fromUs = Math.max(fromUs, toUs);
   };
-  // In crash mode there is no WRITE. If a replica sent no ACCEPT, it only waited for the decision, and the picture shows this time as
-  // PROPOSE.
+  // In crash mode there is no WRITE. A replica that sent no ACCEPT only waited, which is shown as PROPOSE.
   if (wrote !== undefined) until("PROPOSE", wrote);
   if (accepted !== undefined) until(wrote === undefined ? "PROPOSE" : "WRITE", accepted);
   until(accepted === undefined ? "PROPOSE" : "ACCEPT", endUs);

@@ -1,20 +1,14 @@
-/**
- * Shows keys and values, which may be any bytes, as text, and reads them back. Text is UTF-8; everything else is shown as hexadecimal
- * bytes.
- */
+/** Shows keys and values as text, or as hexadecimal bytes if they are not plain UTF-8, and reads them back. */
 
-/** The page shows only this many bytes of a binary value. The user cannot edit a longer binary value. */
+/** A longer binary value is cut off, and cannot be edited. */
 export const HEX_BYTES_MAX = 4_096;
-/** So few bytes in one row fit on the screen of a phone. */
+/** Bytes in a row: few enough for a phone. */
 const ROW = 8;
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 const CR_SIGN = "\u240d";
-/**
- * A text field turns every line end into a newline. So for text with carriage returns, the form says what is stored, and what stands for it
- * in the field.
- */
+/** A text field turns every line end into a newline. Each form pairs what is stored with what stands for it there. */
 const LINE_ENDS = { crlf: ["\r\n", "\n"], cr: ["\r", "\n"], mixed: ["\r", CR_SIGN] } as const;
 
 export const LABELS: Readonly<Record<Shown["form"], string>> = {
@@ -29,7 +23,7 @@ export type Shown =
   | { readonly form: "text" | keyof typeof LINE_ENDS; readonly text: string }
   | { readonly form: "hex"; readonly text: string; readonly complete: boolean };
 
-/** True if the text has no control characters but tabs and line ends. */
+/** No control characters but tabs and line ends. */
 function isPlain(text: string): boolean {
   for (const character of text) {
     const code = character.codePointAt(0) as number;
@@ -39,7 +33,6 @@ function isPlain(text: string): boolean {
   return true;
 }
 
-/** Returns the bytes as text, or null if they are not text. */
 export function textIn(bytes: Uint8Array): string | null {
   try {
     const text = strict.decode(bytes);
@@ -80,7 +73,7 @@ export function charactersOf(bytes: Uint8Array): string {
   return rows.join("\n");
 }
 
-/** Returns the bytes for what the user has typed. Returns null if the form is `hex` and the text is not a list of hexadecimal bytes. */
+/** Null if the form is `hex` and the text is not a list of hexadecimal bytes. */
 export function bytesIn({ form, text }: Pick<Shown, "form" | "text">): Uint8Array | null {
   if (form === "text") return new TextEncoder().encode(text);
   if (form !== "hex") return new TextEncoder().encode(text.replaceAll(LINE_ENDS[form][1], LINE_ENDS[form][0]));
@@ -89,7 +82,7 @@ export function bytesIn({ form, text }: Pick<Shown, "form" | "text">): Uint8Arra
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 }
 
-/** Returns the bytes as one line for a list. If they are not text, special bytes have the form `\xff`, as in the output of `kv`. */
+/** One line for a list. Bytes that are not text are escaped as `\xff`, as in the output of `kv`. */
 export function lineOf(bytes: Uint8Array, charactersMax = 200): string {
   const start = bytes.subarray(0, charactersMax * 2);
   const text = textIn(start) ?? (start.length < bytes.length ? textIn(withoutCutCharacter(start)) : null);
