@@ -7,7 +7,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 /** How often a replica with a full disk checks whether there is free space again. */
-export const ROOM_INTERVAL_US = 1_000_000;
+export const SPACE_INTERVAL_US = 1_000_000;
 
 const LOW =
   "less free disk than diskReserveBytes: commands that add to the state are refused with STORAGE_FULL; make room on the disk, or delete keys and then the history (kv compact)";
@@ -55,10 +55,10 @@ export class DiskWatch {
 
   /** Waits until there is free disk space again, and then ends the stage of this replica. The host begins a new stage. */
   await(replica: { readonly halted: boolean; leaveFullDisk(): void }): void {
-    this.#clock.at(this.#clock.nowUs() + ROOM_INTERVAL_US, () => {
+    this.#clock.at(this.#clock.nowUs() + SPACE_INTERVAL_US, () => {
       if (replica.halted) return;
-      void this.#hasSpace().then((room) => {
-        if (!room) return this.await(replica);
+      void this.#hasSpace().then((space) => {
+        if (!space) return this.await(replica);
         this.#logger.info({}, "there is room on the disk again");
         replica.leaveFullDisk();
       });

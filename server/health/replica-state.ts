@@ -25,7 +25,7 @@ function runningState(replica: Driver): string {
   // This replica has ended, and the host will begin the next stage.
   if (replica.halted) return "recovering";
   if (replica.draining) return "draining";
-  if (replica.room.diskFull) return "disk full";
+  if (replica.space.diskFull) return "disk full";
   if (!replica.member) return catchingUp ? "catching up" : "following";
   if (catchingUp) return "catching up";
   if (!replica.recovered) return "recovering";

@@ -202,7 +202,7 @@ export class Health implements AdminRoutes {
     const lag = this.#lag;
     return report([
       { name: "running", ok: replica !== undefined && !replica.halted },
-      { name: "accepting", ok: replica !== undefined && !replica.draining && !replica.room.diskFull },
+      { name: "accepting", ok: replica !== undefined && !replica.draining && !replica.space.diskFull },
       { name: "recovered", ok: replica?.recovered ?? false },
       // A replica that is not a member yet has no vote to give.
       self === 0 || hindrance === null
@@ -229,7 +229,7 @@ export class Health implements AdminRoutes {
     }
     metrics.peers = this.#peers();
     metrics.ready = this.readyz().ok;
-    metrics.refusesPuts = host.diskLow || running?.replica.room.refusesSome === true;
+    metrics.refusesPuts = host.diskLow || running?.replica.space.refusesSome === true;
     metrics.quorum = this.#view.quorum;
     metrics.weakQuorum = this.#view.weakQuorum;
     metrics.isLeader = false;

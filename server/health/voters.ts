@@ -89,11 +89,11 @@ export class Voters {
   /** A replica that abstains after a crash counts: one decision or one change of the leader ends that. */
   #hindrance(stage: Stage): string | null {
     if (stage.type === "replica") {
-      const { halted, draining, room, core } = stage.replica;
+      const { halted, draining, space, core } = stage.replica;
       const { heard, forgotten } = core.state;
       if (forgotten) return "it has lost its journal";
       if (this.#stuck) return "no leader gets a batch decided";
-      if (heard && !halted && !draining && !room.diskFull) return null;
+      if (heard && !halted && !draining && !space.diskFull) return null;
     }
     return `its state is "${stateOf(stage)}"`;
   }

@@ -22,7 +22,7 @@ import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { DiskUse, Repair, Storage } from "../../storage/base/contract.ts";
-import { DiskWatch, ROOM_INTERVAL_US } from "../health/disk-watch.ts";
+import { DiskWatch, SPACE_INTERVAL_US } from "../health/disk-watch.ts";
 import type { HostView, Stage } from "../health/host-view.ts";
 import { LastingAlarms, otherHistoryText } from "../health/lasting-alarms.ts";
 import { byLog } from "../health/recovery-report.ts";
@@ -120,7 +120,7 @@ export class Host implements HostView {
   /** The monitor sets this to true while less disk space is free than `diskReserveBytes`. The value is also true while the disk is full. */
   set diskLow(low: boolean) {
     this.#disk.low = low;
-    if (this.replica) this.replica.room.diskLow = low;
+    if (this.replica) this.replica.space.diskLow = low;
   }
 
   get diskLow(): boolean {
@@ -137,7 +137,7 @@ export class Host implements HostView {
 
   /** True while the disk is full. A replica that already runs still answers reads. A replica that was started on a full disk waits. */
   get #diskFull(): boolean {
-    return this.#stage.type === "full" || this.replica?.room.diskFull === true;
+    return this.#stage.type === "full" || this.replica?.space.diskFull === true;
   }
 
   /** Returns whether this client may have a copy of the whole state. While no replica runs, no client may have one. */
@@ -264,7 +264,7 @@ export class Host implements HostView {
       this.#stage = { type: "opening" };
       // Normally, everything that the stage wrote is on disk now, also the record of a rollback. After a failure, or on a full disk, this
       // record may be missing.
-      if (ending.type !== "failed" && ending.type !== "room") this.#rollback.written();
+      if (ending.type !== "failed" && ending.type !== "space") this.#rollback.written();
       next = this.#after(ending);
       if (this.#interruption.stopped && next.type !== "close") return { type: "stopped" };
     }
@@ -332,7 +332,7 @@ export class Host implements HostView {
         // lines.
         if (this.#lasting.unfounded) await this.#interruption.pause(UNFOUNDED_PAUSE_US);
         return;
-      case "room":
+      case "space":
         return closeFailed(storage);
       case "repair":
         return this.#repairs.differs(storage, why);
@@ -373,7 +373,7 @@ export class Host implements HostView {
     this.#disk.filled(error, "waits");
     this.#stands();
     // If a quota makes writes fail, the system may still report free space. So there is a pause before every attempt.
-    do await this.#interruption.pause(ROOM_INTERVAL_US);
+    do await this.#interruption.pause(SPACE_INTERVAL_US);
     while (!this.#interruption.stopped && !(await hasSpace()));
     if (!this.#interruption.stopped) logger.info({}, "there is room on the disk again");
   }

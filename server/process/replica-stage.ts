@@ -62,7 +62,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   const forgotten = await options.rollback.write(storage, recovered.start.forgotten);
   const replica = driverOf(options, recovered, startIn(options, recovered, forgotten));
   parts.incarnated?.(replica, executor);
-  replica.room.diskLow = options.disk.low;
+  replica.space.diskLow = options.disk.low;
   heap?.guard(replica, executor.heldBytes);
   let links: Links | null = null;
   let gateway: Gateway | null = null;

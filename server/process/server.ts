@@ -57,7 +57,7 @@ const OPEN_TO_ALL =
   "everybody who reaches the admin port can read the status and the metrics: write `admin: { access: local }` into node.yaml to prevent that, " +
   "or `admin: { access: all }` to allow it";
 /** A disk that was full must have this many free bytes before anything is written again. */
-const ROOM_BYTES_MIN = 64 * 1024 * 1024;
+const SPACE_BYTES_MIN = 64 * 1024 * 1024;
 
 export const VERSION: string = (
   JSON.parse(readFileSync(new URL("../../package.json", packageBase()), "utf8")) as { version: string }
@@ -178,7 +178,7 @@ export async function startServer(
       : {}),
     logger,
     observer: observerOf(reporting),
-    hasSpace: () => hasRoom(dataDir),
+    hasSpace: () => hasSpace(dataDir),
     heap,
     garbage: new Garbage(),
     found: (storage) => foundOrigin({ directory: dataDir, cluster, crypto: serverCrypto, storage, logger }),
@@ -255,10 +255,10 @@ export async function startServer(
  * Returns whether the disk has room again. If the free space cannot be read, the result is true, and the next attempt shows whether there
  * is room.
  */
-async function hasRoom(directory: string): Promise<boolean> {
+async function hasSpace(directory: string): Promise<boolean> {
   try {
     const { bavail, bsize } = await statfs(directory);
-    return bavail * bsize >= ROOM_BYTES_MIN;
+    return bavail * bsize >= SPACE_BYTES_MIN;
   } catch {
     return true;
   }

@@ -76,7 +76,7 @@ export type Ending =
   /** A fetched state has replaced the old one. */
   | { readonly type: "installed" }
   /** A disk that was full has room again. */
-  | { readonly type: "room" }
+  | { readonly type: "space" }
   /** The content of a store differs from what the other replicas say. */
   | { readonly type: "repair"; readonly store: "journal" | "state"; readonly reason: string }
   /** A quorum of other replicas has executed other batches than this replica. */

@@ -24,7 +24,7 @@ import { ViewChange } from "../membership/view-change.ts";
 import type { ClientConnection, Gateway, Links } from "../network/base/contract.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
-import { Room } from "../requests/room.ts";
+import { Space } from "../requests/space.ts";
 import type { SnapshotSource } from "../snapshot/access.ts";
 import type { Ending, ReplicaParts } from "./contract.ts";
 import { Core } from "./core.ts";
@@ -47,7 +47,7 @@ export class Driver {
   readonly intake: Intake;
   readonly archive: Archive;
   readonly audience: Audience;
-  readonly room: Room;
+  readonly space: Space;
   readonly wakeUp: WakeUp;
   readonly steps: StepRecorder;
   readonly #parts: ReplicaParts;
@@ -78,7 +78,7 @@ export class Driver {
     const { crypto, cluster, self, identity, views, start, executor, hooks } = parts;
     this.#readsFrom = Math.max(start.newest?.instance ?? 0, parts.settledFrom);
     this.#foundedAt = executor.applied.instance + parts.foundingUpgrades.length;
-    this.room = new Room(executor, parts.logger);
+    this.space = new Space(executor, parts.logger);
     this.wakeUp = new WakeUp(parts.clock, () => this.schedule());
     this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.grants });
     // A statement must have a valid envelope and, in addition, valid signatures of the administrators. Otherwise a client could fill
@@ -193,7 +193,7 @@ export class Driver {
    */
   get answersReads(): boolean {
     // On a full disk this replica does not catch up, so its state may be hours old.
-    if (this.room.diskFull && this.core.behind) return false;
+    if (this.space.diskFull && this.core.behind) return false;
     if (this.executedInstance < this.#foundedAt) return false;
     return this.recovered && this.core.current && !this.core.ending;
   }
@@ -216,10 +216,10 @@ export class Driver {
   get collector(): CollectorHint {
     const { id: view, faultModel, rotation } = this.#parts.cluster.view;
     const { regency, leads, behind, queue } = this.core;
-    const able = this.recovered && !behind && !this.draining && !this.room.diskFull;
+    const able = this.recovered && !behind && !this.draining && !this.space.diskFull;
     // If the leader is cautious, or has too many requests, the clients must send their requests to the other replicas as well.
     const collects = leads && able && !queue.cautious && !queue.crowded && faultModel !== "malicious" && rotation === 0;
-    return { view, regency, collects, full: this.room.refusesSome };
+    return { view, regency, collects, full: this.space.refusesSome };
   }
 
   /** Returns this replica's view and installed regency. Every message to another replica contains both numbers. */
@@ -362,7 +362,7 @@ export class Driver {
   // ---- effects
 
   #perform(effect: Effect): void {
-    if (this.room.diskFull && !possibleOnFullDisk(effect)) return;
+    if (this.space.diskFull && !possibleOnFullDisk(effect)) return;
     switch (effect.type) {
       case "send":
         if (effect.message.type === "FETCH_BATCH") this.#parts.observer.fetched("batch");
@@ -475,20 +475,20 @@ export class Driver {
    * no quorum for reads as soon as more than f disks are full. Any other failure halts this replica.
    */
   failed(error: unknown): void {
-    if (this.room.diskFull) return;
+    if (this.space.diskFull) return;
     const full = error instanceof QuorateError && error.code === "STORAGE_FULL";
     if (!full || this.halted || this.draining) {
       this.halt(error);
       return;
     }
-    this.room.diskFull = true;
+    this.space.diskFull = true;
     this.archive.close();
     this.#parts.diskFull(error);
   }
 
   /** Called when the disk has room again. This replica ends, and the host starts it again as after a crash. */
   leaveFullDisk(): void {
-    if (this.room.diskFull) this.#shutdown.finish({ type: "room" });
+    if (this.space.diskFull) this.#shutdown.finish({ type: "space" });
   }
 
   // ---- execution
@@ -503,7 +503,7 @@ export class Driver {
     this.intake.replies.note(replies, this.#gateway);
     if (instance > this.#parts.settledFrom) this.#reply(executed);
     this.#requireEncryption();
-    if (!this.#execution.aheadOfLinks && !this.room.diskFull)
+    if (!this.#execution.aheadOfLinks && !this.space.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });
     this.intake.pauses.ordered(requests);
     const costs = resultCosts(replies, instance, this.#parts.executor.work);

@@ -67,7 +67,7 @@ export interface HeapUse {
 
 /** The parts of the running replica (driver.ts) that `Heap` uses. */
 export interface Guarded {
-  readonly room: { memoryLow: boolean };
+  readonly space: { memoryLow: boolean };
   halt(error: unknown): void;
 }
 
@@ -141,7 +141,7 @@ export class Heap {
     if (low) this.#collect();
     if (!low) this.#alarm = null;
     else this.#alarm ??= { code: "MEMORY_LOW", detail: ALARM, sinceMs: Date.now() };
-    replica.room.memoryLow = low;
+    replica.space.memoryLow = low;
     try {
       this.require();
     } catch (error) {

@@ -12,7 +12,7 @@ import type { Ending, ReplicaParts } from "./contract.ts";
 /** The parts of the running replica (driver.ts) that `Shutdown` uses. */
 export interface EndingReplica {
   readonly core: { readonly queue: { readonly pending: number } };
-  readonly room: { readonly diskFull: boolean };
+  readonly space: { readonly diskFull: boolean };
   /** Gives the core an input. */
   input(input: InputOf<"draining" | "stop">): void;
   /** Executes the decided batches that are durable, and writes the state to disk. */
@@ -49,7 +49,7 @@ export class Shutdown {
   /** Stops cleanly: refuses new requests, waits up to `drainMs` for pending ones, and writes the clean-stop record and the state. */
   async stop(drainMs: number): Promise<void> {
     this.draining = true;
-    if (this.#replica.room.diskFull) return this.finish({ type: "stopped" });
+    if (this.#replica.space.diskFull) return this.finish({ type: "stopped" });
     this.#replica.input({ type: "draining" });
     const { clock, storage } = this.#parts;
     // A leader that will stop asks for another leader with a STOP. It sends the STOP only when the STOP is on disk. So wait for the
@@ -64,7 +64,7 @@ export class Shutdown {
 
   /** Ends the stage soon, so that the host can begin another one. */
   leave(ending: Ending): void {
-    if (this.#leaving || this.#replica.room.diskFull) return;
+    if (this.#leaving || this.#replica.space.diskFull) return;
     this.#leaving = true;
     this.draining = true;
     // This is deferred, because the step of the core that found the reason must finish first.

@@ -40,7 +40,7 @@ import { ReadPauses } from "./read-pauses.ts";
 import { Replies } from "./replies.ts";
 import type { RequestHooks } from "./request-hooks.ts";
 import { ResultDigests } from "./result-digests.ts";
-import type { Room } from "./room.ts";
+import type { Space } from "./space.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
 /** If a client has lost its rights, its connection is closed after this many answers. */
@@ -64,7 +64,7 @@ export interface IntakeParts {
 /** The members of the running replica (replica/driver.ts) that the intake uses. */
 export interface ServingReplica extends WatchedReplica {
   readonly authenticity: Authenticity;
-  readonly room: Pick<Room, "diskFull" | "refusesGrowth">;
+  readonly space: Pick<Space, "diskFull" | "refusesGrowth">;
   readonly core: {
     /**
      * True if W other members are far ahead of this replica. If so, this replica gets the decided batches from the logs of those members.
@@ -270,8 +270,8 @@ export class Intake {
       this.#refuse(connection, request, refusal);
       return;
     }
-    if (this.#replica.room.diskFull) {
-      const full = this.#replica.room.refusesGrowth(request);
+    if (this.#replica.space.diskFull) {
+      const full = this.#replica.space.refusesGrowth(request);
       if (full === null) this.#busy(connection, request);
       else this.#refuse(connection, request, full);
       return;
@@ -282,7 +282,7 @@ export class Intake {
       if (envelope.authenticator.type === "signature") this.#submit(received);
       return;
     }
-    const full = this.#replica.room.refusesGrowth(request);
+    const full = this.#replica.space.refusesGrowth(request);
     if (full !== null) {
       this.#refuse(connection, request, full);
       return;

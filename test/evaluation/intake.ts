@@ -175,7 +175,7 @@ class Feed {
       },
       {
         authenticity,
-        room: { diskFull: false, refusesGrowth: () => null },
+        space: { diskFull: false, refusesGrowth: () => null },
         core: {
           behind: false,
           queue: { room: () => true, askedAgain: () => false, askedHere: () => false, find: () => undefined },

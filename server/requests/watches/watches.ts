@@ -7,7 +7,7 @@
  *  2. This replica compares each new change with an index of the ranges of all watches. `#seen` is the newest revision that was compared. A
  *     watch is in one of three states:
  *     - *Ahead:* the first answer of the watch begins after a revision above `#seen`.
- *     - *Due:* changes after the revision `clean` (`Cursor` in statements.ts) may match the watch.
+ *     - *Due:* changes after the revision `clean` (`Cursor` in reports.ts) may match the watch.
  *     - *Waiting:* no change after `clean` and up to `#seen` matches the watch, and all of its ranges are in the index.
  *  3. For each watch, only its progress is in memory, not its changes. This replica reads the changes from the store's history when it
  *     sends them. So a client that reads slowly uses no more memory than the bytes that are queued for its connection.
@@ -32,12 +32,12 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Executor } from "../../service/executor.ts";
 import { permits } from "../../service/grants.ts";
 import type { StoreHistory } from "../../service/store/contract.ts";
-import { ReadPauses } from "../read-pauses.ts";
+import type { ReadPauses } from "../read-pauses.ts";
 import type { Asked, Replies } from "../replies.ts";
 import { type Filter, filterOf } from "./filter.ts";
 import { type OwnedRange, RangeIndex } from "./range-index.ts";
-import { type Cursor, Statements } from "./statements.ts";
-import { sizeOf, WatchRoom } from "./watch-room.ts";
+import { type Cursor, Reports } from "./reports.ts";
+import { sizeOf, WatchLimit } from "./watch-limit.ts";
 
 /**
  * Answers are sent in rounds. In each round a connection gets at most `ANSWERS_MAX` answers, usually in one write. Agreed time is divided
@@ -139,9 +139,9 @@ export class Watches {
   readonly #replica: WatchedReplica;
   readonly #replies: Pick<Replies, "send">;
   readonly #feeds = new Map<ClientConnection, Feed>();
-  readonly #room = new WatchRoom();
+  readonly #limit = new WatchLimit();
   readonly #index = new RangeIndex<Watch>();
-  readonly #statements: Statements;
+  readonly #reports: Reports;
   readonly #pauses: ReadPauses;
   /** The connections that were left out of a round because their client pauses. */
   readonly #paused = new Set<Feed>();
@@ -162,17 +162,12 @@ export class Watches {
   #period = 0;
   #nextRoundUs = 0;
 
-  constructor(
-    parts: WatchParts,
-    replica: WatchedReplica,
-    replies: Pick<Replies, "send">,
-    pauses = new ReadPauses(parts.clock),
-  ) {
+  constructor(parts: WatchParts, replica: WatchedReplica, replies: Pick<Replies, "send">, pauses: ReadPauses) {
     this.#parts = parts;
     this.#replica = replica;
     this.#replies = replies;
     this.#pauses = pauses;
-    this.#statements = new Statements(parts.crypto);
+    this.#reports = new Reports(parts.crypto);
   }
 
   get count(): number {
@@ -208,7 +203,7 @@ export class Watches {
       this.#say(connection, { request, replier }, { position: history.revision, result: TOO_MANY_RANGES });
       return "taken";
     }
-    if (!this.#room.has(connection.client, size)) return "BUSY";
+    if (!this.#limit.allows(connection.client, size)) return "BUSY";
     const watch = this.#add(feed, { request, replier, command, size });
     if (isAhead) this.#ahead.add(watch);
     else this.#wake(watch, command.after);
@@ -243,7 +238,7 @@ export class Watches {
     this.#feeds.set(feed.connection, feed);
     feed.watches.set(sequence, watch);
     feed.size += size;
-    this.#room.take(client, size);
+    this.#limit.take(client, size);
     return watch;
   }
 
@@ -255,7 +250,7 @@ export class Watches {
     this.#quiet.delete(watch);
     feed.due.delete(watch);
     feed.size -= watch.size;
-    this.#room.give(watch.request.client, watch.size);
+    this.#limit.release(watch.request.client, watch.size);
     if (feed.due.size === 0) this.#due.delete(feed);
     if (feed.watches.size === 0) this.#feeds.delete(feed.connection);
   }
@@ -294,7 +289,7 @@ export class Watches {
     if (period === this.#period && nowUs < this.#nextRoundUs) return;
     this.#period = period;
     this.#nextRoundUs = nowUs + ROUND_US;
-    this.#statements.keepFor(this.#seen);
+    this.#reports.keepFor(this.#seen);
     this.#round = [...this.#due].reverse();
     for (const feed of this.#round) feed.left = ANSWERS_MAX;
   }
@@ -373,10 +368,10 @@ export class Watches {
       for (; feed.left > 0 && unread < UNREAD_BYTES_MAX && work < workMax; feed.left--) {
         const [watch] = due;
         if (!watch) return;
-        const before = this.#statements.lookedAt;
+        const before = this.#reports.lookedAt;
         const sent = this.#answer(watch, turn);
         unread += sent;
-        work += 1 + this.#statements.lookedAt - before + (sent > 0 ? ANSWER_WORK + Math.floor(sent / 1024) : 0);
+        work += 1 + this.#reports.lookedAt - before + (sent > 0 ? ANSWER_WORK + Math.floor(sent / 1024) : 0);
       }
     };
     if (connection.together && due.size > 1) connection.together(answer);
@@ -396,30 +391,30 @@ export class Watches {
       this.#remove(watch);
       return this.#say(feed.connection, watch, { position: history.revision, result: end });
     }
-    const statement = this.#statements.next(history, filter, watch);
-    if (statement.size > WATCH_CHANGES_MAX && !feed.connection.acceptsLargeAnswers) {
+    const report = this.#reports.next(history, filter, watch);
+    if (report.size > WATCH_CHANGES_MAX && !feed.connection.acceptsLargeAnswers) {
       // This client could not read the answer. With `compacted`, its program reads the keys again and then continues.
       this.#remove(watch);
-      const result: StoreResult = { type: "compacted", oldest: statement.upTo };
+      const result: StoreResult = { type: "compacted", oldest: report.upTo };
       return this.#say(feed.connection, watch, { position: history.revision, result });
     }
-    if (statement.hasLargeValue && !feed.connection.readsLargeValues) {
+    if (report.hasLargeValue && !feed.connection.readsLargeValues) {
       this.#remove(watch);
       return this.#say(feed.connection, watch, { position: history.revision, result: UNREADABLE_VALUE });
     }
-    watch.clean = statement.upTo;
+    watch.clean = report.upTo;
     // If the watch has not reached the newest revision, it goes to the end of the queue.
     feed.due.delete(watch);
-    if (statement.upTo < this.#seen) feed.due.add(watch);
+    if (report.upTo < this.#seen) feed.due.add(watch);
     else this.#wait(watch);
-    if (statement.upTo < this.#seen) this.#nextRoundUs = Math.min(this.#nextRoundUs, nowUs + BEHIND_ROUND_US);
-    if (statement.size === 0 && !watch.owed) return 0;
-    watch.told = statement.upTo;
+    if (report.upTo < this.#seen) this.#nextRoundUs = Math.min(this.#nextRoundUs, nowUs + BEHIND_ROUND_US);
+    if (report.size === 0 && !watch.owed) return 0;
+    watch.told = report.upTo;
     watch.owed = false;
     watch.answeredUs = nowUs;
     this.#quiet.delete(watch);
     this.#quiet.add(watch);
-    return this.#send(feed.connection, watch, { position: statement.upTo, ...statement.answer });
+    return this.#send(feed.connection, watch, { position: report.upTo, ...report.answer });
   }
 
   /** Makes a watch wait for new changes, after it was compared with all changes so far. */

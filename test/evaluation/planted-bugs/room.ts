@@ -37,7 +37,7 @@ export const ROOM_BUGS: readonly Mutation[] = [
     rule: "8: new keys are refused while little is left of the heap",
     changes: [
       {
-        file: "server/requests/room.ts",
+        file: "server/requests/space.ts",
         find: 'return this.#memoryLow && this.#executor.grows(request, "memory") ? "MEMORY_FULL" : null;',
         replace: "return null;",
       },

@@ -10,7 +10,7 @@ export const WATCH_BUGS: readonly Mutation[] = [
     rule: "watches, 1: no revision is split",
     changes: [
       {
-        file: "server/requests/watches/statements.ts",
+        file: "server/requests/watches/reports.ts",
         find: "if (change.revision !== revision) {",
         replace: "if (change.revision > 0) {",
       },
@@ -19,8 +19,8 @@ export const WATCH_BUGS: readonly Mutation[] = [
     tests: TESTS,
   },
   {
-    name: "a-gap-between-statements",
-    rule: "watches, 1: a statement has everything that matches since the one before it",
+    name: "a-gap-between-reports",
+    rule: "watches, 1: a report has everything that matches since the one before it",
     changes: [
       {
         file: WATCHES,
@@ -33,12 +33,12 @@ export const WATCH_BUGS: readonly Mutation[] = [
   },
   {
     name: "a-watch-that-is-behind-waits",
-    rule: "watches, 1: a statement that was cut is followed by the next one",
+    rule: "watches, 1: a report that was cut is followed by the next one",
     changes: [
       {
         file: WATCHES,
-        find: "if (statement.upTo < this.#seen) feed.due.add(watch);",
-        replace: "if (statement.upTo < 0) feed.due.add(watch);",
+        find: "if (report.upTo < this.#seen) feed.due.add(watch);",
+        replace: "if (report.upTo < 0) feed.due.add(watch);",
       },
     ],
     suite: "unit",

@@ -25,7 +25,7 @@ function watched() {
     wantedRegency: 0,
     lastDecided: { instance: 5 },
   };
-  const replica = { core: { state }, room: { diskFull: false }, place: () => ({ view: 0, regency: 0 }) };
+  const replica = { core: { state }, space: { diskFull: false }, place: () => ({ view: 0, regency: 0 }) };
   const host = {
     stage: { type: "replica", replica, links },
     views: { chain: { newest: { weakQuorum: 2 } } },
@@ -47,7 +47,7 @@ test("a replica votes once it has told the others, and tells them when it cannot
   expect(pass(0)).not.toBeNull();
   expect(pass(0.5)).toBeNull();
   expect(sent).toMatchObject([1, 2].map((peer) => [peer, { votes: true, genesis: GENESIS }]));
-  replica.room.diskFull = true;
+  replica.space.diskFull = true;
   expect(pass(0.5)).toContain("disk full");
   expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
   state.forgotten = true;

@@ -285,7 +285,7 @@ describe("a full disk", () => {
     world.host.diskLow = true;
     const detail = expect.stringContaining("refused with STORAGE_FULL");
     expect(world.host.alarms).toEqual([{ code: "DISK_LOW", detail, sinceMs }]);
-    expect(world.host.replica?.room.diskLow).toBe(true);
+    expect(world.host.replica?.space.diskLow).toBe(true);
     world.host.diskLow = false;
     expect([world.host.alarms, world.host.diskLow]).toEqual([[], false]);
   });
@@ -301,7 +301,7 @@ describe("a full disk", () => {
     ]);
     world.host.replica?.input({ type: "draining" });
     await world.clock.run();
-    expect(world.host.replica?.room.diskFull).toBe(true);
+    expect(world.host.replica?.space.diskFull).toBe(true);
     world.disk.mend();
     await world.clock.run(1_000_000);
     expect(world.host.replica?.core).not.toBe(core);

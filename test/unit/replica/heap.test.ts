@@ -32,9 +32,9 @@ function guarded(heap: Heap, heldBytes: number): { memoryLow: boolean; ended: un
   const halt = (error: unknown): void => {
     seen.ended = error;
   };
-  const replica = { room: { memoryLow: false }, halt };
+  const replica = { space: { memoryLow: false }, halt };
   heap.guard(replica, heldBytes);
-  return { ...seen, memoryLow: replica.room.memoryLow };
+  return { ...seen, memoryLow: replica.space.memoryLow };
 }
 
 test("garbage is not taken for use", () => {

@@ -152,7 +152,7 @@ class Bench {
       },
       {
         authenticity,
-        room: { diskFull: false, refusesGrowth: () => null },
+        space: { diskFull: false, refusesGrowth: () => null },
         core: {
           behind: false,
           queue: {

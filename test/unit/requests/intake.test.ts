@@ -65,7 +65,7 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
     },
     {
       authenticity,
-      room: { diskFull: false, refusesGrowth: () => null },
+      space: { diskFull: false, refusesGrowth: () => null },
       core: {
         get behind() {
           return behind;

@@ -30,7 +30,7 @@ async function cluster() {
 test("one that leads gets the requests from the others, and new keys are taken as before", async () => {
   const { world, during } = await cluster();
   const [small, other] = world.machines;
-  if (small?.replica) small.replica.room.memoryLow = true;
+  if (small?.replica) small.replica.space.memoryLow = true;
   await during(1);
   expect((await during(3)).filter((type) => type === "put").length).toBeGreaterThan(10);
   expect(world.highestRegency).toBe(0);
@@ -40,7 +40,7 @@ test("one that leads gets the requests from the others, and new keys are taken a
 
 test("a quorum of them refuses new keys and takes deletes", async () => {
   const { world, during } = await cluster();
-  for (const { replica } of world.machines.slice(1)) if (replica) replica.room.memoryLow = true;
+  for (const { replica } of world.machines.slice(1)) if (replica) replica.space.memoryLow = true;
   // What was on its way is over after a second.
   await during(1);
   const types = await during(5);

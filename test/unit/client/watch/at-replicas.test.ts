@@ -7,6 +7,7 @@ import { expect, test } from "vitest";
 import { bytesOf, type Digest } from "../../../../protocol/base/bytes.ts";
 import { ALL_RIGHTS } from "../../../../protocol/ordering/grants.ts";
 import type { ClientConnection } from "../../../../server/network/base/contract.ts";
+import { ReadPauses } from "../../../../server/requests/read-pauses.ts";
 import { Watches } from "../../../../server/requests/watches/watches.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
 import { searched } from "../../../long.ts";
@@ -51,6 +52,7 @@ class Replica {
     const turn = (): void => {
       if (this.#watches === watches) watches.turn();
     };
+    const clock = { nowUs: () => this.#clock.now * 1_000 };
     const watches: Watches = new Watches(
       {
         crypto,
@@ -62,7 +64,7 @@ class Replica {
             return { instance: 0, digest: "", timestampMs: 7 * executed() };
           },
         },
-        clock: { nowUs: () => this.#clock.now * 1_000 },
+        clock,
       },
       {
         answersReads: true,
@@ -74,6 +76,7 @@ class Replica {
         send: (_, { digest }, { status, position, result }) =>
           this.#answers.get(digest)?.({ status, position, body: "full", result: result as Uint8Array }) ?? false,
       },
+      new ReadPauses(clock),
     );
     return watches;
   }

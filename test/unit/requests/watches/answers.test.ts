@@ -60,7 +60,7 @@ class Replica {
       },
       {
         authenticity,
-        room: { diskFull: false, refusesGrowth: () => null },
+        space: { diskFull: false, refusesGrowth: () => null },
         core: {
           behind: false,
           queue: { room: () => true, askedAgain: () => false, askedHere: () => false, find: () => undefined },

@@ -12,14 +12,14 @@ beforeEach(() => {
   reader = new Reader(clientNamed("a reader"));
 });
 
-/** Checks that the statements follow each other from `after` on, and that each says everything that it should. */
+/** Checks that the reports follow each other from `after` on, and that each says everything that it should. */
 function expectWhole(connection: Reader, sequence: number, wanted: Wanted): number {
   let upTo = wanted.after ?? 0;
-  for (const statement of connection.statements(sequence)) {
-    expect(statement.after).toBe(upTo);
-    expect(statement.upTo).toBeGreaterThanOrEqual(upTo);
-    upTo = statement.upTo;
-    expect(told(statement.changes)).toEqual(replica.expected(wanted, statement.after, upTo));
+  for (const report of connection.reports(sequence)) {
+    expect(report.after).toBe(upTo);
+    expect(report.upTo).toBeGreaterThanOrEqual(upTo);
+    upTo = report.upTo;
+    expect(told(report.changes)).toEqual(replica.expected(wanted, report.after, upTo));
   }
   return upTo;
 }
@@ -29,7 +29,7 @@ describe("a watch", () => {
     replica.commit({ a: "1", b: "1" });
     const sequence = replica.watch(reader, { ranges: [prefix("a")] });
     replica.settle();
-    expect(reader.statements(sequence).map(({ after, upTo, changes }) => [after, upTo, told(changes)])).toEqual([
+    expect(reader.reports(sequence).map(({ after, upTo, changes }) => [after, upTo, told(changes)])).toEqual([
       [0, 1, ["a@1=1"]],
     ]);
     replica.commit({ b: "2" });
@@ -37,14 +37,14 @@ describe("a watch", () => {
     expect(reader.sent.length).toBe(1);
     replica.commit({ a: null, b: "3" });
     replica.settle();
-    const [, second] = reader.statements(sequence);
+    const [, second] = reader.reports(sequence);
     expect([second?.after, second?.upTo, told(second?.changes ?? [])]).toEqual([1, 3, ["a@3-"]]);
     replica.commit({ b: "4" });
     replica.settle(9_000);
     expect(reader.sent.length).toBe(2);
     replica.settle(1_000);
     replica.settle(10_000);
-    expect(reader.statements(sequence).slice(2)).toEqual([
+    expect(reader.reports(sequence).slice(2)).toEqual([
       { type: "changes", after: 3, upTo: 4, changes: [] },
       { type: "changes", after: 4, upTo: 4, changes: [] },
     ]);
@@ -60,12 +60,12 @@ describe("a watch", () => {
       replica.commit(writes);
       replica.settle();
     }
-    const changes = (sequence: number) => reader.statements(sequence).flatMap((statement) => told(statement.changes));
+    const changes = (sequence: number) => reader.reports(sequence).flatMap((report) => told(report.changes));
     expect(changes(all)).toEqual(["a@1=1", "a@2=2", "b@2=1", "a@3-"]);
     expect(changes(puts)).toEqual(["a@1=1", "a@2=2", "b@2=1"]);
     expect(changes(deletes)).toEqual(["a@3-"]);
     expect(changes(keys)).toEqual(["a@1-", "a@2-", "b@2-", "a@3-"]);
-    const [, second] = reader.statements(all);
+    const [, second] = reader.reports(all);
     expect(second?.changes[0]).toMatchObject({ createRevision: 1, version: 2, revision: 2 });
   });
 
@@ -79,7 +79,7 @@ describe("a watch", () => {
     replica.settle();
     replica.commit({ a: "4" });
     replica.settle();
-    expect(reader.statements(sequence).map(({ after, upTo, changes }) => [after, upTo, told(changes)])).toEqual([
+    expect(reader.reports(sequence).map(({ after, upTo, changes }) => [after, upTo, told(changes)])).toEqual([
       [3, 3, []],
       [3, 4, ["a@4=4"]],
     ]);
@@ -198,7 +198,7 @@ describe("what a watch is told", () => {
           const upTo = expectWhole(connection, sequence, asked);
           const last = connection.sent.findLast((sent) => sent.sequence === sequence);
           const ended = last !== undefined && resultIn(last.result).type === "compacted";
-          answers += connection.statements(sequence).length;
+          answers += connection.reports(sequence).length;
           if (ended) ends++;
           else if (!connection.gone) expect(upTo).toBe(Math.max(revision, asked.after ?? 0));
         }
@@ -234,7 +234,7 @@ describe("what a watch is told", () => {
     };
     const sequence = replica.watch(reader, { keysOnly: true });
     replica.settle(1_000);
-    const sizes = reader.statements(sequence).map(({ changes }) => changes.length);
+    const sizes = reader.reports(sequence).map(({ changes }) => changes.length);
     expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(25_000);
     expect(Math.max(...sizes)).toBeLessThan(WATCH_CHANGES_MAX);
   });
@@ -261,7 +261,7 @@ describe("a revision with more changes than an answer normally has", () => {
     reader.acceptsLargeAnswers = true;
     const sequence = replica.watch(reader);
     replica.settle(1_000);
-    const answers = reader.statements(sequence).map(({ after, upTo, changes }) => [after, upTo, changes.length]);
+    const answers = reader.reports(sequence).map(({ after, upTo, changes }) => [after, upTo, changes.length]);
     expect(answers).toEqual([
       [0, 1, 1],
       [1, 2, LARGE],
@@ -273,7 +273,7 @@ describe("a revision with more changes than an answer normally has", () => {
     largeHistory();
     const sequence = replica.watch(reader);
     replica.settle(1_000);
-    expect(reader.statements(sequence).map(({ upTo }) => upTo)).toEqual([1]);
+    expect(reader.reports(sequence).map(({ upTo }) => upTo)).toEqual([1]);
     expect(reader.results.at(-1)).toEqual({ type: "compacted", oldest: 2 });
     expect(replica.watches.count).toBe(0);
   });
@@ -287,11 +287,11 @@ describe("the end of a watch", () => {
     const refusedAtOnce = replica.watch(reader, { ranges: [prefix("a"), prefix("b")] });
     const sequence = replica.watch(reader, { ranges: [prefix("a")] });
     replica.settle();
-    expect(reader.statements(refusedAtOnce)).toEqual([]);
+    expect(reader.reports(refusedAtOnce)).toEqual([]);
     expect(reader.results[0]).toMatchObject({ type: "refused", code: "NOT_PERMITTED" });
     replica.commit({ a: "1" });
     replica.settle();
-    expect(reader.statements(sequence).length).toBe(2);
+    expect(reader.reports(sequence).length).toBe(2);
     // This change and the loss of the rights are in one batch.
     replica.commit({ a: "secret" });
     replica.rights = rightsFor("b");
@@ -325,12 +325,12 @@ describe("the end of a watch", () => {
     expect(slow.results.slice(1)).toEqual([{ type: "compacted", oldest: 5 }]);
     replica.commit({ b: "1" });
     replica.settle();
-    const [, last] = reader.statements(waiting);
+    const [, last] = reader.reports(waiting);
     expect([last?.after, last?.upTo, told(last?.changes ?? [])]).toEqual([0, 11, ["b@11=1"]]);
     const late = replica.watch(slow, { after: 4 });
     replica.watch(slow, { after: 5, ranges: [prefix("b")] });
     replica.settle();
-    expect(slow.statements(late)).toEqual([]);
+    expect(slow.reports(late)).toEqual([]);
     expect(slow.results.slice(2).map(({ type }) => type)).toEqual(["compacted", "changes"]);
   });
 });
@@ -347,7 +347,7 @@ describe("the load of watches", () => {
       replica.commit({ a: value, b: `${batch}` });
       replica.settle(10);
     }
-    expect(fast.statements(other).length).toBeGreaterThan(100);
+    expect(fast.reports(other).length).toBeGreaterThan(100);
     expect(reader.queuedBytes).toBeLessThan(2 * 256 * 1024);
     reader.read();
     replica.settle(1_000);
@@ -434,7 +434,7 @@ describe("the load of watches", () => {
         one.agreedMs = 1_000 + 3 * batch;
         one.settle(3);
       }
-      return connection.statements(sequence).map(({ upTo }) => upTo);
+      return connection.reports(sequence).map(({ upTo }) => upTo);
     });
     expect(ends[0]?.length).toBeGreaterThan(10);
     expect(ends[1]).toEqual(ends[0]);

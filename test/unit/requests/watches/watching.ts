@@ -24,6 +24,7 @@ import {
   type StoreResultOf,
 } from "../../../../protocol/store/store-commands.ts";
 
+import { ReadPauses } from "../../../../server/requests/read-pauses.ts";
 import { Watches } from "../../../../server/requests/watches/watches.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
 import { ModelStore } from "../../service/store/model-store.ts";
@@ -53,8 +54,8 @@ export class Reader extends TestConnection {
     return this.sent.map(({ result }) => resultIn(result));
   }
 
-  /** The statements for one watch, in order. */
-  statements(sequence: number): StoreResultOf<"changes">[] {
+  /** The reports for one watch, in order. */
+  reports(sequence: number): StoreResultOf<"changes">[] {
     const results = this.sent.filter((sent) => sent.sequence === sequence).map(({ result }) => resultIn(result));
     return results.flatMap((result) => (result.type === "changes" ? [result] : []));
   }
@@ -100,6 +101,7 @@ export class WatchedStore {
 
   constructor() {
     const bench = this;
+    const clock = { nowUs: () => this.nowUs };
     this.watches = new Watches(
       {
         crypto: nodeCrypto,
@@ -112,7 +114,7 @@ export class WatchedStore {
             return { instance: 0, digest: cluster.genesis, timestampMs: bench.agreedMs };
           },
         },
-        clock: { nowUs: () => this.nowUs },
+        clock,
       },
       {
         get answersReads() {
@@ -138,6 +140,7 @@ export class WatchedStore {
           return true;
         },
       },
+      new ReadPauses(clock),
     );
   }
 

@@ -1,12 +1,12 @@
 /**
- * Makes the answers to watches (docs/internals/store.md, "Watches"). The class `Statement` is such an answer. An answer contains all changes that
+ * Makes the answers to watches (docs/internals/store.md, "Watches"). The class `Report` is such an answer. An answer contains all changes that
  * match a filter in an interval of revisions. These changes come from the history, which has the old changes of the store. The bytes of an
  * answer depend only on the filter, the interval and these changes. So all replicas send the same bytes for the same filter and interval.
  * Watches with equal filters and intervals share one answer.
  *
  * Invariants
  *  1. An answer contains whole revisions: it never ends in the middle of one.
- *  2. A revision is added to an answer only while the answer is smaller than `STATEMENT_BYTES` and `STATEMENT_CHANGES`. The size of one
+ *  2. A revision is added to an answer only while the answer is smaller than `REPORT_BYTES` and `REPORT_CHANGES`. The size of one
  *     revision is limited, too, so each answer fits into one frame.
  *  3. An answer with more than `WATCH_CHANGES_MAX` changes has only one revision.
  */
@@ -20,8 +20,8 @@ import type { StoredChange, StoreHistory } from "../../service/store/contract.ts
 import { type Filter, wants } from "./filter.ts";
 
 /** When an answer has this many bytes or changes, no other revision is added to it. */
-const STATEMENT_BYTES = RANGE_BYTES_MAX;
-const STATEMENT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
+const REPORT_BYTES = RANGE_BYTES_MAX;
+const REPORT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
 /**
  * After this many changes were examined, no other revision is added to an answer. Changes that do not match the filter are also counted.
  */
@@ -38,7 +38,7 @@ export interface Cursor {
   readonly clean: number;
 }
 
-export class Statement {
+export class Report {
   readonly after: number;
   readonly upTo: number;
   /** The number of changes in the answer. */
@@ -74,11 +74,11 @@ export class Statement {
   }
 }
 
-export class Statements {
+export class Reports {
   /** How many changes were examined so far, for all answers together. */
   lookedAt = 0;
   readonly #crypto: Crypto;
-  readonly #kept = new Map<string, Statement>();
+  readonly #kept = new Map<string, Report>();
   #keptBytes = 0;
   #revision = 0;
 
@@ -101,16 +101,16 @@ export class Statements {
    * Returns the next answer for a watch. The answer contains the changes after the revision `told`, as many as are allowed in one answer.
    * Up to the revision `clean` no change matches the watch, so reading begins there. The store must still have the changes after `clean`.
    */
-  next(history: StoreHistory, filter: Filter, { told, clean }: Cursor): Statement {
+  next(history: StoreHistory, filter: Filter, { told, clean }: Cursor): Report {
     const name = `${filter.name}${told}.${clean}`;
     const kept = this.#kept.get(name);
     if (kept) return kept;
     const { upTo, changes, bytes } = this.#read(history, filter, clean);
-    const statement = new Statement(this.#crypto, { after: told, upTo, changes });
+    const report = new Report(this.#crypto, { after: told, upTo, changes });
     if (this.#keptBytes + bytes > KEPT_BYTES_MAX) this.#forget();
-    this.#kept.set(name, statement);
+    this.#kept.set(name, report);
     this.#keptBytes += bytes;
-    return statement;
+    return report;
   }
 
   #read(history: StoreHistory, filter: Filter, after: number) {
@@ -122,7 +122,7 @@ export class Statements {
     let earlier = 0;
     for (const change of history.changes(after)) {
       if (change.revision !== revision) {
-        const full = bytes >= STATEMENT_BYTES || changes.length >= STATEMENT_CHANGES || lookedAt >= LOOKED_AT_MAX;
+        const full = bytes >= REPORT_BYTES || changes.length >= REPORT_CHANGES || lookedAt >= LOOKED_AT_MAX;
         if (full) return { upTo: revision, changes, bytes };
         revision = change.revision;
         earlier = changes.length;

@@ -19,11 +19,11 @@ export function sizeOf({ ranges }: Pick<StoreCommandOf<"watch">, "ranges">): num
   return Math.max(1, size);
 }
 
-export class WatchRoom {
+export class WatchLimit {
   readonly #byClient = new Map<Digest, number>();
   #used = 0;
 
-  has(client: Digest, size: number): boolean {
+  allows(client: Digest, size: number): boolean {
     return (this.#byClient.get(client) ?? 0) + size <= WATCH_RANGES_TOTAL_MAX - this.#used - size;
   }
 
@@ -34,7 +34,7 @@ export class WatchRoom {
     else this.#byClient.set(client, own);
   }
 
-  give(client: Digest, size: number): void {
+  release(client: Digest, size: number): void {
     this.take(client, -size);
   }
 }

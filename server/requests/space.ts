@@ -6,7 +6,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Executor } from "../service/executor.ts";
 
-export class Room {
+export class Space {
   readonly #executor: Pick<Executor, "grows">;
   readonly #logger: DriverLogger;
   #diskLow = false;

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { RANGE_DELETED_KEYS_MAX } from "../../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { filterOf } from "../../../../server/requests/watches/filter.ts";
-import { Statements } from "../../../../server/requests/watches/statements.ts";
+import { Reports } from "../../../../server/requests/watches/reports.ts";
 import { watchOf } from "./watching.ts";
 
 setFlagsFromString("--expose-gc");
@@ -20,16 +20,16 @@ test("answers about a large deletion are kept only as bytes", () => {
   const names = Array.from({ length: RANGE_DELETED_KEYS_MAX }, (_, at) => `${at}`);
   const changes = names.map((key) => ({ key, revision: 1, version: null }));
   const history = { revision: 1, compacted: 0, changes: () => changes, changesOf: () => [], scanAll: () => [] };
-  const statements = new Statements(nodeCrypto);
+  const reports = new Reports(nodeCrypto);
   const read = (first: number) => {
     const filter = filterOf(nodeCrypto, watchOf({ ranges: [{ from: "\0".repeat(first), to: null }] }));
-    return statements.next(history, filter, { told: 0, clean: 0 }).answer.result.length;
+    return reports.next(history, filter, { told: 0, clean: 0 }).answer.result.length;
   };
   read(0);
   const before = heapUsed();
   const bytes = [1, 2, 3, 4, 5].reduce((sum, first) => sum + read(first), 0);
   expect(heapUsed() - before).toBeLessThan(bytes);
-  expect(statements.lookedAt).toBe(6 * names.length);
+  expect(reports.lookedAt).toBe(6 * names.length);
   read(5);
-  expect(statements.lookedAt).toBe(6 * names.length);
+  expect(reports.lookedAt).toBe(6 * names.length);
 });
