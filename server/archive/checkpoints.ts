@@ -8,14 +8,13 @@
  * completed checkpoint, unless `renew` has shortened it, and after every checkpoint that this replica offers.
  */
 import { type Digest, hex } from "../../protocol/base/bytes.ts";
-import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { CHUNKS_MAX, LOG_BYTES_MAX, OFFERED_CHECKPOINTS_MAX } from "../../protocol/base/limits.ts";
+import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
+import { CHUNKS_MAX, COMMON_ROOT_PERIODS, LOG_BYTES_MAX, OFFERED_CHECKPOINTS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootStatement } from "../../protocol/ordering/image.ts";
 import type { SignedRoot } from "../../protocol/ordering/messages.ts";
 import { positionOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Journal, StateSnapshot, StateStore } from "../../storage/base/contract.ts";
-import { checkpointDue, commonRootDue } from "../recovery/schedule.ts";
 import { HeldImage, HeldImages } from "./checkpoint-images.ts";
 import { decodeRoots, encodeRoots, logNeededFrom, type OwnRoot, type RootKind, withRoot } from "./checkpoint-roots.ts";
 import { type Image, ImageBuilder } from "./image-builder.ts";
@@ -321,4 +320,24 @@ export class Checkpoints {
     const pinned = journal.logBytes > PINNED_LOG_BYTES_MAX ? null : this.images.oldestPinned;
     return Math.min(neededFrom, state.applied.instance, journal.last, pinned ? pinned.instance + 1 : neededFrom);
   }
+}
+
+/**
+ * Returns the shortest allowed checkpoint period, in instances. If a period had fewer than two instances per member, a member might have to
+ * take a checkpoint at the instance at which all members compute a root.
+ */
+export function leastPeriod(n: number): number {
+  return 2 * n;
+}
+
+/** Returns whether the member at `position` (from 0) of n takes a checkpoint after this instance. */
+export function checkpointDue(at: { instance: number; position: number; n: number; period: number }): boolean {
+  const { instance, position, n, period } = at;
+  assert(period >= leastPeriod(n), "a checkpoint period is at least two instances per member");
+  return instance % period === Math.floor((period * (position + 1)) / n) - 1;
+}
+
+/** Returns whether every member computes the root of the state after this instance. */
+export function commonRootDue({ instance, period }: { instance: number; period: number }): boolean {
+  return instance > 0 && instance % (COMMON_ROOT_PERIODS * period) === 0;
 }

@@ -5,6 +5,7 @@
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
+import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import {
   type Forgotten,
   forgottenAfter,
@@ -28,7 +29,13 @@ import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
 import type { Rollback } from "./rollback.ts";
-import { withoutCheckpoint } from "./without-checkpoint.ts";
+
+/**
+ * If no other replica has the missing log for this long, this replica asks for a checkpoint again. This time doubles with every attempt, up
+ * to a maximum.
+ */
+const OUT_OF_REACH_MS = 5_000;
+const OUT_OF_REACH_MS_MAX = 60_000;
 
 export interface ReplicaStageOptions {
   readonly parts: HostParts;
@@ -186,4 +193,14 @@ function driverOf(
     observer,
   });
   return replica;
+}
+
+/**
+ * Returns options with which a replica does not switch too often between a transfer and fetching the log. During a transfer, a replica
+ * takes no part in a change of the leader, and the cluster may need this replica for that change. `times`: how many transfers ended without
+ * a checkpoint.
+ */
+function withoutCheckpoint(options: ConsensusOptions, times: number): ConsensusOptions {
+  const outOfReachMs = Math.min(OUT_OF_REACH_MS_MAX, OUT_OF_REACH_MS * 2 ** (times - 1));
+  return { ...options, emptyLagMax: Number.POSITIVE_INFINITY, outOfReachMs };
 }

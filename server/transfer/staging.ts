@@ -20,6 +20,7 @@ import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import type { StagedChunk, StagedState, StateSnapshot, StateStore, Storage } from "../../storage/base/contract.ts";
 import { ImageBuilder } from "../archive/image-builder.ts";
+import { Slices } from "../archive/pause.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { ProvenBatch, StagingReport } from "../recovery/transfer-contract.ts";
@@ -27,7 +28,6 @@ import { noteSettled } from "../replica/settled.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
 import { overlaid } from "./overlay.ts";
-import { Slices } from "./slices.ts";
 
 /** When batches of this many bytes were executed, their changes are written to disk. */
 const GROUP_BYTES = 8 * 1024 * 1024;

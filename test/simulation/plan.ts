@@ -3,8 +3,8 @@
  * of its own. Runs in which few kinds are enabled find what a mix of everything hides.
  */
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
+import { leastPeriod } from "../../server/archive/checkpoints.ts";
 import type { ConsensusOptions } from "../../server/consensus/state/contract.ts";
-import { leastPeriod } from "../../server/recovery/schedule.ts";
 import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";
 import { type LeasePlan, withLeaseTrouble } from "./leases/plan.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { COMMON_ROOT_PERIODS } from "../../../protocol/base/limits.ts";
-import { checkpointDue, commonRootDue, leastPeriod } from "../../../server/recovery/schedule.ts";
+import { checkpointDue, commonRootDue, leastPeriod } from "../../../server/archive/checkpoints.ts";
 
 const due = (instance: number, n: number, period: number): number[] =>
   Array.from({ length: n }, (_, position) => position).filter((position) =>
