@@ -1,7 +1,6 @@
 /**
- * The data that a replica keeps for the other replicas, and the checks of this data (protocol section 6). The replica sends its log
- * and its checkpoints to replicas that are behind. The replica compares the roots of its states with the roots of the other members. The
- * scrub reads the disk of this replica to find damage.
+ * What a replica keeps for the others, and its checks (protocol section 6): serves the log and checkpoints, compares
+ * roots with the other members, and scrubs the disk.
  */
 
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
@@ -24,15 +23,11 @@ import { Reclaim } from "./reclaim.ts";
 import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
 
-/**
- * When a link to another replica opens, this replica sends this many of its newest roots again. The other replica missed the roots that
- * were announced while the link was down.
- */
+/** Roots that are sent again when a link opens: the peer missed those announced while it was down. */
 const ROOTS_REPEATED = 4;
-/** For this time after a request was executed, the replica counts as busy with its clients. */
+/** The replica counts as busy with clients for this long after it executed a request. */
 const BUSY_US = 1_000_000;
 
-/** The parts of the replica that the archive uses (replica/contract.ts). */
 export interface ArchiveParts {
   readonly crypto: Crypto;
   readonly cluster: { readonly view: View };
@@ -48,30 +43,20 @@ export interface ArchiveParts {
   readonly observer: DriverObserver;
 }
 
-/** The methods of the running replica (replica/driver.ts) that the archive uses. */
 export interface ArchivingReplica {
   readonly audience: Pick<LogServerPort, "lastFor">;
-  /** Returns the current view and regency, which every message contains. */
   place(): { readonly view: number; readonly regency: number };
-  /**
-   * Requests a snapshot of the state after the last executed instance. The callback `then` gets the snapshot later. Returns false if no
-   * snapshot is taken. In this case, the callback is never called.
-   */
+  /** See `WriteBehind.cut`. After false, `then` is never called. */
   cut(then: (snapshot: StateSnapshot) => void): boolean;
   send(to: ReplicaId, message: Message): void;
   broadcast(message: Message): void;
-  /** Returns how many bytes are queued in the link to this replica. */
   queuedBytes(to: ReplicaId): number;
-  /**
-   * Stops this replica, so that its state can be repaired. Called if a quorum of other replicas has the same state, and this state differs
-   * from the state of this replica.
-   */
+  /** A quorum of other replicas agrees on a state that differs from ours. */
   leave(ending: { readonly type: "repair"; readonly store: "state"; readonly reason: string }): void;
-  /** Called if the storage has failed or is damaged (QuorateError). */
+  /** The storage has failed or is damaged. */
   failed(error: unknown): void;
 }
 
-/** The data of the archive in the answer to `/status`. */
 export interface ArchiveStatus {
   readonly checkpoints: CheckpointStatus;
   readonly log: { readonly first: number; readonly last: number; readonly bytes: number };
@@ -158,7 +143,7 @@ export class Archive {
     this.#scrub.start();
   }
 
-  /** Gives disk space back if that is due. Call it once a second. */
+  /** Gives disk space back if that is due. Expected once a second. */
   lookAtSpace(diskLow: boolean): void {
     if (this.#closed) return;
     this.reclaim.look(diskLow).catch((error: unknown) => {
@@ -166,7 +151,7 @@ export class Archive {
     });
   }
 
-  /** Call this before the storage closes. */
+  /** Must precede the closing of the storage. */
   close(): void {
     this.#closed = true;
     this.#scrub.stop();
@@ -191,7 +176,7 @@ export class Archive {
     return { checkpoints: this.#checkpoints.status, log, scrub: this.#scrub.progress };
   }
 
-  /** Call this after each instance, before the next one is executed. `raised` is true if this instance raised the level. */
+  /** Must run before the next instance executes. `raised`: this instance raised the level. */
   executed(instance: number, { requests, raised }: { requests: number; raised: boolean }): void {
     if (requests > 0) this.#busyUntilUs = this.#parts.clock.nowUs() + BUSY_US;
     this.#checkpoints.executed(instance, raised);
@@ -217,7 +202,7 @@ export class Archive {
     this.#images.request(to, request);
   }
 
-  /** Returns an object that gives access to checkpoints and the log. The admin port uses it for clients that save a snapshot. */
+  /** Checkpoints and log for the admin port, from which clients save a snapshot. */
   source(facts: () => OfferFacts): SnapshotSource {
     const { journal } = this.#parts.storage;
     const image = (request: ImageRequest) => this.#images.read(request);
@@ -239,10 +224,7 @@ export class Archive {
     };
   }
 
-  /**
-   * Returns the newest root of this replica's own states, or null if there is none. If there is no root for the instance `from` or a later
-   * one, this function also begins a checkpoint at the current instance.
-   */
+  /** The newest own root. Begins a checkpoint if there is no root at the instance `from` or later. */
   requestRoot(from: number): SignedRoot | null {
     this.#checkpoints.requested(from);
     return this.#checkpoints.roots()[0] ?? null;

@@ -1,8 +1,7 @@
 /**
- * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6). These are the newest
- * checkpoint and the *pinned* ones. A pinned checkpoint is an older one that another replica (the receiver) is still fetching. A pin lasts
- * as long as the receiver makes progress. The pin ends if the receiver requests no new chunk for a minute, if two newer checkpoints are
- * pinned, or if the transfer is so slow that the receiver could never catch up.
+ * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest,
+ * and older ones that are *pinned* because a receiver still fetches them. A pin ends after a minute without a request
+ * for a new chunk, when two newer checkpoints are pinned, or when the transfer is too slow ever to catch up.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -12,21 +11,17 @@ import type { PaceClock } from "./pause.ts";
 
 const PIN_IDLE_US_MAX = 60_000_000;
 const PINS_MAX = 2;
-/**
- * If there is a newer checkpoint, a receiver still has at least this much time to fetch the older one. For a large checkpoint, the receiver
- * has additional time (see `PIN_BYTES_PER_SECOND_MIN`).
- */
+/** Time to finish fetching a superseded checkpoint: this much, plus its size at `PIN_BYTES_PER_SECOND_MIN`. */
 const PIN_GRACE_US = 600_000_000;
-/** A receiver has additional time for a large checkpoint: the size of the checkpoint divided by this rate. */
 const PIN_BYTES_PER_SECOND_MIN = 1024 * 1024;
 
 export class HeldImage {
   readonly image: Image;
   readonly snapshot: StateSnapshot;
-  /** The time at which a replica last requested a new chunk of this checkpoint. */
+  /** When a replica last requested the manifest or a new chunk. */
   lastUsedUs = Number.NEGATIVE_INFINITY;
   supersededUs = Number.POSITIVE_INFINITY;
-  /** For each replica that fetches this checkpoint, one byte per chunk: 1 if the replica has requested this chunk. */
+  /** For each receiver one byte per chunk: 1 if it has requested that chunk. */
   readonly #asked = new Map<ReplicaId, Uint8Array>();
   readonly #failed: (error: unknown) => void;
   #readers = 0;
@@ -42,16 +37,13 @@ export class HeldImage {
     return this.image.header.instance;
   }
 
-  /**
-   * If there is a newer checkpoint, this one is kept only for the replicas that still fetch it. It is dropped at this time if they request
-   * no new chunk any more.
-   */
+  /** When a superseded checkpoint is dropped, unless a new chunk is requested before. */
   get pinnedUntilUs(): number {
     const sinceUs = this.supersededUs + PIN_GRACE_US + (this.image.header.bytes / PIN_BYTES_PER_SECOND_MIN) * 1_000_000;
     return Math.min(this.lastUsedUs + PIN_IDLE_US_MAX, sinceUs);
   }
 
-  /** Notes that this receiver requests this chunk. Returns true if it is the first request for it. */
+  /** Records the request. True if it is the receiver's first for this chunk. */
   asks(receiver: ReplicaId, index: number): boolean {
     let asked = this.#asked.get(receiver);
     if (!asked) {
@@ -63,7 +55,7 @@ export class HeldImage {
     return first;
   }
 
-  /** Runs `work`, which reads from the snapshot. Keeps the snapshot open until `work` is done. */
+  /** Keeps the snapshot open until `work` is done. */
   async reading<T>(work: () => Promise<T>): Promise<T> {
     this.#readers += 1;
     try {
@@ -74,7 +66,7 @@ export class HeldImage {
     }
   }
 
-  /** Closes the snapshot as soon as no chunk is being read from it. */
+  /** Closes the snapshot as soon as nothing reads from it. */
   drop(): void {
     this.#dropped = true;
     if (this.#readers === 0) this.snapshot.close().catch(this.#failed);
@@ -83,9 +75,9 @@ export class HeldImage {
 
 export class HeldImages {
   readonly #clock: PaceClock;
-  /** Called when an old checkpoint was dropped that other replicas were fetching. More of the log can then be removed. */
+  /** A pin has ended, so more of the log may be removed. */
   readonly #unpinned: () => void;
-  /** The checkpoints, newest first. */
+  /** Newest first. */
   #held: HeldImage[] = [];
   #cancelTimer: (() => void) | null = null;
 
@@ -102,7 +94,6 @@ export class HeldImages {
     return this.#held;
   }
 
-  /** The oldest checkpoint that another replica is still fetching, although there is a newer one. Null if there is none. */
   get oldestPinned(): HeldImage | null {
     return this.#held.length > 1 ? (this.#held.at(-1) ?? null) : null;
   }
@@ -111,13 +102,13 @@ export class HeldImages {
     return this.#held.find((held) => held.instance === instance && held.image.root === root) ?? null;
   }
 
-  /** Notes that a receiver requests a chunk. If `index` is null, it requests the manifest. */
+  /** `index` null stands for the manifest. A repeated request for a chunk does not extend the pin. */
   used(held: HeldImage, receiver: ReplicaId, index: number | null): void {
     if (index !== null && !held.asks(receiver, index)) return;
     held.lastUsedUs = this.#clock.nowUs();
   }
 
-  /** Adds a checkpoint that is newer than all others. */
+  /** `held` must be newer than all others. */
   add(held: HeldImage): void {
     const before = this.#held[0];
     if (before) before.supersededUs = this.#clock.nowUs();
@@ -125,7 +116,7 @@ export class HeldImages {
     this.#dropUnpinned();
   }
 
-  /** True if another replica may be fetching a checkpoint. */
+  /** Whether another replica may be fetching a checkpoint. */
   get inUse(): boolean {
     return this.#held.some((held) => held.pinnedUntilUs > this.#clock.nowUs());
   }

@@ -1,8 +1,8 @@
 /**
- * The newest roots that this replica has computed from its own states. They are signed and sorted, newest first. They are stored in the
- * state store as the note "roots", so that the replica can also offer them after a restart (protocol section 6).
+ * The newest signed roots of the replica's own states, newest first. They are stored as the note "roots" (a small
+ * record beside the state), so that they can be offered after a restart (protocol section 6).
  *
- * Layout of the note: u32 count, then for each root u8 kind, u53 instance, root (32), signature (64).
+ * Layout: u32 count, then for each root u8 kind, u53 instance, root (32), signature (64).
  */
 import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import { Malformed } from "../../protocol/base/errors.ts";
@@ -12,10 +12,11 @@ import type { SignedRoot } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
 /**
- * The reason why a root was computed. "common": all replicas compute a root at this instance, to compare their states. "checkpoint": it was
- * time for a regular checkpoint, or the log was too large. "requested": another replica needed a checkpoint, or there was no checkpoint
- * yet. A requested checkpoint does not cause any part of the log to be removed, unless the log is too large. If it did, a faulty replica
- * could request many checkpoints, until the log no longer contains what other replicas need.
+ * Why a root was computed.
+ * - "common": all replicas compute one at this instance, to compare their states.
+ * - "checkpoint": it was scheduled, or the log was too large.
+ * - "requested": another replica needed a checkpoint, or there was none. It truncates the log only if that is too
+ *   large: otherwise a faulty replica could request checkpoints until the log lacks what others need.
  */
 export type RootKind = "common" | "checkpoint" | "requested";
 const KINDS: readonly RootKind[] = ["common", "checkpoint", "requested"];
@@ -32,7 +33,7 @@ export function encodeRoots(roots: readonly OwnRoot[]): Uint8Array {
   return writer.finish();
 }
 
-/** Decodes the stored note with the roots. @throws Malformed if the bytes are not such a note */
+/** @throws Malformed */
 export function decodeRoots(bytes: Uint8Array): OwnRoot[] {
   const reader = new Reader(bytes);
   const count = reader.u32();
@@ -49,10 +50,7 @@ export function decodeRoots(bytes: Uint8Array): OwnRoot[] {
   return roots;
 }
 
-/**
- * Adds a root and returns the new list, newest first. The list has at most `ROOTS_KEPT` roots. It always contains the two newest
- * checkpoints, which determine how much of the log is needed.
- */
+/** At most `ROOTS_KEPT` roots, newest first. The two newest checkpoints always stay, because they bound the log. */
 export function withRoot(roots: readonly OwnRoot[], added: OwnRoot): OwnRoot[] {
   const kept = roots.filter((root) => root.instance !== added.instance);
   const same = roots.find((root) => root.instance === added.instance);
@@ -68,11 +66,7 @@ export function withRoot(roots: readonly OwnRoot[], added: OwnRoot): OwnRoot[] {
   return kept;
 }
 
-/**
- * Returns the oldest instance that must stay in the log because of this replica's own checkpoints. It is the instance after the
- * second-newest completed checkpoint. Returns null if there are fewer than two checkpoints. `counted` says which kinds of roots count as
- * checkpoints.
- */
+/** The instance after the second-newest checkpoint of a `counted` kind; null with fewer than two. */
 export function logNeededFrom(roots: readonly OwnRoot[], counted: (kind: RootKind) => boolean): number | null {
   const second = roots.filter((root) => counted(root.kind))[1];
   return second ? second.instance + 1 : null;

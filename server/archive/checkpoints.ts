@@ -1,11 +1,12 @@
 /**
- * Takes the checkpoints of this replica (protocol section 6). This module decides when a checkpoint is taken and which ones are
- * offered, signs their roots, and removes the part of the log that is not needed any more.
+ * Takes checkpoints, signs their roots, and truncates the log (protocol section 6).
  *
- * A checkpoint begins with a snapshot of the state after exactly one instance. For this, the group of changes that is written to disk ends
- * with that instance. The image of the snapshot is computed in the background, one image at a time. When the image is complete, the replica
- * signs, stores and announces its root, and deletes old parts of the log. The log always contains all instances after the second-newest
- * completed checkpoint, unless `renew` has shortened it, and after every checkpoint that this replica offers.
+ * The members take turns, so that at most one computes a scheduled checkpoint at a time. Once in `COMMON_ROOT_PERIODS`
+ * periods all compute a root at the same instance, to compare them.
+ *
+ * A checkpoint begins with a snapshot of the state after exactly one instance. Its image is computed in the background,
+ * one at a time. The log always has all instances after the second-newest completed checkpoint, unless `renew` has
+ * shortened it, and after every checkpoint on offer.
  */
 import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -22,54 +23,46 @@ import type { PaceClock } from "./pause.ts";
 
 const NOTE = "roots";
 /**
- * The time from the start of a replica to its first checkpoint. After a start, and in a new view, the replica has no checkpoint to offer,
- * so it takes one soon. Each member waits `START_STEP_US` longer than the member before it, so that they do not all compute at the same
- * time. If another replica needs a checkpoint earlier, that replica requests one.
+ * After a start and in a new view there is no checkpoint to offer, so one is taken soon, unless a peer requests it
+ * earlier. The members are staggered by `START_STEP_US`, so that they do not all compute at once.
  */
 const START_US = 2_000_000;
 const START_STEP_US = 2_000_000;
-/** The shortest time between two checkpoints that other replicas request. */
+/** Requested checkpoints are this far apart, and at least `REQUEST_SPACING_FACTOR` times the last computation. */
 const REQUEST_SPACING_US = 5_000_000;
-/** The time between two requested checkpoints is also at least this many times as long as the computation of the last checkpoint. */
 const REQUEST_SPACING_FACTOR = 4;
 /** The shortest time between two checkpoints that are taken because the log is large. */
 const LOG_SPACING_US = 30_000_000;
-/**
- * At most this many snapshots may exist at the same time without a complete image. Two are enough for a checkpoint and, right after it, a
- * common root (see `RootKind`).
- */
+/** Snapshots without a complete image. Two suffice for a checkpoint and a common root right after it. */
 const UNDER_WAY_MAX = 2;
-/** How many records are removed from the log in one write. The number is limited because new records must wait for this write. */
+/** Records removed from the log in one write; new records must wait for that write. */
 const TRUNCATED_AT_ONCE_MAX = 4_096;
-/** If the log is larger than this, it is truncated even if another replica is still fetching an older checkpoint. */
+/** A larger log is truncated even if a replica still fetches an older checkpoint. */
 const PINNED_LOG_BYTES_MAX = 2 * LOG_BYTES_MAX;
 
 export interface CheckpointsPort {
-  /** Returns the number of the last executed instance. */
   executed(): number;
-  /** Takes a snapshot of the state after the last executed instance. Returns false if that is not possible yet. See `WriteBehind.cut`. */
+  /** See `WriteBehind.cut`. False if no snapshot is possible yet. */
   cut(then: (snapshot: StateSnapshot) => void): boolean;
-  /** Returns true if there are clients' requests to serve. */
   busy(): boolean;
-  /** Announces a new root to all other replicas, and compares it with their roots. The root is already signed and stored. */
+  /** Broadcasts a root that is signed and stored, and compares it with those of the others. */
   announce(root: SignedRoot): void;
-  /** Called when an image is complete. */
   completed?(checkpoint: { instance: number; root: Digest; bytes: number; chunks: number; seconds: number }): void;
-  /** Called when the storage failed or is damaged (QuorateError). */
+  /** The storage has failed or is damaged. */
   failed(error: unknown): void;
 }
 
 export interface CheckpointsParts {
   readonly crypto: Crypto;
   readonly view: View;
-  /** The first view of the cluster. This view is needed to compute a root. */
+  /** The cluster's first view, which is part of every root. */
   readonly genesis: View;
   readonly self: ReplicaId;
   readonly signer: Signer;
   readonly journal: Journal;
   readonly state: StateStore;
   readonly period: number;
-  /** This replica computes no root at an instance below this one, because its state is perhaps wrong there (decision 021). */
+  /** No root is computed below this instance, where the state may be wrong (decision 021). */
   readonly settledFrom: number;
   readonly clock: PaceClock;
   readonly port: CheckpointsPort;
@@ -92,7 +85,7 @@ export class Checkpoints {
   readonly #builder: ImageBuilder;
   readonly #position: number;
   #roots: OwnRoot[] = [];
-  /** How many snapshots were requested and do not have a complete image yet. */
+  /** Snapshots that were requested and have no complete image yet. */
   #underWay = 0;
   #checkpointUnderWay = false;
   #startDue = false;
@@ -103,11 +96,11 @@ export class Checkpoints {
   #truncating: Promise<void> | null = null;
   /** `renew` has given up the log below this instance. */
   #unneededBelow = 0;
-  /** A snapshot during a compaction would double the space of the state. So nobody can request one then. */
+  /** A snapshot during a compaction would double the space of the state, so none can be requested then. */
   #renewing = false;
   #closed = false;
 
-  /** Reads the stored roots, which this replica computed before it was started. @throws QuorateError STORAGE_DAMAGED */
+  /** Reads the roots stored before the start. @throws QuorateError STORAGE_DAMAGED */
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
     const { crypto, view, clock, port, state } = parts;
@@ -119,7 +112,6 @@ export class Checkpoints {
     this.#roots = isRejection(roots) ? [] : roots.map((root) => ({ ...root, signature: this.#signatureOf(root) }));
   }
 
-  /** Starts the timer for the first checkpoint after the start of this replica. */
   start(): void {
     const { clock } = this.#parts;
     this.#cancelStart = clock.at(clock.nowUs() + START_US + this.#position * START_STEP_US, () => {
@@ -129,9 +121,8 @@ export class Checkpoints {
   }
 
   /**
-   * Call this after each instance, before the next one is executed. If the instance raised the level, every replica computes a root of its
-   * state, and the roots are compared. The reason: because of an error in an earlier release, the state of a replica perhaps still contains
-   * a deleted key (decision 050).
+   * Must run before the next instance executes. After a raise of the level all replicas compare roots, because a fault
+   * of an earlier release may have left a deleted key in a state (decision 050).
    */
   executed(instance: number, raisedLevel = false): void {
     const { view, period } = this.#parts;
@@ -142,10 +133,7 @@ export class Checkpoints {
     else this.#takeForLog();
   }
 
-  /**
-   * Call this if another replica has asked with FETCH_OFFER for a root of the instance `rootsFrom` or of a later instance. If this replica
-   * has no such root, it takes a checkpoint. But it takes none if it took the last requested checkpoint only a short time ago.
-   */
+  /** A FETCH_OFFER wants a root at `rootsFrom` or later. Takes a checkpoint if there is none, within the spacing. */
   requested(rootsFrom: number): void {
     const { clock, port } = this.#parts;
     if (rootsFrom === 0 || rootsFrom > port.executed()) return;
@@ -157,8 +145,8 @@ export class Checkpoints {
   }
 
   /**
-   * Drops all checkpoints, which hold on to the files of an old state, and the log below `keptFrom`. Then waits for `meanwhile`, and takes
-   * a new checkpoint. Returns false if none could begin. Call it only while no checkpoint is being computed.
+   * Drops all checkpoints, which hold on to the files of an old state, and the log below `keptFrom`. Then waits for
+   * `meanwhile` and takes a new checkpoint; false if none could begin. No checkpoint may be under way at the call.
    */
   async renew(keptFrom: number, meanwhile: () => Promise<void>): Promise<boolean> {
     this.#renewing = true;
@@ -173,13 +161,12 @@ export class Checkpoints {
     return !this.#startDue;
   }
 
-  /** Returns the checkpoints that other replicas can fetch, newest first. */
+  /** Newest first, as in `roots`. */
   offers(): ImageHeader[] {
     const headers = this.images.all.map((held) => held.image.header);
     return headers.filter((header) => header.chunks <= CHUNKS_MAX).slice(0, OFFERED_CHECKPOINTS_MAX);
   }
 
-  /** Returns the roots of this replica's own states, newest first. */
   roots(): SignedRoot[] {
     return this.#roots.map(({ instance, root, signature }) => ({ instance, root, signature }));
   }
@@ -193,10 +180,7 @@ export class Checkpoints {
     return { newest: { instance, root: hex(held.image.root), bytes, chunks }, computing, period };
   }
 
-  /**
-   * Call this before the storage closes. After this call, no new checkpoint begins, and every snapshot is closed as soon as nothing reads
-   * from it.
-   */
+  /** Must precede the closing of the storage. Each snapshot is closed as soon as nothing reads from it. */
   close(): void {
     this.#closed = true;
     this.#cancelStart?.();
@@ -218,10 +202,7 @@ export class Checkpoints {
     if (this.#take("checkpoint")) this.#forLogUs = clock.nowUs();
   }
 
-  /**
-   * Requests a snapshot at the current instance, and computes its root. Returns false if no snapshot is taken, for example because there
-   * are already `UNDER_WAY_MAX` snapshots without a complete image.
-   */
+  /** Requests a snapshot at the current instance and computes its root. False if none is taken. */
   #take(kind: RootKind): boolean {
     const { port, settledFrom } = this.#parts;
     const instance = port.executed();
@@ -265,10 +246,7 @@ export class Checkpoints {
     }
   }
 
-  /**
-   * Signs and stores the root, then announces it, and then truncates the log. The root is stored before the log is truncated. So after a
-   * crash, this replica has either the new root or the old part of the log.
-   */
+  /** The root is stored before the log is truncated, so a crash leaves the new root or the old part of the log. */
   async #record(kind: RootKind, { header, root }: Image): Promise<void> {
     const { state, port } = this.#parts;
     const { instance, bytes, chunks } = header;
@@ -281,7 +259,7 @@ export class Checkpoints {
     this.#truncate();
   }
 
-  /** Signs a root for the current view, with the current key. */
+  /** Always for the current view and key, also for a root stored under earlier ones. */
   #signatureOf({ instance, root }: { readonly instance: number; readonly root: Digest }): Uint8Array {
     const { view, signer } = this.#parts;
     return signer(rootStatement(view.cluster, { view: view.id, instance, root }));
@@ -308,10 +286,7 @@ export class Checkpoints {
     if (!this.#closed) this.#parts.port.failed(error);
   };
 
-  /**
-   * Returns the oldest instance that must stay in the log. The result is never above the last instance
-   * whose changes are in the state on disk, because a restart executes the later instances from the log.
-   */
+  /** The oldest instance that must stay in the log. Never beyond the state on disk: a restart replays from there. */
   #truncatableTo(): number {
     const { journal, state } = this.#parts;
     const tooLong = journal.logBytes > LOG_BYTES_MAX;
@@ -322,22 +297,18 @@ export class Checkpoints {
   }
 }
 
-/**
- * Returns the shortest allowed checkpoint period, in instances. If a period had fewer than two instances per member, a member might have to
- * take a checkpoint at the instance at which all members compute a root.
- */
+/** With fewer than two instances per member, a member's checkpoint could coincide with a common root. */
 export function leastPeriod(n: number): number {
   return 2 * n;
 }
 
-/** Returns whether the member at `position` (from 0) of n takes a checkpoint after this instance. */
+/** `position` counts from 0. */
 export function checkpointDue(at: { instance: number; position: number; n: number; period: number }): boolean {
   const { instance, position, n, period } = at;
   assert(period >= leastPeriod(n), "a checkpoint period is at least two instances per member");
   return instance % period === Math.floor((period * (position + 1)) / n) - 1;
 }
 
-/** Returns whether every member computes the root of the state after this instance. */
 export function commonRootDue({ instance, period }: { instance: number; period: number }): boolean {
   return instance > 0 && instance % (COMMON_ROOT_PERIODS * period) === 0;
 }

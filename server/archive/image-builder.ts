@@ -1,7 +1,6 @@
 /**
- * Computes the image of a state (protocol/ordering/image.ts) from a snapshot, in the background (protocol section 6). The class
- * `ImageBuilder` computes one image at a time, and works in short slices of a few milliseconds. While this replica has requests to serve,
- * each slice is followed by a pause that is as long as the slice.
+ * Computes the image of a snapshot (protocol/ordering/image.ts; protocol section 6), one at a time, in slices of a few
+ * milliseconds. While clients are being served, each slice is followed by a pause of the same length.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -18,25 +17,22 @@ import type { View } from "../../protocol/ordering/view.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import { type PaceClock, pause } from "./pause.ts";
 
-/** The image is computed in short slices. A slice ends after this time, or after this many bytes. */
+/** A slice ends after this time or this many bytes. */
 const SLICE_US = 4_000;
 const SLICE_BYTES = 256 * 1024;
-/** The builder does not read the clock after every entry, but only once for this many entries. */
+/** Entries between two readings of the clock. */
 const ENTRIES_PER_LOOK = 16;
-/**
- * The longest pause after a slice. Normally, the pause is as long as the time that the slice took. But a slice may take long only because
- * it waits for the disk or for other work. Then a shorter pause is enough.
- */
+/** A slice may be long only because it waited for the disk or for other work; that needs no long pause. */
 const PAUSE_US_MAX = 2 * SLICE_US;
 
-/** This string is greater than every key of a state, because each key begins with the letter of its name space. */
+/** Greater than every key of a state, because each key begins with the letter of its name space. */
 export const KEYS_END = "\u00ff";
 
 export interface Image {
   readonly header: ImageHeader;
   readonly root: Digest;
   readonly manifest: Uint8Array;
-  /** The first key of each chunk. With this key, the chunk can be read from the snapshot again. */
+  /** The first key of each chunk, from which the chunk can be read again. */
   readonly firstKeys: readonly string[];
 }
 
@@ -44,13 +40,12 @@ export interface ImageBuilderParts {
   readonly crypto: Crypto;
   readonly view: View;
   readonly clock: PaceClock;
-  /** Returns true if there are clients' requests to serve. */
+  /** Whether clients are being served. */
   readonly busy: () => boolean;
 }
 
 export class ImageBuilder {
   readonly #parts: ImageBuilderParts;
-  /** This promise resolves when all images that were requested so far are computed or have failed. */
   #queue: Promise<unknown> = Promise.resolve();
   #stopped = false;
 
@@ -59,8 +54,7 @@ export class ImageBuilder {
   }
 
   /**
-   * Computes the image of a snapshot. Does not close the snapshot. The promise resolves to null if `stop` is called before the end. If
-   * `build` is called again before the image is complete, the second call waits.
+   * Resolves to null if `stop` comes first. Leaves the snapshot open. Concurrent calls queue.
    * @throws QuorateError STORAGE_DAMAGED (rejection)
    */
   build(snapshot: StateSnapshot): Promise<Image | null> {
@@ -69,7 +63,6 @@ export class ImageBuilder {
     return built;
   }
 
-  /** Computes the image of a snapshot and returns only its root. */
   async rootOfState(snapshot: StateSnapshot): Promise<Digest | null> {
     return (await this.build(snapshot))?.root ?? null;
   }

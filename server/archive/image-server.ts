@@ -1,8 +1,7 @@
 /**
- * Sends checkpoints to replicas that fetch the state (the receivers; protocol section 6). A checkpoint consists of a manifest and
- * chunks. The chunks are read again from the open snapshot. Receivers take turns. Only a few requests of each receiver may wait. Further
- * requests are dropped, and the receiver sends them again. While this replica has clients' requests to serve, the rate for all receivers
- * together is limited.
+ * Serves the manifest and chunks of checkpoints from their open snapshots (protocol section 6). Receivers take turns.
+ * Requests beyond a few per receiver are dropped, and it repeats them. While clients are being served, all receivers
+ * share one rate limit.
  */
 import { copyOf, EMPTY } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -16,30 +15,25 @@ import { KEYS_END } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 
 const RATE_BYTES_PER_SECOND = 24 * 1024 * 1024;
-/** How many requests of one replica may wait. */
+/** Per receiver. */
 const WAITING_MAX = 8;
-/**
- * At most this many chunks are read at the same time, for one receiver or for several. To read only one chunk at a time would be slow,
- * because under load each step of reading waits for a turn of the event loop.
- */
+/** Chunks read at once. One would be slow, because under load each step of a read waits for the event loop. */
 const SERVING_MAX = 2;
-/** A replica that fetches a checkpoint gets no further answer while more than this many bytes are queued in its link. */
+/** Backpressure: a receiver gets no answer while its link has more bytes queued. */
 const LINK_BYTES_MAX = CHUNK_BYTES_MAX;
-/** If the links to all waiting replicas are full, they are checked again after this time. */
+/** How often full links are polled. */
 const LINK_LOOK_US = 5_000;
 
-/** Used as the receiver's id if a client reads a checkpoint, not a replica. */
+/** The receiver's id if a client reads the checkpoint. */
 const NO_REPLICA: ReplicaId = -1;
 
 export interface ImageServerPort {
-  /** Returns the current view and regency, which every message contains. */
   place(): { readonly view: number; readonly regency: number };
   send(to: ReplicaId, message: Message): void;
-  /** Returns how many bytes are queued in the link to this replica. */
   queuedBytes(to: ReplicaId): number;
-  /** Returns true if there are clients' requests to serve. */
+  /** Whether clients are being served. */
   busy(): boolean;
-  /** Called if the state cannot be read (QuorateError). */
+  /** The state cannot be read. */
   failed(error: unknown): void;
 }
 
@@ -53,14 +47,13 @@ export class ImageServer {
   readonly #clock: PaceClock;
   readonly #port: ImageServerPort;
   readonly #rateBytesPerSecond: number;
-  /** The replicas that fetch a checkpoint from this replica. The first one is the next to get an answer. */
+  /** In the order of their next turns. */
   readonly #receivers: Receiver[] = [];
   #serving = 0;
-  /** While clients send reads and writes, the next chunk is not sent before this time, so that chunks do not delay the reads and writes. */
+  /** When the rate limit allows the next chunk. */
   #freeUs = 0;
   #timer: (() => void) | null = null;
   #closed = false;
-  /** How many bytes of manifests and chunks were sent so far. */
   sentBytes = 0;
 
   constructor(parts: {
@@ -88,15 +81,11 @@ export class ImageServer {
     this.#pump();
   }
 
-  /**
-   * Answers a request of a client, not of a replica. This function reads the data immediately, and does not limit the rate: the client
-   * decides how fast it requests data.
-   */
+  /** For a client: answered at once and without a rate limit, because the client sets the pace. */
   read(request: ImageRequest): Promise<MessageOf<"MANIFEST"> | MessageOf<"CHUNK">> {
     return this.#answer(NO_REPLICA, request);
   }
 
-  /** Stops the server. After this call, it sends nothing. */
   close(): void {
     this.#closed = true;
     this.#timer?.();
@@ -146,8 +135,7 @@ export class ImageServer {
     const { length } = message.type === "CHUNK" ? message.chunk : message.manifest;
     this.sentBytes += length;
     const nowUs = this.#clock.nowUs();
-    // The rate applies only while there are clients' requests. Otherwise `fromUs` is the present, so chunks that were sent faster do not
-    // delay later ones.
+    // Chunks that were sent faster while no client was served must not delay later ones.
     const fromUs = this.#port.busy() ? Math.max(this.#freeUs, nowUs) : nowUs;
     this.#freeUs = fromUs + (length / this.#rateBytesPerSecond) * 1_000_000;
     this.#port.send(to, message);
@@ -174,7 +162,7 @@ function same(a: ImageRequest, b: ImageRequest): boolean {
   return (a.type === "FETCH_CHUNK" ? a.index : null) === (b.type === "FETCH_CHUNK" ? b.index : null);
 }
 
-/** Reads a chunk from the snapshot again. The chunk has the same bytes as when the image was computed. */
+/** The same bytes as when the image was computed. */
 async function readChunk({ image, snapshot }: HeldImage, index: number): Promise<Uint8Array> {
   const from = image.firstKeys[index] as string;
   const to = image.firstKeys[index + 1] ?? KEYS_END;

@@ -1,7 +1,7 @@
 /**
- * Sends parts of the log to replicas that are behind (protocol sections 4.7 and 6). It sends ranges of batches with a proof, or a
- * single batch with a given digest. While an answer for a replica is being prepared, further requests from that replica are dropped. That
- * replica sends them again later.
+ * Serves the log to replicas that are behind (protocol sections 4.7 and 6): a range of batches with a proof, or one
+ * batch by its digest. While an answer for a replica is being prepared, its further requests are dropped, and it
+ * repeats them.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -11,34 +11,29 @@ import type { Certificate, HistoryProof, Message, MessageOf } from "../../protoc
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { InstanceRecord, Journal } from "../../storage/base/contract.ts";
 
-/**
- * To find a certificate that proves a range of records, at most this many records after the range are read. Some records have no
- * certificate: those whose batch was already decided when this replica fetched it from another replica.
- */
+/** Records read beyond a range in search of a certificate. A batch that was fetched already decided may have none. */
 const LOOK_AHEAD = 64;
-/** The value of `previous` in an answer without batches. */
+/** `previous` in an answer without batches. */
 const NO_DIGEST = "\0".repeat(32) as Digest;
 
 export interface LogServerPort {
-  /** Returns the current view and regency, which every message contains. */
   place(): { readonly view: number; readonly regency: number };
   send(to: ReplicaId, message: Message): void;
-  /** The last instance about which this replica may learn anything. */
+  /** The last instance about which `to` may learn anything. */
   lastFor(to: ReplicaId): number;
   /**
-   * Checks the signatures of a certificate, and resolves to true if they are valid. This is necessary because a certificate is written to
-   * the journal while its signatures are still being checked (section 4.3). If this replica sent an invalid certificate, the other replicas
-   * would believe that this replica is faulty.
+   * Verifies a certificate. It is journaled while its signatures are still being checked (section 4.3), and sending an
+   * invalid one would make this replica look faulty.
    */
   holds(certificate: Certificate): Promise<boolean>;
-  /** Called if the journal cannot be read: then this replica's storage is damaged. */
+  /** The journal cannot be read: the storage is damaged. */
   failed(error: unknown): void;
 }
 
 /**
- * Returns how many of these batches may be in one answer. An answer with an UPGRADE ends before the first "QBT3" batch after it. A release
- * that does not know level 5 cannot compute the digest of such a batch. It would take the whole answer for a lie, and would never learn of
- * the UPGRADE (protocol section 9, rule 5).
+ * An answer with an UPGRADE ends before the first "QBT3" batch after it. A release without level 5 cannot compute the
+ * digest of such a batch, would take the whole answer for a lie, and never learn of the UPGRADE (protocol section 9,
+ * rule 5).
  */
 function sendableCount(batches: readonly Uint8Array[]): number {
   const outlined = batches.findIndex(isOutlined);
@@ -55,10 +50,7 @@ export class LogServer {
     this.#port = port;
   }
 
-  /**
-   * Calls `then` with this replica's history digest at an instance. If the log does not contain this instance any more, `then` is not
-   * called.
-   */
+  /** `then` is not called if the log does not have the instance any more. */
   digestAt(instance: number, then: (digest: Digest) => void): void {
     this.#journal.digestAt(instance).then(
       (digest) => {
@@ -74,8 +66,8 @@ export class LogServer {
   }
 
   /**
-   * Returns a HISTORY message with as many batches as fit, beginning with the instance `from`, and a proof for them. The message has no
-   * batches if the log does not contain `from` any more. The proof names no instance after `proofUpTo`.
+   * As many batches from `from` on as fit, with a proof that names no instance after `proofUpTo`. No batches if the log
+   * does not have `from` any more.
    */
   async segment(from: number, upTo: number, proofUpTo = Number.POSITIVE_INFINITY): Promise<MessageOf<"HISTORY">> {
     const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: HISTORY_BYTES_MAX };
@@ -90,10 +82,7 @@ export class LogServer {
     return { type: "HISTORY", ...place, from, previous, batches: records.map((record) => record.batch), proof };
   }
 
-  /**
-   * Returns the best proof for a range of records. This is the nearest valid certificate after the range or, if there is none, the last
-   * valid one within the range.
-   */
+  /** The nearest valid certificate after the range, or else the last valid one within it. */
   async #proof(records: readonly InstanceRecord[], upTo: number): Promise<HistoryProof | null> {
     const last = records.at(-1) as InstanceRecord;
     const links: Digest[] = [];

@@ -1,15 +1,11 @@
-/**
- * Pauses for work in the background, so that the event loop can do other work. The pauses use the replica's clock, which the simulator
- * replaces with its own clock.
- */
+/** Lets background work yield to the event loop, by the replica's clock, so that the simulator can run it. */
 import type { Clock } from "../ports/clock.ts";
 
 const SLICE_US = 5_000;
 
-/** The methods of the clock that are needed for work in the background. */
 export type PaceClock = Pick<Clock, "nowUs" | "defer" | "at">;
 
-/** Returns a promise that resolves after `us` microseconds. If `us` is 0, it resolves after all waiting inputs were handled. */
+/** With `us` 0, resolves after the waiting inputs were handled. */
 export function pause(clock: PaceClock, us: number): Promise<void> {
   return new Promise((resolve) => {
     if (us > 0) clock.at(clock.nowUs() + us, resolve);
@@ -17,7 +13,6 @@ export function pause(clock: PaceClock, us: number): Promise<void> {
   });
 }
 
-/** Divides long work into slices, between which the event loop does its other work. */
 export class Slices {
   readonly #clock: PaceClock;
   #sinceUs: number;
@@ -27,10 +22,7 @@ export class Slices {
     this.#sinceUs = clock.nowUs();
   }
 
-  /**
-   * Call this between small steps of work. When the time slice is used up, this function waits until the event loop has done its other
-   * work.
-   */
+  /** Yields if the slice is used up. Cheap enough to call between small steps. */
   async pause(): Promise<void> {
     if (this.due) await this.turn();
   }

@@ -1,6 +1,6 @@
 /**
- * Decides when a replica gives disk space back (protocol section 6, "Reclaiming space"). Deleted data stays in three places: in the
- * log, in the files that the newest checkpoint holds on to, and in LevelDB's tables. A *pass* frees all three. It reads and rewrites the
+ * Decides when disk space is given back (protocol section 6, "Reclaiming space"). Deleted data stays in the log, in the
+ * files that the newest checkpoint holds on to, and in LevelDB's tables. A *pass* frees all three. It rewrites the
  * whole state, so it runs only for a reason, and only if it frees enough.
  */
 import type { Storage } from "../../storage/base/contract.ts";
@@ -9,15 +9,17 @@ import type { Checkpoints } from "./checkpoints.ts";
 import type { PaceClock } from "./pause.ts";
 
 const MIB = 1024 * 1024;
-/** The state must have shrunk by this share, and a pass must free this share of the state. So passes cost a bounded amount for each freed byte. */
+/** The state must have shrunk by this share, and a pass must free as much. That bounds the cost per freed byte. */
 const SHARE = 1 / 8;
 const FREED_BYTES_MIN = 4 * MIB;
-/** A pass keeps this much log, plus `SHARE` of the state, and all that was executed during the last looks. Replicas that lag need it. */
+/**
+ * For lagging replicas a pass keeps this much log, plus `SHARE` of the state, and all of the last `LOOKS_KEPT` looks.
+ */
 const LOG_BYTES_KEPT = 2 * MIB;
 const LOOKS_KEPT = 10;
-/** At a start, the replica does not know whether the state has shrunk. It assumes so if the disk has this much waste, plus four times the state. */
+/** At a start the state is assumed to have shrunk if the waste exceeds this plus four times the state. */
 const START_WASTE_BYTES = 64 * MIB;
-/** A pass waits for replicas that fetch a checkpoint, but a liar could fetch for ever. They get this long, and a second for each MiB. */
+/** A pass waits this long, plus a second per MiB, for replicas that fetch a checkpoint: a liar could fetch for ever. */
 const FETCH_US = 600_000_000;
 const PAUSE_US_MIN = 5_000_000;
 const PAUSE_TIMES = 4;
@@ -41,11 +43,11 @@ export class Reclaim {
   #leftOf = 0;
   #judgedStart = false;
   #waitsSinceUs: number | null = null;
-  /** True if the last pass could not replace the checkpoint. */
+  /** The last pass could not replace the checkpoint. */
   #unfinished = false;
   /** The first instance of `#executed` at the last pass. */
   #passedAt = -1;
-  /** It stays true after a failure. */
+  /** Stays true after a failure. */
   #active = false;
   #notBeforeUs = 0;
 
@@ -60,7 +62,10 @@ export class Reclaim {
     return waste >= Math.max(FREED_BYTES_MIN, (space?.currentBytes ?? 0) * SHARE) ? waste : 0;
   }
 
-  /** Runs a pass if one is due. Call it once a second. `low`: the disk is nearly full. @throws QuorateError of the storage */
+  /**
+   * Runs a pass if one is due. Expected once a second. `low`: the disk is nearly full.
+   * @throws QuorateError of the storage
+   */
   async look(low: boolean): Promise<void> {
     const { executor, clock } = this.#parts;
     if (this.#executed.push(executor.applied.instance) > LOOKS_KEPT) this.#executed.shift();

@@ -1,9 +1,7 @@
 /**
- * Compares the state of this replica with the states of the other members (protocol section 6). Each member signs the roots of its
- * own states and sends them to the others. This replica compares the newest roots of each other member with its own roots for the same
- * instances. If two roots differ, one of the two states is wrong, and there is an alarm. The replica decides that its own state is wrong,
- * and requests a repair, only if a quorum of other members has one common root that differs from its own. So f faulty replicas cannot cause
- * a repair.
+ * Compares the roots of the replica's states with the signed roots of the other members (protocol section 6). Any
+ * difference raises an alarm. The replica repairs its own state only if a quorum of others agrees on another root, so f
+ * faulty replicas cannot cause a repair.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { ROOTS_KEPT } from "../../protocol/base/limits.ts";
@@ -13,19 +11,19 @@ import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/vie
 import type { Alarm } from "../ports/alarm.ts";
 import type { Verifier } from "../ports/verifier.ts";
 
-/** How many signatures of one member's roots may be checked at the same time. */
+/** Signatures of one member that may be under verification at once. */
 const CHECKING_MAX = 2 * ROOTS_KEPT;
 
 export interface RootsPort {
   wallMs(): number;
   misbehaved(replica: ReplicaId, code: string): void;
-  /** Called once for each member and instance if the member's root differs from the root of this replica. */
+  /** Once for each member and instance. */
   mismatch?(replica: ReplicaId, instance: number): void;
-  /** Called at most once: when a quorum of other members has one common root that differs from the root of this replica. */
+  /** At most once: a quorum of other members agrees on a root that differs from ours. */
   repair(evidence: { instance: number; replicas: readonly ReplicaId[] }): void;
 }
 
-/** The keys are instances, and the values are their roots. Only the roots of the highest instances are kept. */
+/** Roots by instance. The first root for an instance counts, and the lowest instance is evicted. */
 type Kept = Map<number, Digest>;
 
 export class Roots {
@@ -36,13 +34,10 @@ export class Roots {
   readonly #ours: Kept = new Map();
   readonly #theirs = new Map<ReplicaId, Kept>();
   readonly #checking = new Map<ReplicaId, Set<string>>();
-  /**
-   * The instances at which a member's root differs from the root of this replica. For each instance: when this was noticed, and which
-   * members have another root.
-   */
+  /** By instance: when a difference was noticed, and which members differ. */
   readonly #mismatched = new Map<number, { readonly sinceMs: number; readonly replicas: Set<ReplicaId> }>();
   #repairing = false;
-  /** How many differing roots were noticed since the start. Each member counts once for each instance. */
+  /** Since the start; each member counts once per instance. */
   mismatches = 0;
 
   constructor(parts: { view: View; self: ReplicaId; verifier: Verifier; port: RootsPort }) {
@@ -52,14 +47,11 @@ export class Roots {
     this.#port = parts.port;
   }
 
-  /** Adds a root of this replica's own states. The root is new, or it was stored before a restart. */
   ours({ instance, root }: { readonly instance: number; readonly root: Digest }): void {
     if (keep(this.#ours, instance, root)) this.#compare(instance);
   }
 
-  /**
-   * Adds a root that another member has sent as its own, after checking the signature. `view` is the view in which the member signed it.
-   */
+  /** Counts only after its signature is verified. `view` is the view in which the member signed. */
   received(from: ReplicaId, view: number, { instance, root, signature }: SignedRoot): void {
     const member = memberOf(this.#view, from);
     if (!member || from === this.#self || view !== this.#view.id) return;
@@ -79,12 +71,11 @@ export class Roots {
     });
   }
 
-  /** Returns the root of a member at an instance, or null if there is none. The signature of the root was already checked. */
+  /** Only verified roots. */
   rootOf(replica: ReplicaId, instance: number): Digest | null {
     return this.#theirs.get(replica)?.get(instance) ?? null;
   }
 
-  /** Returns one alarm for each instance at which a member's root differs from the root of this replica. */
   alarms(): Alarm[] {
     const alarms: Alarm[] = [];
     for (const [instance, { sinceMs }] of this.#mismatched) {
@@ -98,7 +89,7 @@ export class Roots {
     return alarms;
   }
 
-  /** Returns the members whose root at this instance differs from the root of this replica, with their roots. */
+  /** The members whose root at this instance differs from ours. */
   #against(instance: number): [ReplicaId, Digest][] {
     const ours = this.#ours.get(instance);
     if (ours === undefined) return [];
@@ -140,16 +131,12 @@ export class Roots {
   }
 }
 
-/**
- * Returns true if there is room for a root of this instance. This is the case if there is no root for the instance yet, and the list is not
- * full or contains a lower instance.
- */
 function hasRoom(kept: Kept, instance: number): boolean {
   if (kept.has(instance)) return false;
   return kept.size < ROOTS_KEPT || instance > Math.min(...kept.keys());
 }
 
-/** Adds the root of an instance if it is the first one for this instance and there is room. Returns false if it is not added. */
+/** False if the root is not added. */
 function keep(kept: Kept, instance: number, root: Digest): boolean {
   if (!hasRoom(kept, instance)) return false;
   kept.set(instance, root);

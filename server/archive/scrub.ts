@@ -1,8 +1,7 @@
 /**
- * Slowly reads everything on disk again, so that damage is found while the other replicas can still repair it (protocol section 6).
- * The scrub reads the journal record by record and checks the chain of history digests. Then it checks every entry of the state against its
- * digest. The scrub reads small pieces, with a pause after each piece. So it uses only a small share of the time. During a pause, no read
- * is in progress.
+ * Slowly rereads the disk, so that damage is found while the other replicas can still repair it (protocol section 6). A
+ * *pass* checks the journal's chain of history digests, then every entry of the state against its digest. It reads
+ * small pieces with pauses between them, during which no read is open.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -18,13 +17,12 @@ const RECORDS_PER_PIECE = 256;
 const PAUSE_US_MIN = 10_000;
 
 export interface ScrubPace {
-  /** About how many bytes are read at a time. */
   readonly pieceBytes: number;
-  /** The scrub may work for at most this share of the time, for example 0.02. */
+  /** The greatest share of the time that the scrub may work. */
   readonly share: number;
-  /** The time from the start of the replica to the first scrub. */
+  /** From the start of the replica to the first pass. */
   readonly firstUs: number;
-  /** The time from the end of one scrub to the beginning of the next one. */
+  /** From the end of one pass to the next. */
   readonly intervalUs: number;
 }
 
@@ -38,24 +36,21 @@ export const SCRUB_PACE: ScrubPace = {
 export interface ScrubPort {
   readonly clock: PaceClock;
   wallMs(): number;
-  /** Called if the disk is damaged. The error is STORAGE_DAMAGED, and its `detail.store` names the store. Then the scrub ends. */
+  /** STORAGE_DAMAGED, with the store in `detail.store`. Ends the scrub. */
   damaged(error: QuorateError): void;
-  /** Called with any other error. Then the scrub ends. */
+  /** Any other error. Ends the scrub. */
   failed(error: unknown): void;
 }
 
 export interface ScrubProgress {
-  /**
-   * The scrub reads all data again and again. Each time is one *pass*. This is the number of the present pass or, between passes, of the
-   * last one. The first pass has the number 1.
-   */
+  /** The present or last pass, counted from 1. */
   readonly pass: number;
-  /** The store that is being read, or null between passes. */
+  /** Null between passes. */
   readonly store: "journal" | "state" | null;
   readonly lastCompletedMs: number | null;
 }
 
-/** The result of reading one piece of a store. `next` is the place at which the next piece begins, or null after the last one. */
+/** Where the next piece begins; null after the last. */
 type Next<T> = { readonly next: T | null };
 
 export class Scrub {
@@ -121,7 +116,6 @@ export class Scrub {
     }
   }
 
-  /** Reads one piece after the other, with a pause after each. The longer a piece takes, the longer is the pause. */
   async #pieces<T>(from: T, read: (from: T) => Promise<Next<T>>): Promise<void> {
     const { clock } = this.#port;
     let at: T | null = from;
@@ -133,7 +127,7 @@ export class Scrub {
     }
   }
 
-  /** Waits for this time. The promise never resolves after `stop`. */
+  /** Never resolves after `stop`. */
   #pause(us: number): Promise<void> {
     const { clock } = this.#port;
     return new Promise((resolve) => {
@@ -141,10 +135,7 @@ export class Scrub {
     });
   }
 
-  /**
-   * Reads and checks some records of the journal. Reads only instances whose changes are in the stored state, because the journal can still
-   * replace the record of a later instance.
-   */
+  /** Stops at the stored state, because the journal may still replace the record of a later instance. */
   async #journalPiece(after: {
     instance: number;
     digest: Digest;
@@ -155,8 +146,8 @@ export class Scrub {
     if (at.instance >= to) return { next: null };
     const limits = { maxRecords: RECORDS_PER_PIECE, maxBytes: this.#pace.pieceBytes };
     const records = await this.#journal.range({ from: at.instance + 1, to, ...limits });
-    // `records` can be empty while the log is being truncated, because the journal first removes records, and only then raises its `base`
-    // (the instance below the log). This is not an error. If records are lost, reading them throws.
+    // `records` can be empty during a truncation, which removes records before it raises `base`. Reading records that
+    // are lost throws.
     for (const record of records) at = this.#checked(record, at);
     return { next: at };
   }
