@@ -1,12 +1,10 @@
 /**
- * One attempt to get a state from one donor (protocol section 6): steps 3 to 7 of the list in state-transfer.ts.
+ * One attempt to get a state from one donor (protocol section 6): steps 3 to 7 of state-transfer.ts.
  *
  * Invariants
- *  1. The state is `believed` only when f members besides the donor confirm it: each of them has signed a root for an instance at or above
- *     the donor's checkpoint, and the state has the same root at that instance. To reach these instances, this replica executes proven log
- *     on the state.
- *  2. Until the state is `believed`, batches are executed only up to the next instance for which a member has a root. So no root is
- *     skipped.
+ * 1. The state is *believed* only when f members besides the donor confirm it: each has signed a root at or above the
+ *    checkpoint, and the state has the same root there, after executing proven log.
+ * 2. Until then, batches are executed only up to the next instance for which a member has a root, so none is skipped.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -24,15 +22,15 @@ import type { StagingReport, TransferEffect, TransferPort } from "./transfer-con
 import { Trial } from "./trial.ts";
 import { Witnesses } from "./witnesses.ts";
 
-/** If this replica has no log to execute for this long, it tries another donor, if there is one. */
+/** After this long without log to execute, another donor is tried, if there is one. */
 const LOG_STALL_US = 10_000_000;
-/** If no member has a root to compare for this long, this replica tries another donor, if there is one. */
+/** Likewise, without a root to compare. */
 const ROOT_STALL_US = 60_000_000;
 const REPLAY_BYTES = 4 * 1024 * 1024;
 
 export interface AttemptOptions {
   readonly view: View;
-  /** The first view of the cluster. Every root depends on it. */
+  /** The cluster's first view, which is part of every root. */
   readonly genesis: View;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
@@ -45,14 +43,12 @@ export interface AttemptOptions {
   readonly emit: (effect: TransferEffect) => void;
 }
 
-/** How an attempt to get a state from one donor ends. */
 export type Ending =
-  /** The state is complete. */
   | { readonly type: "complete" }
   | FetchFailure
-  /** This replica drops the donor, because another donor is perhaps better. */
+  /** Another donor may be better. */
   | { readonly type: "dropped"; readonly code: string }
-  /** This replica does not need the state, because it can fetch the missing log instead. */
+  /** The missing log can be fetched instead. */
   | { readonly type: "needless" };
 
 export class Attempt {
@@ -62,18 +58,12 @@ export class Attempt {
   readonly trial: Trial;
   readonly #options: AttemptOptions;
   readonly #witnesses: Witnesses;
-  /**
-   * What happens to the staged state. First its chunks are fetched, then the state is loaded. After that, the state is `busy` while batches
-   * are executed on it or its root is computed. Between such steps, the state is `ready`.
-   */
+  /** "busy" while batches are executed on the staged state or its root is computed, "ready" between such steps. */
   #stage: "fetching" | "loading" | "ready" | "busy" = "fetching";
   #place: Position;
   #believed = false;
   #progressUs: number;
-  /**
-   * If no member has sent more proven log for a long time, this is the last proven instance. Then this replica stops waiting for more log,
-   * and a trial can begin (trial.ts). Otherwise this is null.
-   */
+  /** The last proven instance, once no member has sent more log for a long time. Then a trial can begin (trial.ts). */
   #provenEnd: number | null = null;
 
   constructor({ donor, header }: DonorChoice, options: AttemptOptions) {
@@ -105,12 +95,11 @@ export class Attempt {
     this.trial = new Trial({ view, crypto, port, witnesses: this.#witnesses });
   }
 
-  /** The last instance of the staged state, including the batches that are being executed on it now. */
+  /** The last instance of the staged state, including the batches being executed. */
   get place(): Position {
     return this.#place;
   }
 
-  /** True if enough other members have the same roots as the staged state. */
   get believed(): boolean {
     return this.#believed;
   }
@@ -121,7 +110,7 @@ export class Attempt {
     return this.#believed || this.#stage === "busy" || log.through > log.base ? "log" : "verify";
   }
 
-  /** If too few roots are known, this replica asks members for roots from this instance on. 0 if no more roots are needed. */
+  /** The instance from which members are asked for roots; 0 if enough are known. */
   get rootsFrom(): number {
     const { instance } = this.#place;
     if (this.#believed || this.#witnesses.enough(instance, this.#reachable)) return 0;
@@ -137,14 +126,13 @@ export class Attempt {
     this.#progressUs = this.#options.port.nowUs();
   }
 
-  /** Called when the present work on the staged state is done. */
   onReport(report: Extract<StagingReport, { type: "completed" | "replayed" | "root" | "tried" }>): void {
     this.#stage = "ready";
     if (report.type === "root") this.#witnesses.add(report.instance, report.root);
     if (report.type === "tried") this.trial.tried(report.instance, report.root);
   }
 
-  /** Takes the next step that is possible now. Returns how the attempt ends, or null if it continues. */
+  /** Takes the next possible step. Null while the attempt continues. */
   advance(): Ending | null {
     const fault = this.#historyFault();
     if (fault) return { type: "lied", code: fault };
@@ -157,15 +145,14 @@ export class Attempt {
     return this.#stage === "ready" ? this.#stalled() : null;
   }
 
-  /** Returns a fault code if the proven log contradicts the checkpoint below it, otherwise null. */
+  /** A fault code if the proven log contradicts the checkpoint below it. */
   #historyFault(): string | null {
     const { header } = this;
     const executed = this.#place;
     const { base, baseDigest, first: next } = this.#options.log;
     if (baseDigest !== null && base === executed.instance && baseDigest !== executed.digest)
       return "CHECKPOINT_HISTORY";
-    // The members that voted for the next batch checked that its time is not earlier than the time of the batch before it. So if the next
-    // batch has an earlier time than the checkpoint, the time of the checkpoint is false.
+    // The voters of the next batch checked that time does not go back. So a later time of the checkpoint is false.
     if (base !== header.instance) return null;
     return next && timestampMsOf(next) < header.timestampMs ? "CHECKPOINT_TIME" : null;
   }
@@ -178,7 +165,7 @@ export class Attempt {
       return null;
     }
     fetch.ask();
-    // A stalled donor counts as gone, even if there is no other donor, because it is useless to wait for a donor that is down.
+    // Gone even if there is no other donor: waiting for one that is down is useless.
     if (fetch.stalled) return { type: "gone", code: "STALLED" };
     return fetch.slow && this.#options.donors.other(donor) ? { type: "dropped", code: "SLOW" } : null;
   }
@@ -186,8 +173,8 @@ export class Attempt {
   #judgeRoots(): void {
     const { view, log, offers } = this.#options;
     this.#witnesses.judge();
-    // If no root witnesses are needed (f = 0, or crash mode), no roots confirm the checkpoint. Then the proven history must confirm it,
-    // unless there is no history above the checkpoint yet.
+    // Without root witnesses (f = 0, or crash mode) the proven history must confirm the checkpoint, unless there is no
+    // history above it yet.
     const grounded = view.rootWitnesses > 0 || log.baseDigest !== null || this.header.instance >= offers.target;
     if (!this.#witnesses.refuted && this.#witnesses.believed && grounded) this.#believe();
   }
@@ -199,7 +186,7 @@ export class Attempt {
     for (const member of this.#witnesses.contradicting) port.blame(member, "ROOT_CONTRADICTS", false);
   }
 
-  /** Executes the log up to the next instance for which another member has a root, and computes the root of the staged state there. */
+  /** Executes the log up to the next instance for which another member has a root, and computes the root there. */
   #towardsRoot(): void {
     const { instance } = this.#place;
     const next = this.#witnesses.next(instance, this.#reachable);
@@ -211,7 +198,7 @@ export class Attempt {
     else if (!this.#replay(next) && this.#provenEnd === instance) this.#towardsTrial(instance);
   }
 
-  /** Executes the log up to the instance `to`, as far as this replica has the log. Returns false if there is nothing to execute. */
+  /** Executes as much of the log up to `to` as has arrived. False if that is nothing. */
   #replay(to: number): boolean {
     const { log, offers, emit } = this.#options;
     const batches = log.take(to, REPLAY_BYTES);
@@ -224,7 +211,7 @@ export class Attempt {
     return true;
   }
 
-  /** Called when no next step is possible. After a while, another donor is tried, whether this donor is at fault or not. */
+  /** No step is possible. After a while another donor is tried, whether or not this one is at fault. */
   #stalled(): Ending | null {
     const { view, donors, port } = this.#options;
     const stalledUs = port.nowUs() - this.#progressUs;
@@ -233,15 +220,13 @@ export class Attempt {
     const needsRoots = view.rootWitnesses > 0;
     const forLog = this.#witnesses.next(instance, this.#reachable) !== null;
     const other = donors.other(this.donor);
-    // If this replica can fetch the missing log instead, the transfer ends. This replica must not wait for roots then: the members without
-    // a root perhaps fetch a state, too, and all of them would wait for each other.
+    // Do not wait for roots if the log would do: the members without one may be fetching a state too, a deadlock.
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };
-    // Members need time to compute roots, so this replica waits longer for roots than for log. But it does not wait if there are already
-    // enough roots for the checkpoint of another donor.
+    // Roots take time to compute, so they get longer than the log, unless another donor's checkpoint has enough.
     if (needsRoots && !forLog && !other?.witnessed && stalledUs < ROOT_STALL_US) return null;
     if (other) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
-    // There is no other donor, and no member sends the log above this state. If no root witnesses are needed (in crash mode, or if f is 0),
-    // no member lies. So this replica accepts the state without comparing roots, because other members perhaps wait for its votes.
+    // No other donor, and nobody sends the log above this state. Without root witnesses (crash mode, or f = 0) nobody
+    // lies, so the state is accepted as it is: the others may be waiting for this replica's votes.
     if (!needsRoots) this.#believe();
     else {
       this.#provenEnd = instance;
@@ -252,13 +237,12 @@ export class Attempt {
 
   // ---- the rare case: one instance beyond what is proven (trial.ts)
 
-  /** Called when there is no root to compare within the proven history, which ends at `end`. */
   #towardsTrial(end: number): void {
     const to = this.trial.advance({ executed: this.#place.instance, end, progressUs: this.#progressUs });
     if (to !== null) this.#replay(to);
   }
 
-  /** Takes the batch for a trial. Returns false if the message does not answer a request for such a batch. */
+  /** False if the message does not answer a trial's request. */
   onTrialBatch(from: ReplicaId, message: MessageOf<"HISTORY">): boolean {
     if (this.#stage !== "ready" || this.#believed || !this.trial.awaits(from, message, this.#place)) return false;
     const batch = this.trial.begin(from, message, this.#place);

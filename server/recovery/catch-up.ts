@@ -1,20 +1,18 @@
 /**
- * Catches up with the other members: fetches the decided batches that this replica lacks from their logs (protocol sections 4.7 and
- * 6, "Small gap"). This module decides which members to ask, what to verify, and which batches are proven. The steps:
- *  1. The STATUS of the others shows that this replica is behind (claims.ts).
- *  2. Several members are asked at the same time, each for a different range of batches (`#ask`, log-requests.ts).
- *  3. An answer is a segment: consecutive batches of the log. If the answer contains a certificate, the signatures are verified
- *     (`onHistory`).
- *  4. The segment waits until this replica has the history below it (`#keep`). Then its proven batches are *learned*: this replica decides
- *     them (`#advance`).
+ * Fetches missing decided batches from the logs of other members (protocol sections 4.7 and 6, "Small gap"):
+ * 1. The STATUS of the others shows that this replica is behind (claims.ts).
+ * 2. Several members are asked at once, each for another range (`#ask`, log-requests.ts).
+ * 3. An answer is a segment: consecutive batches. Its certificate, if any, is verified (`onHistory`).
+ * 4. The segment waits for the history below it (`#keep`). Then its proven batches are *learned*: decided without votes
+ *    (`#advance`).
  *
- * The history up to an instance i can be proven in two ways: with a write certificate for an instance above i, or with W signed STATUS
- * messages that name i and its history digest h(i). It does not matter which member sent the batches. If no member has the next batch any
- * more, a checkpoint has to be fetched (`#isBeyondReach`).
+ * The history up to instance i is proven by a write certificate for an instance above i, or by W signed STATUS messages
+ * that name i and h(i). Who sent the batches does not matter. If no member has the next batch any more, a checkpoint is
+ * needed (`#isBeyondReach`).
  *
  * Invariants, besides those of log-requests.ts
- *  1. Batches are learned in order, and only with a verified proof.
- *  2. The size of the batches that wait to be learned is limited.
+ * 1. Batches are learned in order, and only with a verified proof.
+ * 2. The bytes that wait to be learned are bounded.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { type Rejection, reject } from "../../protocol/base/errors.ts";
@@ -38,69 +36,47 @@ import {
   statusChecks,
 } from "./segments.ts";
 
-/**
- * If at most this many instances are missing, this replica waits before it asks for them. Usually it receives enough votes to decide them
- * soon.
- */
+/** A gap this small is usually closed by votes, so it is fetched only after `PATIENCE_US` without a decision. */
 const SMALL_GAP = 8;
-/** How long this replica waits before it asks for only a few missing instances. */
 const PATIENCE_US = 300_000;
-/**
- * A replica with an empty state first waits for a STATUS of 2f+1 members, which show whether it needs a checkpoint instead of the log.
- * After this time, it asks for the log even if fewer members have sent a STATUS.
- */
+/** How long an empty replica waits for the STATUS of 2f+1 members (`#awaitsClaims`). */
 const CLAIMS_PATIENCE_US = 5_000_000;
-/** This replica requests only instances that are at most this far above its last decided instance. */
+/** How far above the last decided instance batches are requested. */
 const AHEAD_MAX = 4 * RANGE_INSTANCES;
-/** When batches with this many bytes have arrived and this replica cannot decide them yet, it requests no more batches. */
+/** With more bytes waiting, only the very next batches are requested. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 
-/**
- * The functions and values that the core gives to the class `CatchUp`. The name after an arrow `->` is the function or the effect in the
- * core that does the work.
- */
+/** What the core provides. An arrow names the function or effect of the core that does the work. */
 export interface CatchUpPort extends OtherHistoriesPort {
   readonly view: View;
-  /** The view in force at an instance, as far as it is known. */
   readonly viewAt: ViewAt;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
-  /** A replica with an empty state fetches a checkpoint instead of the log if more instances than this are missing. */
+  /** An empty replica that is further behind fetches a checkpoint instead of the log. */
   readonly emptyLagMax: number;
-  /**
-   * If no member can send the next batch for this long, this replica fetches a checkpoint. Normally this time is 0, so the replica does not
-   * wait. The time is longer if an earlier transfer found no checkpoint.
-   */
+  /** How long no member may serve the next batch before a checkpoint is fetched. 0, unless a transfer found none. */
   readonly outOfReachUs: number;
   nowUs(): number;
   regency(): number;
-  /** Returns the last instance that this replica has decided, and its history digest. -> `Chain.lastDecided` */
+  /** -> `Chain.lastDecided` */
   position(): HistoryPoint;
-  /** Returns true if too many decided batches wait for execution. Then this replica does not ask for more. -> `Chain.executionLags` */
+  /** Too many decided batches wait for execution. -> `Chain.executionLags` */
   busy(): boolean;
   send(to: ReplicaId, message: Message): void;
   verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void;
-  /**
-   * Decides these batches. `certificate` is a verified certificate for one of them, or null. -> `Chain.learn`, `Synchronization.progress`
-   */
+  /** `certificate` is verified and belongs to one of the batches. -> `Chain.learn`, `Synchronization.progress` */
   learn(batches: readonly ProvenBatch[], certificate: Certificate | null): void;
-  /** Reports a member that misbehaved. -> the effect `misbehaved` */
+  /** -> the effect `misbehaved` */
   misbehaved(replica: ReplicaId, code: string): void;
-  /** Called when this replica must fetch a checkpoint. `reason` says why. -> the effect `transfer` */
+  /** A checkpoint must be fetched. -> the effect `transfer` */
   beyondReach(reason: string): void;
 }
 
-/**
- * The batches that one member has sent in one HISTORY message. The message also names the history digest of the instance below them, and
- * the history digests of the batches are computed from it. The first `proven` batches are proven.
- */
+/** One HISTORY message, of whose batches the first `proven` are proven. */
 interface Segment extends Received {
   readonly source: ReplicaId;
   readonly bytes: number;
-  /**
-   * The verified certificate that the member sent with these batches. Null if there is none, or if it does not belong to one of the
-   * batches.
-   */
+  /** Verified. Null if the member sent none that belongs to one of the batches. */
   certificate: Certificate | null;
   proven: number;
 }
@@ -109,25 +85,22 @@ export class CatchUp {
   readonly #port: CatchUpPort;
   readonly #claims: Claims;
   readonly #requests: LogRequests;
-  /** For each member that had no log for this replica's last request: the first instance of that request. */
+  /** For each member whose last answer was empty: the first instance that it was asked for. */
   readonly #lacks = new Map<ReplicaId, number>();
-  /** Answers that wait until this replica has the history below them. The keys are the first instances of the answers. */
+  /** Answers that wait for the history below them, by their first instance. */
   readonly #segments = new Map<number, Segment>();
   #anchor: Anchor | null = null;
   #end: HistoryPoint | null = null;
   #verifying = 0;
   #lastAsked: ReplicaId = -1;
-  /**
-   * The time of this replica's last decision. If this was a short time ago, this replica may still decide the few missing instances by
-   * votes.
-   */
+  /** When the last instance was decided. */
   #movedUs = 0;
   #seenInstance = -1;
   #learning = false;
   #unreachableSinceUs: number | null = null;
-  /** The time when this replica, with an empty state, first heard that it is more than `emptyLagMax` instances behind. Null before that. */
+  /** When the empty replica first heard that it is more than `emptyLagMax` behind. */
   #claimedUs: number | null = null;
-  /** The progress of catching up; null while few instances are missing. */
+  /** Null while few instances are missing. */
   #course: Course | null = null;
   #beyondReach = false;
   readonly #others: OtherHistories;
@@ -143,12 +116,12 @@ export class CatchUp {
     return this.#requests.open.size > 0 || this.#verifying > 0 || this.#segments.size > 0;
   }
 
-  /** The highest instance that any member claims to have decided. A claim is no proof. */
+  /** Of any one member, so it may be a lie. */
   get highestClaim(): number {
     return this.#claims.highest;
   }
 
-  /** True if W members claim to be far ahead of this replica. At least one of these members is correct. */
+  /** W members, and so a correct one, claim to be far ahead. */
   get behind(): boolean {
     return this.#claims.credible > this.#port.position().instance + SMALL_GAP;
   }
@@ -166,10 +139,7 @@ export class CatchUp {
     return { ...course, sources: [...sources].sort((a, b) => a - b), instance, to, secondsLeft };
   }
 
-  /**
-   * The members whose history differs from the history of this replica. Null if there are fewer than W such members, because then perhaps
-   * none of them is correct.
-   */
+  /** See `OtherHistories.evidence`. */
   get otherHistory(): OtherHistory | null {
     return this.#others.evidence;
   }
@@ -182,12 +152,12 @@ export class CatchUp {
     return this.#claims.statuses.get(replica);
   }
 
-  /** Returns how many members have said since `sinceUs` that they have decided nothing above this instance. */
+  /** See `Claims.countUpTo`. */
   countUpTo(instance: number, sinceUs: number): number {
     return this.#claims.countUpTo(instance, sinceUs);
   }
 
-  /** Each member says in its STATUS up to which instance it does not vote. This is the highest of these instances. */
+  /** See `Claims.abstainingUntil`. */
   get abstainingUntil(): number {
     return this.#claims.abstainingUntil(this.#port.nowUs());
   }
@@ -200,23 +170,17 @@ export class CatchUp {
     this.#ask();
   }
 
-  /** Takes a verified certificate. It proves all batches below its instance, no matter which member sends these batches. */
+  /** A verified certificate proves all batches below its instance, whoever sends them. */
   anchor(anchor: Anchor): void {
     if (anchor.instance > (this.#anchor?.instance ?? 0)) this.#anchor = anchor;
   }
 
-  /**
-   * Call this when the view link to the next view is known. This link proves the last instance of the view (`end`) and all instances below
-   * it.
-   */
+  /** The view link to the next view proves the history up to `end`, the last instance of this view. */
   endsAt(end: HistoryPoint): void {
     this.#end = end;
   }
 
-  /**
-   * Called when these members have decided everything below `instance`. This replica asks them for the missing batches immediately. It does
-   * not first wait for votes with which it could decide these batches itself.
-   */
+  /** These members have decided everything below `instance`. Asks them at once, without waiting for votes. */
   historyAt(instance: number, replicas: readonly ReplicaId[]): void {
     if (instance - 1 <= this.#port.position().instance) return;
     for (const replica of replicas) if (replica !== this.#port.self) this.#claims.raise(replica, instance - 1);
@@ -224,10 +188,7 @@ export class CatchUp {
     this.#ask();
   }
 
-  /**
-   * Called after each executed instance. While too many decided batches wait for execution (`busy`), this replica decides no more batches.
-   * It continues here.
-   */
+  /** After each executed instance: continues learning that `busy` had held up. */
   resume(): void {
     if (this.#segments.size > 0) this.#advance();
   }
@@ -259,7 +220,7 @@ export class CatchUp {
 
   // ---- asking
 
-  /** Asks for missing instances. Each member that has no open request is asked for different instances. */
+  /** Asks each member without an open request for another range. */
   #ask(): void {
     const { instance } = this.#port.position();
     const gap = this.highestClaim - instance;
@@ -284,7 +245,7 @@ export class CatchUp {
     return bytes;
   }
 
-  /** Returns the lowest instance above the last decided one that has neither arrived nor been asked for. */
+  /** The lowest instance above the last decided one that has neither arrived nor been asked for. */
   #nextWanted(instance: number): number {
     let next = instance + 1;
     const spans = [...this.#requests.open.values(), ...[...this.#segments.values()].map(rangeOf)];
@@ -293,10 +254,7 @@ export class CatchUp {
     return next;
   }
 
-  /**
-   * Returns the next member to ask for the log from `from` on, or null. Members take turns in the order of the view. The search begins
-   * after the member that was asked last.
-   */
+  /** Round robin, in the order of the view. */
   #nextSource(from: number): ReplicaId | null {
     const ids = this.#port.view.members.map((member) => member.id);
     const start = ids.indexOf(this.#lastAsked) + 1;
@@ -308,15 +266,14 @@ export class CatchUp {
     return null;
   }
 
-  /** Called when a member has the digest `theirs` at an instance where this replica has the digest `ours`. */
+  /** A member has the digest `theirs` at an instance where this replica has `ours`. */
   compared(member: ReplicaId, theirs: HistoryPoint, ours: Digest): void {
     this.#others.heard(member, theirs, ours);
   }
 
   /**
-   * Returns true if this replica must wait before it asks for the log. It waits if it has no state yet and too few members have sent a
-   * STATUS, because it cannot know yet how far it is behind. A replica that is far behind fetches a checkpoint instead of the whole log,
-   * but only while its state is empty. So it must not decide the first batch too early.
+   * A replica that is far behind takes a checkpoint instead of the whole log, but only while its state is empty. So it
+   * must not learn the first batch before enough STATUS messages show how far behind it is.
    */
   #awaitsClaims(instance: number, nowUs: number): boolean {
     const { view, emptyLagMax } = this.#port;
@@ -326,14 +283,13 @@ export class CatchUp {
   }
 
   /**
-   * Returns true if this replica must fetch a checkpoint instead of the missing log. There are two cases:
-   * - It has no state yet, and too many instances are missing.
-   * - W members do not have the next batch any more, and no other member serves it. At least one of the W members is correct.
+   * A checkpoint is needed in two cases:
+   * - The state is empty, and too many instances are missing.
+   * - W members, and so a correct one, lack the next batch, and no other member serves it.
    */
   #isBeyondReach(instance: number): boolean {
     if (this.#beyondReach) return true;
-    // If W members have another history, this replica fetches no checkpoint. A checkpoint would replace this replica's history, although
-    // nobody can tell which of the two histories is the right one.
+    // A checkpoint would replace this replica's history, although nobody can tell which of the two is right.
     if (this.#others.evidence) return false;
     const { view, emptyLagMax } = this.#port;
     const nowUs = this.#port.nowUs();
@@ -369,9 +325,8 @@ export class CatchUp {
     const bytes = message.batches.reduce((sum, batch) => sum + batch.length, 0);
     const segment: Segment = { ...received, source: from, bytes, certificate: null, proven: 0 };
     const count = proof ? provenCount(crypto, view, received, proof) : 0;
-    // An answer can contain a certificate for its first batch. This certificate proves only the history below that batch, so it proves no
-    // new batch. This replica still checks the certificate, because a replica that lost its journal needs a newer certificate. A
-    // certificate for an earlier instance is ignored.
+    // A certificate for the first batch proves no new batch. It is still verified, because a replica that lost its
+    // journal needs a newer certificate. One for an earlier instance is ignored.
     const about = proof !== null && proof.certificate.instance >= message.from;
     const checks = about ? certificateChecksAt(this.#port.viewAt, proof.certificate) : "unknown";
     if (count === "false" || checks === null) {
@@ -408,7 +363,6 @@ export class CatchUp {
 
   // ---- learning
 
-  /** Learns (decides) proven batches that continue this replica's history, then asks for more. */
   #advance(): void {
     if (this.#learning) return;
     this.#learning = true;
@@ -417,7 +371,7 @@ export class CatchUp {
     this.#ask();
   }
 
-  /** Learns the next proven batches. Returns true if this replica has decided more instances. */
+  /** True if more instances were decided. */
   #learnNext(): boolean {
     const position = this.#port.position();
     const next = position.instance + 1;
@@ -434,8 +388,7 @@ export class CatchUp {
     const below = skipped === 0 ? segment.previous : segment.batches[skipped - 1]?.digest;
     const { source } = segment;
     if (below !== position.digest) {
-      // The segment does not belong to the history of this replica. Its sender lied about the history below the segment, or about batches
-      // that this replica has decided meanwhile.
+      // The sender lied about the history below the segment, or about batches that were decided here meanwhile.
       if (below) this.compared(source, { instance: position.instance, digest: below }, position.digest);
       this.#segments.delete(segment.from);
       this.#requests.avoid(source);
@@ -456,7 +409,7 @@ export class CatchUp {
     return this.#port.position().instance > position.instance;
   }
 
-  /** Returns how many batches of the segment are proven by the view link at the end of the view. */
+  /** How many batches of the segment the view link proves. */
   #linked({ batches }: Segment): number {
     const end = this.#end;
     return end
@@ -464,10 +417,7 @@ export class CatchUp {
       : 0;
   }
 
-  /**
-   * Tries to prove batches of this segment with STATUS messages. If W signed STATUS messages name the instance and the history digest of
-   * one batch, they prove this batch and all batches below it. Returns false if there are too few such messages.
-   */
+  /** W signed STATUS messages that name a batch prove it and all below it. False if there are too few to try. */
   #proveByStatus(segment: Segment): boolean {
     const { view } = this.#port;
     for (let index = segment.batches.length - 1; index >= 0; index--) {

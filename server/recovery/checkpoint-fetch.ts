@@ -1,13 +1,11 @@
 /**
- * Fetches one checkpoint from its donor (protocol section 6). First it fetches the manifest (the list of the chunks), and checks it
- * against the header that the donor offered. Then it fetches the chunks that are not staged yet. Each chunk is checked against the manifest
- * before it is used.
+ * Fetches one checkpoint from its donor (protocol section 6): the manifest, checked against the offered header, and
+ * then the chunks that are not staged yet, each checked against the manifest.
  *
  * Invariants
- *  1. Only verified chunks are staged.
- *  2. The number of chunks that were requested, have arrived, or are being written is always limited.
- *  3. Chunks are identified by their digests. A chunk that is already staged is not fetched again, even if another donor sent it, or if it
- *     was fetched before a restart.
+ * 1. Only verified chunks are staged.
+ * 2. The chunks that are requested, have arrived, or are being written are bounded.
+ * 3. Chunks are identified by digest. A staged chunk is not fetched again, even from another donor or after a restart.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -17,21 +15,17 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { TransferPort, VerifiedChunk } from "./transfer-contract.ts";
 
-/** At most this many chunks are asked for at the same time. */
 const ASKED_MAX = 8;
-/** When this many bytes have arrived and are not on disk yet, no more chunks are asked for. */
+/** No more chunks are asked for while this many bytes are not on disk. */
 const UNSTAGED_BYTES_MAX = 8 * 1024 * 1024;
-/** Chunks that have arrived are written to disk together when they have this many bytes. */
+/** Chunks are written together once they have this many bytes. */
 const STAGE_BYTES = 4 * 1024 * 1024;
-/** A request without an answer is repeated after this long. */
+/** An unanswered request is repeated after this long. */
 const REPEAT_US = 2_000_000;
 /** A donor that delivers nothing for this long has stalled. */
 const STALL_US = 5_000_000;
-/** The speed of a donor is measured over this time. */
 const SLOW_WINDOW_US = 60_000_000;
-/**
- * A donor that delivers fewer bytes than this within `SLOW_WINDOW_US` is slow. A slow donor is replaced if there is another donor to try.
- */
+/** A donor that delivers less per window is slow, and is replaced if there is another. */
 const SLOW_WINDOW_BYTES = 32 * 1024 * 1024;
 
 export interface CheckpointFetchOptions {
@@ -41,16 +35,13 @@ export interface CheckpointFetchOptions {
   readonly donor: ReplicaId;
   readonly header: ImageHeader;
   readonly root: Digest;
-  /** The keys are the digests of the chunks that are already staged. `StateTransfer` keeps this map up to date. */
+  /** The staged chunks by digest. `StateTransfer` keeps this up to date. */
   readonly held: ReadonlyMap<Digest, number>;
   readonly retain: (digests: ReadonlySet<Digest>) => void;
   readonly stage: (chunks: readonly VerifiedChunk[]) => void;
 }
 
-/**
- * The reason why the checkpoint of this donor cannot be fetched. "gone": the donor does not have the checkpoint any more, or does not
- * answer. "lied": the bytes from the donor prove that it lied.
- */
+/** "gone": the donor has dropped the checkpoint or does not answer. "lied": its bytes prove that it lied. */
 export type FetchFailure = { readonly type: "gone" | "lied"; readonly code: string };
 
 const GONE: FetchFailure = { type: "gone", code: "CHECKPOINT_GONE" };
@@ -63,11 +54,11 @@ export class CheckpointFetch {
   readonly #options: CheckpointFetchOptions;
   #manifest: readonly ChunkSummary[] | null = null;
   #digests: ReadonlySet<Digest> = new Set();
-  /** The size in bytes of each chunk that is not on disk yet, by digest. */
+  /** The sizes of the chunks that are not on disk yet. */
   readonly #missing = new Map<Digest, number>();
-  /** Indexes of the chunks that were not asked for yet. The last index is the next one to ask for. */
+  /** Indexes of chunks; the last is asked for next. */
   #toAsk: number[] = [];
-  /** The time when each chunk was requested, by the index of the chunk. */
+  /** When each chunk was requested, by index. */
   readonly #asked = new Map<number, number>();
   #arrived: VerifiedChunk[] = [];
   readonly #staging = new Map<Digest, number>();
@@ -77,7 +68,7 @@ export class CheckpointFetch {
   #receivedBytes = 0;
   #window: { readonly sinceUs: number; readonly bytes: number };
   #manifestAskedUs = Number.NEGATIVE_INFINITY;
-  /** The time of the donor's last delivery. If this replica began to wait for the donor later, this is the time when it began to wait. */
+  /** The donor's last delivery, or the beginning of the wait if that is later. */
   #deliveredUs: number;
 
   constructor(options: CheckpointFetchOptions) {
@@ -90,19 +81,19 @@ export class CheckpointFetch {
     return this.#manifest !== null && this.#missing.size === 0;
   }
 
-  /** How many bytes of this checkpoint have arrived and are verified. */
+  /** Verified bytes of this checkpoint. */
   get bytes(): number {
     return this.#stagedBytes + this.#arrivedBytes + this.#stagingBytes;
   }
 
-  /** The number of bytes that this donor sent. Unlike `bytes`, it does not include chunks that were staged before. */
+  /** Unlike `bytes`, without the chunks that were staged before. */
   get receivedBytes(): number {
     return this.#receivedBytes;
   }
 
   /**
-   * True if the donor delivers too slowly. Such a donor delivers often enough that it never counts as stalled, so the fetch could last
-   * forever.
+   * A donor that trickles never counts as stalled, so the fetch could last for ever. Reading this may begin a new
+   * window.
    */
   get slow(): boolean {
     const { sinceUs, bytes } = this.#window;
@@ -112,7 +103,7 @@ export class CheckpointFetch {
     return this.bytes - bytes < SLOW_WINDOW_BYTES;
   }
 
-  /** Returns whether the chunk with this digest must be kept. While the manifest is not known, every chunk must be kept. */
+  /** While the manifest is unknown, every chunk must be kept. */
   wants(digest: Digest): boolean {
     return this.#manifest === null || this.#digests.has(digest);
   }
@@ -122,7 +113,6 @@ export class CheckpointFetch {
     return owes && this.#options.port.nowUs() - this.#deliveredUs >= STALL_US;
   }
 
-  /** Asks for the manifest or for the next chunks, and repeats requests that were not answered in time. */
   ask(): void {
     const nowUs = this.#options.port.nowUs();
     if (this.#manifest === null) {
@@ -141,13 +131,13 @@ export class CheckpointFetch {
     }
   }
 
-  /** Called when the donor is connected again. Earlier requests are perhaps lost, so they are repeated immediately. */
+  /** Earlier requests may be lost, so they are repeated at once. */
   reconnected(): void {
     this.#manifestAskedUs = Number.NEGATIVE_INFINITY;
     for (const index of this.#asked.keys()) this.#asked.set(index, Number.NEGATIVE_INFINITY);
   }
 
-  /** Takes the manifest. Returns null if the answer was used, or if it does not belong to this fetch. */
+  /** Null if the answer was used or does not belong to this fetch; likewise `onChunk`. */
   onManifest({ instance, root, manifest }: MessageOf<"MANIFEST">): FetchFailure | null {
     if (this.#manifest !== null || !this.#isOurs(instance, root)) return null;
     const { crypto, header, held, port } = this.#options;
@@ -158,7 +148,7 @@ export class CheckpointFetch {
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0);
     if (chunks.length !== header.chunks || bytes !== header.bytes) return lie("MANIFEST_SIZE");
     const digests = new Set(chunks.map((chunk) => chunk.digest));
-    // In a correct manifest, no two chunks are equal, because the keys rise from chunk to chunk.
+    // No two chunks of a correct manifest are equal, because the keys rise.
     if (digests.size !== chunks.length) return lie("MANIFEST_TWICE");
     this.#manifest = chunks;
     this.#digests = digests;
@@ -172,7 +162,6 @@ export class CheckpointFetch {
     return null;
   }
 
-  /** Takes a chunk. Returns null if the answer was used, or if it does not belong to this fetch. */
   onChunk({ instance, root, index, chunk }: MessageOf<"CHUNK">): FetchFailure | null {
     const summary = this.#manifest?.[index];
     if (!summary || !this.#asked.has(index) || !this.#isOurs(instance, root)) return null;
@@ -194,7 +183,6 @@ export class CheckpointFetch {
     return null;
   }
 
-  /** Called when these chunks are on disk. */
   onStaged(digests: readonly Digest[]): void {
     for (const digest of digests) {
       this.#stagingBytes -= this.#staging.get(digest) ?? 0;
@@ -204,7 +192,7 @@ export class CheckpointFetch {
     }
   }
 
-  /** Writes to disk all chunks that have arrived. They can then be used even after this donor is dropped. */
+  /** Writes all chunks that have arrived, so that they outlast this donor. */
   flush(): void {
     const chunks = this.#arrived;
     if (chunks.length === 0) return;

@@ -1,18 +1,15 @@
-/**
- * Remembers how far each member claims to be (protocol section 4.7). The claims come from the member's STATUS, whose signature is
- * not verified, and from the member's other messages.
- */
+/** How far each member claims to be (protocol section 4.7), by its unverified STATUS and its other messages. */
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 export type Status = MessageOf<"STATUS">;
 
-/** A STATUS counts as recent for this time. Each correct member sends several STATUS messages in this time. */
+/** How long a STATUS counts as recent. A correct member sends several in this time. */
 const FRESH_US = 5_000_000;
-/** A correct member abstains only in instances that are at most this far above the last decided instance. */
+/** A correct member abstains at most this far above the last decided instance. */
 const ABSTENTION_AHEAD_MAX = 64;
 
-/** The instance up to which a member says that it abstains, or 0 if it has decided that instance already. */
+/** The instance up to which a member abstains, or 0 if it has decided that instance. */
 export function abstentionIn({ abstainingUntil, decided }: Status): number {
   return abstainingUntil > decided ? abstainingUntil : 0;
 }
@@ -21,12 +18,9 @@ export class Claims {
   readonly statuses = new Map<ReplicaId, Status>();
   readonly #heardUs = new Map<ReplicaId, number>();
   readonly #view: View;
-  /** For each member, an instance that the member has decided according to its other messages, although its STATUS does not say so yet. */
+  /** An instance that a member has decided according to its other messages, which may be ahead of its STATUS. */
   readonly #known = new Map<ReplicaId, number>();
-  /**
-   * The last decided instance of each member, the highest first. The list is cached, because every request of a client needs it. It is null
-   * when one of the instances has changed and the list must be sorted again.
-   */
+  /** The members' last decided instances, highest first; null when stale. Cached, because every request needs it. */
   #heights: readonly number[] | null = null;
 
   constructor(view: View) {
@@ -48,7 +42,7 @@ export class Claims {
     return Math.max(this.statuses.get(replica)?.decided ?? 0, this.#known.get(replica) ?? 0);
   }
 
-  /** Returns how many members have said since `sinceUs` that they have decided nothing above this instance. */
+  /** How many members have said since `sinceUs` that they have decided nothing above this instance. */
   countUpTo(instance: number, sinceUs: number): number {
     let count = 0;
     for (const [replica, { decided }] of this.statuses) {
@@ -61,14 +55,14 @@ export class Claims {
     return this.#sorted()[0] ?? 0;
   }
 
-  /** The highest instance that W members claim to have decided. At least one of them is correct. */
+  /** The highest instance that W members, and so a correct one, claim to have decided. */
   get credible(): number {
     return this.#sorted()[this.#view.weakQuorum - 1] ?? 0;
   }
 
   /**
-   * Each member says in its STATUS up to which instance it does not vote. Returns the highest of these instances. Only members with a
-   * recent STATUS count. An instance that is too high for a correct member is ignored.
+   * The highest instance up to which a member with a recent STATUS abstains. Claims too high for a correct one are
+   * ignored.
    */
   abstainingUntil(nowUs: number): number {
     const most = this.credible + ABSTENTION_AHEAD_MAX;

@@ -1,24 +1,19 @@
 /**
- * Chooses the member whose checkpoint is fetched (protocol section 6). The choice depends only on what the members offer. It
- * protects this replica from f lying members: they cannot make this replica fetch unlimited data, and they cannot prevent it from finding a
- * donor that works.
+ * Chooses the member whose checkpoint is fetched (protocol section 6), from the offers alone. f liars can neither make
+ * this replica fetch unbounded data nor keep it from finding a donor that works.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { CHUNKS_MAX } from "../../protocol/base/limits.ts";
 import type { ImageHeader } from "../../protocol/ordering/image.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
-/** If the log above a checkpoint has fewer bytes than this, executing it is faster than waiting for a newer checkpoint. */
+/** Less log than this is executed faster than a newer checkpoint is made. */
 const STALE_BYTES = 32 * 1024 * 1024;
-/**
- * Members claim how large their checkpoints are. A checkpoint is refused if it is more than this many times as large as the W-th largest
- * claim. So f lying members alone cannot raise this limit.
- */
+/** A checkpoint may claim this many times the W-th largest size, a bound that f liars cannot raise. */
 const SIZE_TOLERANCE = 1.25;
-/** A claimed size up to this is always allowed, because a small state can become several times as large within one instance. */
+/** Always allowed, because a small state can grow severalfold in one instance. */
 const SIZE_BYTES_ALWAYS = 8 * 1024 * 1024;
 
-/** The part of a member's OFFER that is needed to choose a donor. */
 export interface DonorOffer {
   readonly logFirst: number;
   readonly checkpoints: readonly ImageHeader[];
@@ -28,34 +23,28 @@ export interface DonorQuestion {
   readonly view: View;
   readonly self: ReplicaId;
   readonly offers: ReadonlyMap<ReplicaId, DonorOffer>;
-  /** Returns the verified roots of a member. */
+  /** Only verified roots. */
   rootsOf(member: ReplicaId): ReadonlyMap<number, Digest>;
-  /** The last instance of this replica's current state. Only a checkpoint above this instance helps. */
+  /** The last instance of the current state. Only a checkpoint above it helps. */
   readonly position: number;
-  /** The highest instance that this replica knows to be decided. */
+  /** The highest instance known to be decided. */
   readonly target: number;
-  /** Returns whether this member still serves the log from `from` on, as far as is known. */
+  /** As far as is known. */
   servesLog(member: ReplicaId, from: number): boolean;
-  /** Returns true if this checkpoint must not be used, because its sender lied or does not offer it any more. */
+  /** The member lied, or does not have this checkpoint any more. */
   excluded(member: ReplicaId, header: ImageHeader): boolean;
-  /** Members from which this replica has already tried to fetch a checkpoint. They are chosen again only after all other members. */
+  /** Earlier donors. They are chosen again only after all others. */
   readonly tried: ReadonlySet<ReplicaId>;
 }
 
 export interface DonorChoice {
   readonly donor: ReplicaId;
   readonly header: ImageHeader;
-  /**
-   * True if enough other members have roots to compare the state with. These roots must belong to instances up to which the log can be
-   * executed, or to the first instance after them.
-   */
+  /** Enough other members have roots within the provable log, or directly above it. */
   readonly witnessed: boolean;
 }
 
-/**
- * Returns true if there is so much log above this checkpoint that waiting for a newer checkpoint is faster than executing this log. The
- * size of the log is estimated from the donor's claims.
- */
+/** Whether waiting for a newer checkpoint beats executing the log above this one, by the donor's claims. */
 export function isStale(
   header: ImageHeader,
   offer: { readonly logFirst: number; readonly logBytes: number; readonly decided: number },
@@ -67,7 +56,7 @@ export function isStale(
   return above > STALE_BYTES && above > header.bytes / 2;
 }
 
-/** Returns the greatest size that a checkpoint may claim, or null while fewer than W members offer a checkpoint. */
+/** The greatest size that a checkpoint may claim; null while fewer than W members offer one. */
 export function sizeBound(view: View, claims: readonly number[]): number | null {
   const largest = [...claims].sort((a, b) => b - a)[view.weakQuorum - 1];
   return largest === undefined ? null : Math.max(largest * SIZE_TOLERANCE, SIZE_BYTES_ALWAYS);
@@ -99,7 +88,7 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
   return best && { donor: best.donor, header: best.header, witnessed: best.witnessed };
 }
 
-/** Returns how many members other than the donor have a root for at least one instance from `instance` up to `reachable`. */
+/** How many members besides the donor have a root from `instance` up to `reachable`. */
 function witnesses(question: DonorQuestion, donor: ReplicaId, instance: number, reachable: number): number {
   const { view, self } = question;
   return view.members.filter(({ id }) => {
@@ -108,7 +97,7 @@ function witnesses(question: DonorQuestion, donor: ReplicaId, instance: number, 
   }).length;
 }
 
-/** Returns true if a member serves the log above `instance`, or if there is no log above it yet. */
+/** A member serves the log above `instance`, or there is none yet. */
 function logReachable({ view, self, offers, target, servesLog }: DonorQuestion, instance: number): boolean {
   if (instance >= target) return true;
   return view.members.some(({ id }) => {

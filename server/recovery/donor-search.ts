@@ -1,6 +1,6 @@
 /**
- * Decides from which member to fetch a checkpoint, and how long to wait for a better checkpoint (protocol section 6). While a
- * transfer runs, this class repeats the choice of donor-choice.ts with everything that this replica has learned about the members so far.
+ * Repeats the choice of a donor (donor-choice.ts) with what the transfer has learned about the members, and decides how
+ * long to wait for a better checkpoint (protocol section 6).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -9,30 +9,24 @@ import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offers } from "./offers.ts";
 
-/** How long this replica waits for the OFFERs of all other members. Then it chooses a donor among the members that have sent an OFFER. */
+/** How long to wait for the OFFERs of all members before choosing among those that came. */
 const OFFERS_PATIENCE_US = 1_000_000;
-/**
- * If no member offers a usable checkpoint for this long, this replica asks the members to take a new checkpoint at the newest decided
- * instance.
- */
+/** After this long without a usable checkpoint, the members are asked for one at the newest decided instance. */
 const NO_DONOR_US = 5_000_000;
-/**
- * If the other members perhaps still have the missing batches in their logs, no checkpoint is needed. Then this replica searches for a
- * donor only for this long.
- */
+/** How long the search lasts if the missing log may do instead. */
 const OPTIONAL_US = 20_000_000;
-/** How long this replica waits for a newer checkpoint before it uses an old one. */
+/** How long to wait for a newer checkpoint before using a stale one. */
 const YOUNGER_PATIENCE_US = 10_000_000;
 
 export interface DonorSearchOptions {
   readonly view: View;
-  /** The first view of the cluster. Every root depends on it. */
+  /** The cluster's first view, which is part of every root. */
   readonly genesis: View;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
   readonly offers: Offers;
   readonly nowUs: () => number;
-  /** Returns whether this member could serve the log from `from` on, as far as is known. */
+  /** As far as is known. */
   readonly servesLog: (member: ReplicaId, from: number) => boolean;
 }
 
@@ -41,29 +35,20 @@ export class DonorSearch {
   #startedUs = 0;
   #position = 0;
   #optional = false;
-  /** The time when the present search began: at the start of the transfer, or when the last donor was dropped. */
+  /** The start of the transfer, or when the last donor was dropped. */
   #sinceUs = 0;
-  /**
-   * If the offered checkpoints are too old, this replica asks members for a root from this instance on, so that they take a new checkpoint.
-   * 0 if the offered checkpoints are new enough.
-   */
+  /** While the offers are stale: the instance from which roots, and so new checkpoints, are requested. Otherwise 0. */
   #youngerFrom = 0;
   readonly #liars = new Set<ReplicaId>();
   readonly #tried = new Set<ReplicaId>();
-  /**
-   * Roots of checkpoints that a member did not have any more, or did not deliver. This replica does not fetch these checkpoints from the
-   * member until the member sends a new offer.
-   */
+  /** Roots of checkpoints that a member failed to deliver. They are skipped until its next offer. */
   readonly #gone = new Map<ReplicaId, Set<Digest>>();
 
   constructor(options: DonorSearchOptions) {
     this.#options = options;
   }
 
-  /**
-   * Starts the search. Only checkpoints above `position` help. `optional` is true if this replica can perhaps fetch the missing log
-   * instead.
-   */
+  /** See the input "started" (transfer-contract.ts). */
   start({ position, optional }: { readonly position: number; readonly optional: boolean }): void {
     this.#startedUs = this.#options.nowUs();
     this.#sinceUs = this.#startedUs;
@@ -71,12 +56,12 @@ export class DonorSearch {
     this.#optional = optional;
   }
 
-  /** The last instance of this replica's current state. */
+  /** The last instance of the current state. */
   get position(): number {
     return this.#position;
   }
 
-  /** While there is no donor, this replica asks members for roots from this instance on. 0 if no roots are needed. */
+  /** While there is no donor, the instance from which members are asked for roots; 0 for none. */
   get rootsFrom(): number {
     if (this.#youngerFrom > 0) return this.#youngerFrom;
     if (this.#searchedUs < OFFERS_PATIENCE_US) return 0;
@@ -88,7 +73,7 @@ export class DonorSearch {
     return this.#options.nowUs() - this.#sinceUs;
   }
 
-  /** Returns the donor to fetch from, or null if there is none yet. */
+  /** Null if there is no donor yet. */
   next(): DonorChoice | null {
     if (!this.#offersAreIn()) return null;
     const choice = this.#choose();
@@ -99,18 +84,18 @@ export class DonorSearch {
   }
 
   /**
-   * True if this replica can continue without a checkpoint. It must not wait for a checkpoint forever: if the other members need its votes
-   * to decide anything, they make no newer checkpoint.
+   * Whether to go on without a checkpoint. The wait must end: members that need this replica's votes to decide anything
+   * make no newer checkpoint.
    */
   get needless(): boolean {
     if (!this.#optional || !this.#offersAreIn() || this.#choose()) return false;
     const { offers, view } = this.#options;
-    // At least W members must have answered. A member that has not answered has perhaps decided newer instances.
+    // W members must have answered, because a silent one may have decided more.
     const nothingNewer = offers.all.size >= view.weakQuorum && offers.target <= this.#position;
     return this.#searchedUs >= OPTIONAL_US || nothingNewer;
   }
 
-  /** True if a member offers the whole log above this replica's current state. Then this replica does not need a checkpoint. */
+  /** A member offers the whole log above the current state. */
   get logMayDo(): boolean {
     const next = this.#position + 1;
     const { offers, servesLog } = this.#options;
@@ -120,19 +105,19 @@ export class DonorSearch {
     );
   }
 
-  /** Returns the best donor other than this one. Returns null if there is none, or if it was tried already. */
+  /** The best other donor, unless it was tried already. */
   other(donor: ReplicaId): DonorChoice | null {
     const other = this.#choose(donor);
     return other !== null && !this.#tried.has(other.donor) ? other : null;
   }
 
-  /** Called when this replica stops fetching from this donor. Other donors are tried first from then on. */
+  /** Other donors are tried first from now on. */
   dropped(donor: ReplicaId): void {
     this.#tried.add(donor);
     this.#sinceUs = this.#options.nowUs();
   }
 
-  /** Called when this donor lied. The present transfer never uses it again. */
+  /** Excludes the donor for the rest of the transfer. */
   lied(donor: ReplicaId): void {
     this.#liars.add(donor);
   }
@@ -143,10 +128,7 @@ export class DonorSearch {
     this.#gone.set(donor, roots.add(rootOf(crypto, genesis, header)));
   }
 
-  /**
-   * Called when a member sent a new offer. The member has the checkpoints that it offers, so these checkpoints may be chosen again, even if
-   * an earlier attempt to fetch them failed. This is necessary because there are no newer checkpoints while the cluster decides nothing.
-   */
+  /** A new offer makes failed checkpoints eligible again, because an idle cluster makes no newer ones. */
   offered(donor: ReplicaId): void {
     this.#gone.delete(donor);
   }
@@ -169,10 +151,7 @@ export class DonorSearch {
     });
   }
 
-  /**
-   * Returns true if it is faster to wait for a newer checkpoint than to execute the log above the chosen one. Then this replica asks all
-   * members to take a new checkpoint.
-   */
+  /** If the chosen checkpoint is stale, waits a while and asks all members for a new one. */
   #awaitsYounger({ donor, header }: DonorChoice): boolean {
     if (this.#searchedUs >= YOUNGER_PATIENCE_US) return false;
     const { target } = this.#options.offers;
@@ -182,7 +161,7 @@ export class DonorSearch {
     return true;
   }
 
-  /** Returns true if all other members have sent an OFFER, or have had enough time for it. */
+  /** All other members have sent an OFFER, or have had time for it. */
   #offersAreIn(): boolean {
     const { view, offers, nowUs } = this.#options;
     if (nowUs() - this.#startedUs < OFFERS_PATIENCE_US) return offers.all.size >= view.n - 1 && !offers.checking;

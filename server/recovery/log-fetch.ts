@@ -1,11 +1,10 @@
 /**
- * Fetches the proven log above a checkpoint from several members at the same time (protocol section 6). This class decides which
- * range of the log each member is asked for. An answer is a segment: consecutive batches of the log. Each segment must be proven, by its
- * own certificate or by W signed STATUS messages, before it is buffered.
+ * Fetches the log above a checkpoint from several members at once (protocol section 6). A segment is buffered only when
+ * its own certificate or W signed STATUS messages prove it.
  *
  * Invariants, besides those of log-requests.ts
- *  1. The donor is busy sending chunks. So this replica asks the donor only for log that no other member can send.
- *  2. A member that sent a segment which contradicts its own proof is not asked again.
+ * 1. The donor is busy sending chunks, so it is asked only for log that no other member can send.
+ * 2. A member whose segment contradicts its own proof is not asked again.
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -38,16 +37,16 @@ export interface LogFetchOptions {
   readonly port: TransferPort;
   readonly offers: Offers;
   readonly log: ProvenLog;
-  /** Called when an answer of `from` has proven something new: missing batches, or the history digest of the last instance of the state. */
+  /** An answer has proven something new: missing batches, or the history digest of the state's last instance. */
   readonly proven: (from: ReplicaId) => void;
 }
 
 export class LogFetch {
   readonly #options: LogFetchOptions;
   readonly #requests: LogRequests;
-  /** For each member whose answer is being verified: the range of instances in this answer. */
+  /** The ranges of the answers being verified. */
   readonly #checking = new Map<ReplicaId, Range>();
-  /** For each member that lacks a part of the log: the instance below which it does not have the log. */
+  /** The instance below which a member has shown that it lacks the log. */
   readonly #lacksBelow = new Map<ReplicaId, number>();
   readonly #liars = new Set<ReplicaId>();
 
@@ -56,7 +55,7 @@ export class LogFetch {
     this.#requests = new LogRequests(options.port);
   }
 
-  /** Returns whether this member could serve the log from `from` on, as far as is known. */
+  /** As far as is known. */
   serves(member: ReplicaId, from: number): boolean {
     return !this.#liars.has(member) && from >= (this.#lacksBelow.get(member) ?? 0);
   }
@@ -69,7 +68,6 @@ export class LogFetch {
     this.#requests.disconnected(peer);
   }
 
-  /** Asks other members for the log up to `target` that is still missing. A member gets at most one request at a time. */
   ask(target: number, donor: ReplicaId): void {
     const { view, log } = this.#options;
     this.#requests.expire();
@@ -84,7 +82,7 @@ export class LogFetch {
     }
   }
 
-  /** Returns true if this member claims to have the log from `from` on and may be asked now. */
+  /** The member claims to have the log from `from` on, and may be asked now. */
   #willing(id: ReplicaId, from: number): boolean {
     const { self, offers } = this.#options;
     const offer = offers.of(id);
@@ -112,8 +110,7 @@ export class LogFetch {
       return;
     }
     if (!proof || count === 0 || checks === "unknown") {
-      // A certificate for the first batch proves only the history before this batch. So only STATUS messages of other members can prove
-      // that this batch is decided.
+      // A certificate for the first batch proves only the history below it. Only STATUS messages can prove the batch.
       this.#checkStatuses(from, segment, 0, proof?.certificate ?? null);
       return;
     }
@@ -131,8 +128,8 @@ export class LogFetch {
   }
 
   /**
-   * Tries to prove the batches after the first `proven` ones with W signed STATUS messages. If this is impossible, a certificate for the
-   * first batch can still prove the history digest below this batch.
+   * Tries to prove the batches after the first `proven` with W signed STATUS messages. Failing that, a certificate for
+   * the first batch still proves the history digest below it.
    */
   #checkStatuses(from: ReplicaId, segment: Segment, proven: number, certificate: Certificate | null): void {
     const { offers, port, view } = this.#options;

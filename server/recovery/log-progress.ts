@@ -1,24 +1,19 @@
-/**
- * Describes how much of the missing log this replica has fetched (protocol section 6, "Small gap"), while W members claim to be far
- * ahead of this replica.
- */
+/** The progress of catching up (protocol section 6, "Small gap"), while W members claim to be far ahead. */
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 
 export interface LogProgress {
-  /**
-   * The members that this replica has asked for batches, or whose batches have arrived but are not decided here yet. In ascending order.
-   */
+  /** The members that are being asked, or whose batches wait to be learned. Ascending. */
   readonly sources: readonly ReplicaId[];
-  /** The last instance that this replica has decided. */
+  /** The last decided instance. */
   readonly instance: number;
   /** The instance at which catching up began. */
   readonly from: number;
   /** The instance that W members claim to have reached. */
   readonly to: number;
-  /** The size in bytes of the batches that this replica has got from the logs of others since `sinceUs`. */
+  /** Bytes of batches learned since `sinceUs`. */
   readonly bytes: number;
   readonly sinceUs: number;
-  /** The estimated time until no instance is missing; null while the gap does not become smaller. */
+  /** An estimate; null while the gap does not shrink. */
   readonly secondsLeft: number | null;
 }
 
@@ -29,10 +24,7 @@ interface Sample {
   readonly gap: number;
 }
 
-/**
- * Describes catching up while many instances are missing: where and when it began, how many bytes of log this replica has got since then,
- * and how fast the number of missing instances becomes smaller.
- */
+/** Where and when catching up began, and the bytes learned since. */
 export interface Course {
   readonly from: number;
   readonly sinceUs: number;
@@ -41,8 +33,8 @@ export interface Course {
 }
 
 /**
- * Measures how fast the gap, which is the number of missing instances, becomes smaller. It is not enough to count the instances that this
- * replica gets, because the others decide new instances meanwhile. Only the last 5 to 10 seconds count, because instances differ in size.
+ * How fast the gap shrinks. Counting learned instances would not do, because the others decide more meanwhile. Only the
+ * last 5 to 10 seconds count, because instances differ in size.
  */
 export class GapPace {
   #older: Sample | null = null;

@@ -1,16 +1,15 @@
 /**
- * Remembers which member is asked for which part of the log. Catching up (catch-up.ts) and a state transfer (log-fetch.ts) share these
- * rules.
+ * Which member is asked for which part of the log, in catching up (catch-up.ts) and in a transfer (log-fetch.ts).
  *
  * Invariants
- *  1. Each member has at most one open request.
- *  2. A member that does not deliver is not asked again for a while.
+ * 1. Each member has at most one open request.
+ * 2. A member that does not deliver is not asked again for a while.
  */
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Range } from "./segments.ts";
 
-/** The number of instances that this replica requests from one member at a time. */
+/** Instances per request. */
 export const RANGE_INSTANCES = 256;
 const REQUEST_TIMEOUT_US = 1_000_000;
 const BACK_OFF_US = 3_000_000;
@@ -29,7 +28,6 @@ export class LogRequests {
     this.#port = port;
   }
 
-  /** For each member with an open request: the range of the log that this replica has requested. */
   get open(): ReadonlyMap<ReplicaId, Range> {
     return this.#open;
   }
@@ -39,12 +37,11 @@ export class LogRequests {
     this.#port.send(member, { type: "FETCH_HISTORY", ...place, from, to });
   }
 
-  /** Closes the member's open request if an answer that begins at `from` belongs to it. Returns false if it does not. */
+  /** Closes the member's open request. False if an answer that begins at `from` does not belong to it. */
   answered(member: ReplicaId, from: number): boolean {
     return this.#open.get(member)?.from === from && this.#open.delete(member);
   }
 
-  /** Gives up the requests that were not answered in time. */
   expire(): void {
     const nowUs = this.#port.nowUs();
     for (const [member, { untilUs }] of [...this.#open]) if (nowUs >= untilUs) this.disconnected(member);
@@ -58,13 +55,13 @@ export class LogRequests {
     return (this.#avoidUntilUs.get(member) ?? 0) > this.#port.nowUs();
   }
 
-  /** Called when a member is connected again. An earlier request is perhaps lost, so this replica can ask the member again. */
+  /** An earlier request may be lost, so the member can be asked again. */
   connected(member: ReplicaId): void {
     this.#open.delete(member);
     this.#avoidUntilUs.delete(member);
   }
 
-  /** Called when this member will not answer the open request any more. This replica then does not ask the member again for a while. */
+  /** Gives up the open request, and backs off. */
   disconnected(member: ReplicaId): void {
     if (this.#open.delete(member)) this.avoid(member);
   }

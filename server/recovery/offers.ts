@@ -1,11 +1,12 @@
 /**
- * Keeps what the other members offer to a replica that fetches a state (protocol section 6). Sizes and log ranges are only claims.
- * Roots and certificates count only once their signatures are verified.
+ * What the other members offer to a replica that fetches a state (protocol section 6). Sizes and log ranges are mere
+ * claims; roots and certificates count once their signatures are verified.
  *
  * Invariants
- *  1. `#roots` and `newest` contain only verified data.
- *  2. At most `OFFERED_ROOTS_MAX` roots are kept per member.
- *  3. A member that signed two roots for one instance, or sent a false signature, is no witness any more: its roots do not count.
+ * 1. `#roots` and `newest` contain only verified data.
+ * 2. At most `OFFERED_ROOTS_MAX` roots are kept per member.
+ * 3. A member that equivocated (two roots for one instance) or sent a false signature is no witness: its roots do not
+ *    count.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { OFFERED_ROOTS_MAX } from "../../protocol/base/limits.ts";
@@ -18,7 +19,7 @@ import type { TransferPort } from "./transfer-contract.ts";
 export type Offer = MessageOf<"OFFER">;
 type Status = MessageOf<"STATUS">;
 
-/** The roots of one member. The keys are the instances. */
+/** One member's roots, by instance. */
 export type Roots = ReadonlyMap<number, Digest>;
 
 const NONE: Roots = new Map();
@@ -30,14 +31,13 @@ export class Offers {
   readonly #offers = new Map<ReplicaId, Offer>();
   readonly #statuses = new Map<ReplicaId, Status>();
   readonly #roots = new Map<ReplicaId, Map<number, Digest>>();
-  /** Members that signed two different roots for one instance, or sent a wrong signature. Their roots do not count any more. */
+  /** Invariant 3. */
   readonly #noWitness = new Set<ReplicaId>();
-  /** Members that sent a wrong certificate. Their certificates do not count any more. */
+  /** Members that sent a false certificate, and whose certificates do not count. */
   readonly #noProver = new Set<ReplicaId>();
   readonly #checking = new Set<string>();
-  /** The newest verified certificate. */
   newest: Certificate | null = null;
-  /** The newest verified certificate that each member offered. */
+  /** The newest verified certificate of each member. */
   readonly #certificates = new Map<ReplicaId, Certificate>();
   /** Roots below this instance are not needed any more. */
   #floor = 0;
@@ -48,7 +48,6 @@ export class Offers {
     this.#port = port;
   }
 
-  /** The offers of all members that have answered. */
   get all(): ReadonlyMap<ReplicaId, Offer> {
     return this.#offers;
   }
@@ -57,20 +56,17 @@ export class Offers {
     return this.#offers.get(member);
   }
 
-  /** Returns the verified roots of a member. */
   rootsOf(member: ReplicaId): Roots {
     return this.#roots.get(member) ?? NONE;
   }
 
-  /** True while signatures of offers are being checked. */
   get checking(): boolean {
     return this.#checking.size > 0;
   }
 
   /**
-   * The highest instance that this replica knows to be decided. This is at least the instance below the newest certificate, because a
-   * certificate proves only the history below it. It is also at least the highest instance that W members claim to have decided, because
-   * one of these members is correct.
+   * The highest instance known to be decided: the one below the newest certificate, which proves only the history below
+   * it, or the highest that W members claim.
    */
   get target(): number {
     const claims = [...this.#offers.values()].map((offer) => offer.decided).sort((a, b) => b - a);
@@ -78,10 +74,9 @@ export class Offers {
   }
 
   /**
-   * Returns the certificate that this replica keeps as its newest one after the transfer, if the last instance of its new state is `place`.
-   * This is the newest offered certificate for an instance up to `place`. A certificate above `place` is only the second choice, and then
-   * the lowest one is taken: this replica must name it in its next STOPDATA, but does not have its batch. If the last other member with
-   * this batch fails, the batch is lost.
+   * The certificate to keep as the newest after a transfer that ends at `place`: the newest one up to `place`. Second
+   * choice is the lowest above it, which the next STOPDATA must name although this replica lacks its batch. That batch
+   * is lost if the last other member that has it fails.
    */
   certificateAt(place: number): Certificate | null {
     const offered = [...this.#certificates.values()].sort((a, b) => a.instance - b.instance);
@@ -110,12 +105,12 @@ export class Offers {
     this.#statuses.set(from, status);
   }
 
-  /** Takes a certificate whose signatures are already verified. */
+  /** The signatures must be verified already. */
   proven(certificate: Certificate): void {
     if (certificate.instance > (this.newest?.instance ?? 0)) this.newest = certificate;
   }
 
-  /** The STATUS of all members, not verified. */
+  /** Not verified. */
   get statuses(): ReadonlyMap<ReplicaId, Status> {
     return this.#statuses;
   }

@@ -1,55 +1,39 @@
 /**
- * Finds members whose history differs from the history of this replica (protocol section 6, "Another history"). At least W such
- * members are needed as evidence, so f lying members cannot make a correct replica doubt its own history. If Q such members share one
- * history, they can continue without this replica.
+ * Finds members whose history differs from ours (protocol section 6, "Another history"). Evidence takes W of them, so f
+ * liars cannot make a correct replica doubt its history. Q that share one history can continue without it.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { Status } from "./claims.ts";
 
-/**
- * Members whose history differs from the history of this replica. The histories differ at `instance`, and perhaps already at earlier
- * instances.
- */
+/** Members whose history differs from this replica's at `instance`, and perhaps earlier. */
 export interface OtherHistory {
   readonly instance: number;
-  /** In ascending order. */
+  /** Ascending. */
   readonly replicas: readonly ReplicaId[];
 }
 
 export interface OtherHistoriesPort {
-  /**
-   * Returns the instance up to which this replica's log holds only decided batches, and none that were only accepted. ->
-   * `Chain.durableUpTo`
-   */
+  /** Up to here the log holds only decided batches, none that were merely accepted. -> `Chain.durableUpTo` */
   durableUpTo(): number;
   /**
-   * Compares the last decided batch of a member with this replica's log. The member has decided fewer instances than this replica. The
-   * result arrives through `heard`. -> the effect `compareHistory`
+   * Compares a lagging member's last batch with the log. The result arrives in `heard`. -> the effect `compareHistory`
    */
   compare(member: ReplicaId, at: HistoryPoint): void;
-  /**
-   * Called when the history of a quorum of other members differs from the history of this replica. Called at most once. -> the effect
-   * `otherHistory`
-   */
+  /** At most once: a quorum shares another history. -> the effect `otherHistory` */
   otherHistory(found: OtherHistory): void;
 }
 
-/** If a member stays behind this replica, its history is compared with this replica's log at most once in this time. */
+/** How often the histories of lagging members are compared with the log. */
 const COMPARE_US = 1_000_000;
 
 export class OtherHistories {
   readonly #view: View;
   readonly #port: OtherHistoriesPort;
-  /**
-   * For each member whose history differs from the history of this replica: the last instance at which the two history digests differed.
-   */
+  /** For each member that differs: the last point at which it did. */
   readonly #found = new Map<ReplicaId, HistoryPoint>();
-  /**
-   * When the histories of members were last compared with this replica's log, and the last instance that this replica had decided at that
-   * time.
-   */
+  /** The time and the last decided instance of the last comparison. */
   #comparedAt = { atUs: 0, instance: 0 };
   #reported = false;
 
@@ -58,7 +42,7 @@ export class OtherHistories {
     this.#port = port;
   }
 
-  /** Compares the history digest of a member with the history digest of this replica, at an instance that both have decided. */
+  /** The two digests belong to an instance that both have decided. */
   heard(from: ReplicaId, theirs: HistoryPoint, ours: Digest): void {
     if (theirs.digest === ours) this.#found.delete(from);
     else this.#found.set(from, theirs);
@@ -69,9 +53,8 @@ export class OtherHistories {
   }
 
   /**
-   * Compares this replica's log with the histories of members that have decided fewer instances. Such a member perhaps has another history
-   * and stays behind for days. This happens if its disk went back to an older state and the member continued from there. A member that is
-   * late only for a moment needs no comparison.
+   * A member whose disk went back to an older state, and that continued from there, may have another history and stay
+   * behind for days. One that is late only for a moment is not compared.
    */
   compareBehind(statuses: ReadonlyMap<ReplicaId, Status>, instance: number, nowUs: number): void {
     const before = this.#comparedAt;
@@ -85,25 +68,18 @@ export class OtherHistories {
   }
 
   /**
-   * Called when this replica has decided more instances. The members with which it decided them have the same history as this replica. So
-   * differences that were found at earlier instances do not count any more.
+   * Deciding more instances shows a common history with the voters, so differences at earlier instances are forgotten.
    */
   movedTo(instance: number): void {
     for (const [replica, found] of this.#found) if (found.instance < instance) this.#found.delete(replica);
   }
 
-  /**
-   * The members whose history differs from the history of this replica. Null if there are fewer than W such members, because then perhaps
-   * none of them is correct.
-   */
+  /** Null with fewer than W differing members, who might all be faulty. */
   get evidence(): OtherHistory | null {
     return this.#found.size >= this.#view.weakQuorum ? otherHistory([...this.#found]) : null;
   }
 
-  /**
-   * Looks for at least Q members that share one history which differs from the history of this replica. Such members can continue without
-   * this replica. Returns null if there are fewer.
-   */
+  /** Q members that share one other history. */
   #prevailing(): OtherHistory | null {
     for (const { instance, digest } of this.#found.values()) {
       const alike = [...this.#found].filter(([, found]) => found.instance === instance && found.digest === digest);

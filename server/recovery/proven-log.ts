@@ -1,25 +1,25 @@
 /**
- * The buffer of proven log during a transfer (protocol section 6). Its *base* is the last instance of the state on which this log
- * will be executed, so only instances above the base are needed.
+ * The buffer of proven log during a transfer (protocol section 6). Its *base* is the last instance of the state on
+ * which the log will be executed.
  *
  * Invariants
- *  1. The buffer contains only proven batches, and each instance only once.
- *  2. When the buffer has reached its size limit, it takes only the batches directly above the base, because the execution waits for them.
+ * 1. It contains only proven batches, and each instance once.
+ * 2. When full, it takes only the batches directly above the base, because execution waits for them.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ProvenBatch, Range, Segment } from "./segments.ts";
 
-/** How much memory a buffered batch needs in addition to its bytes. */
+/** Memory of a buffered batch besides its bytes. */
 const BATCH_OVERHEAD_BYTES = 256;
 
-/** One or more consecutive batches in the buffer. `previous` is the history digest below the first of them. */
+/** Consecutive batches in the buffer. `previous` is the history digest below the first. */
 interface Run extends Range {
   readonly previous: Digest;
   readonly batches: readonly ProvenBatch[];
   readonly bytes: number;
 }
 
-/** Returns the batches of a segment that lie in the range, or null if none does. */
+/** The part of a segment that lies in the range. */
 function runOf({ from, previous, batches }: Segment, range: Range): Run | null {
   const start = Math.max(0, range.from - from);
   const inside = batches.slice(start, Math.max(start, range.to + 1 - from));
@@ -33,7 +33,7 @@ function runOf({ from, previous, batches }: Segment, range: Range): Run | null {
 
 export class ProvenLog {
   readonly #bytesMax: number;
-  /** The batches in the buffer, as lists of consecutive batches, in ascending order. The lists do not overlap. */
+  /** Ascending, without overlap. */
   #runs: Run[] = [];
   #base = 0;
   #baseDigest: Digest | null = null;
@@ -42,12 +42,11 @@ export class ProvenLog {
     this.#bytesMax = bytesMax;
   }
 
-  /** The last instance of the state on which this log will be executed. */
   get base(): number {
     return this.#base;
   }
 
-  /** The history digest of the instance `base`. Null until it is proven. */
+  /** The history digest at `base`; null until it is proven. */
   get baseDigest(): Digest | null {
     return this.#baseDigest;
   }
@@ -60,7 +59,7 @@ export class ProvenLog {
     return this.#runs.reduce((sum, run) => sum + run.bytes, 0);
   }
 
-  /** The last instance up to which no batch above `base` is missing. It is `base` itself if the next batch is missing. */
+  /** The end of the gapless log above `base`; `base` itself if the next batch is missing. */
   get through(): number {
     let through = this.#base;
     for (const run of this.#runs) {
@@ -70,20 +69,20 @@ export class ProvenLog {
     return through;
   }
 
-  /** The batch directly above `base`, or null if it is missing. */
+  /** The batch directly above `base`. */
   get first(): ProvenBatch | null {
     const [run] = this.#runs;
     return run?.from === this.#base + 1 ? (run.batches[0] ?? null) : null;
   }
 
-  /** Call this when `instance` is the last instance of the state. `instance` becomes `base`, and the batches up to it are removed. */
+  /** Makes `instance` the base, and drops the batches up to it. */
   rebase(instance: number): void {
     if (instance !== this.#base) this.#baseDigest = this.#digestOf(instance);
     this.#base = instance;
     this.#trim();
   }
 
-  /** Adds a segment. Returns true if the segment brought something new: a batch that was missing, or the history digest of the base. */
+  /** True if the segment brought a missing batch, or the history digest of the base. */
   add(segment: Segment): boolean {
     const { from, previous, batches } = segment;
     const baseDigest = from - 1 === this.#base ? previous : batches[this.#base - from]?.digest;
@@ -98,10 +97,7 @@ export class ProvenLog {
     return true;
   }
 
-  /**
-   * Removes and returns the next batches above the base, up to and including `to`. Returns at least one batch if the next batch is in the
-   * buffer, and at most about `bytesMax` bytes.
-   */
+  /** Removes the next batches up to and including `to`: at most `bytesMax` bytes, but always one if it is there. */
   take(to: number, bytesMax: number): ProvenBatch[] {
     const taken: ProvenBatch[] = [];
     let bytes = 0;
@@ -116,10 +112,7 @@ export class ProvenLog {
     return taken;
   }
 
-  /**
-   * Returns the first missing range above `base`. It has at most `count` instances, and none above `to`. Ranges in `taken` do not count as
-   * missing. Returns null if there is no such range.
-   */
+  /** The first range above `base` that is neither buffered nor `taken`: at most `count` instances, none above `to`. */
   gap(to: number, count: number, taken: readonly Range[]): Range | null {
     const covered: Range[] = [...this.#runs, ...taken].sort((a, b) => a.from - b.from);
     let from = this.#base + 1;

@@ -1,9 +1,7 @@
 /**
- * Checks segments of the log. A segment is a list of consecutive batches, as one member sends them. A segment contains its own proof, so it
- * does not matter which member sent it (protocol sections 4.7 and 6). The sender names the history digest before the first batch.
- * From this digest, this replica computes the history digests of all batches, up to the instance of the certificate in the segment. Each
- * digest is a hash that also includes the digest before it. So the certificate proves the whole segment, including the digest that the
- * sender named.
+ * Checks *segments*: consecutive batches of the log, as one member sends them (protocol sections 4.7 and 6). The sender
+ * names the history digest below the first batch, and the hash chain is computed from there up to the certificate in
+ * the segment. So the certificate proves the whole segment, including the named digest, whoever sent it.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -14,28 +12,22 @@ import type { SignatureCheck } from "../../protocol/ordering/certificate.ts";
 import { type HistoryProof, type MessageOf, statusStatement } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
-/**
- * One batch of a segment. `digest` is h(instance), the history digest that this replica has computed for the batch. The batch is proven
- * only after this replica has checked the proof of the segment.
- */
+/** `digest` is h(instance), as computed here. Proven only once the proof of the segment has been checked. */
 export interface ProvenBatch {
   readonly instance: number;
   readonly digest: Digest;
   readonly bytes: Uint8Array;
-  /** The digests of the batch and of its large requests. With them, the batch is not hashed again when it is decided. */
+  /** Of the batch and its large requests, so that it is not hashed again when it is decided. */
   readonly digests?: BatchDigests;
 }
 
-/** A range of instances. Both ends are included. */
+/** Instances, both ends included. */
 export interface Range {
   readonly from: number;
   readonly to: number;
 }
 
-/**
- * Consecutive batches with their history digests. These digests are computed from `previous`, the history digest of the instance below
- * `from`.
- */
+/** `previous` is the history digest below `from`. */
 export interface Segment {
   readonly from: number;
   readonly previous: Digest;
@@ -58,8 +50,8 @@ export function segmentOf(crypto: Crypto, view: View, message: MessageOf<"HISTOR
 }
 
 /**
- * Returns how many batches of the segment are proven by the certificate in `proof`. The caller must verify the signatures of this
- * certificate. Returns "false" if the segment contradicts its own certificate. The segment of an honest member never does that.
+ * How many batches the certificate proves; the caller must verify its signatures. "false" if the segment contradicts
+ * its own certificate, which an honest member's never does.
  */
 export function provenCount(crypto: Crypto, view: View, segment: Segment, proof: HistoryProof): number | "false" {
   const { certificate, links } = proof;
@@ -78,17 +70,14 @@ export function provenCount(crypto: Crypto, view: View, segment: Segment, proof:
   return Math.min(batches.length, certificate.instance - from);
 }
 
-/**
- * The data that proves the history below `instance`: the history digest in a verified certificate for this instance, and the digest of its
- * batch.
- */
+/** Proves the history below `instance`: the digest in a verified certificate for it, and the digest of its batch. */
 export interface Anchor {
   readonly instance: number;
   readonly digest: Digest;
   readonly batchDigest: Digest;
 }
 
-/** Returns how many batches of the segment are proven by this anchor, which comes from a verified certificate. */
+/** How many batches of the segment the anchor proves. */
 export function anchoredCount(crypto: Crypto, view: View, { batches }: Segment, anchor: Anchor): number {
   const { instance, batchDigest } = anchor;
   const index = batches.findIndex((batch) => batch.instance === instance - 1);
@@ -98,9 +87,7 @@ export function anchoredCount(crypto: Crypto, view: View, { batches }: Segment, 
   return over === anchor.digest ? index + 1 : 0;
 }
 
-/**
- * Returns the members that sent a STATUS with this history digest, and the checks of their signatures. W valid signatures prove the digest.
- */
+/** The members whose STATUS names this history digest, and the checks of their signatures. W valid ones prove it. */
 export function statusChecks(
   view: View,
   statuses: ReadonlyMap<ReplicaId, MessageOf<"STATUS">>,
@@ -121,7 +108,7 @@ export function statusChecks(
   return { members, checks };
 }
 
-/** Returns the agreed time of a batch, from the beginning of its bytes. @throws Malformed */
+/** Reads the agreed time from the beginning of the batch's bytes. @throws Malformed */
 export function timestampMsOf({ bytes }: ProvenBatch): number {
   const reader = new Reader(bytes);
   reader.u32();
@@ -129,7 +116,6 @@ export function timestampMsOf({ bytes }: ProvenBatch): number {
   return reader.u53();
 }
 
-/** Returns the segment with only its first `count` batches. */
 export function prefix(segment: Segment, count: number): Segment {
   return { ...segment, batches: segment.batches.slice(0, count) };
 }

@@ -1,23 +1,22 @@
 /**
- * The transfer of a state from several other members (protocol section 6, "Large gap"). This class makes all decisions, but does no
- * I/O: `step(input)` returns effects. These are the normal steps, each with its effect and the input that reports its end:
- *  1. All members are asked every second what they offer: `FETCH_OFFER`, answered by `OFFER` (offers.ts).
- *  2. One member is chosen as the donor of a checkpoint (donor-search.ts).
- *  3. The chunks of the checkpoint are fetched (checkpoint-fetch.ts) and written: `stage`, then `staged`. At the same time, the log above
- *     the checkpoint is fetched from the other members (log-fetch.ts).
- *  4. The chunks become a state on which batches can be executed: `complete`, then `completed`.
- *  5. The log is executed up to the next instance where another member signed a root: `replay`, then `replayed`.
- *  6. The root of the state is computed there and compared: `computeRoot`, then `root` (witnesses.ts).
- *  7. Steps 5 and 6 are repeated until f others have the same roots. Then the state is `believed`. The rest of the log is executed:
- *     `replay`.
- *  8. The state is `accepted`.
+ * The decisions of a state transfer (protocol section 6, "Large gap"), without I/O: `step(input)` returns effects. The
+ * steps, each with its effect and the input that reports its end:
+ * 1. All members are asked every second what they offer: `FETCH_OFFER`, answered by `OFFER` (offers.ts).
+ * 2. One member is chosen as the donor of a checkpoint (donor-search.ts).
+ * 3. Its chunks are fetched (checkpoint-fetch.ts) and written: `stage`, then `staged`. Meanwhile the log above the
+ *    checkpoint is fetched from the other members (log-fetch.ts).
+ * 4. The chunks become a state on which batches can be executed: `complete`, then `completed`.
+ * 5. The log is executed up to the next instance where another member signed a root: `replay`, then `replayed`.
+ * 6. The root of the state is computed there and compared: `computeRoot`, then `root` (witnesses.ts).
+ * 7. Steps 5 and 6 repeat until f others have the same roots: the state is `believed`. The rest of the log is executed:
+ *    `replay`.
+ * 8. The state is `accepted`.
  *
- * A donor that lies or stalls is dropped: `discard`, then `discarded`. Then the transfer continues at step 2. There is one special case: in
- * step 5, no member has a root within the proven log, but a member has a root for the instance directly above this log. Then this replica
- * tries the batch of that instance (trial.ts).
+ * A donor that lies or stalls is dropped (`discard`, then `discarded`), and the transfer continues at step 2. If in
+ * step 5 the only roots lie directly above the proven log, the batch of that instance is tried (trial.ts).
  *
- * Invariant: a donor is dropped permanently only if there is proof against it. The proof is that the donor's bytes contradict themselves or
- * the proven history, or that W others have other roots. attempt.ts has the invariants of steps 3 to 7.
+ * Invariant: a donor is dropped for good only with proof against it: its bytes contradict themselves or the proven
+ * history, or W others have other roots. attempt.ts has the invariants of steps 3 to 7.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, type QuorateError } from "../../protocol/base/errors.ts";
@@ -39,7 +38,7 @@ const LOG_BUFFER_BYTES_MAX = 32 * 1024 * 1024;
 export interface StateTransferOptions {
   readonly view: View;
   readonly viewAt: ViewAt;
-  /** The first view of the cluster. Every root depends on it. */
+  /** The cluster's first view, which is part of every root. */
   readonly genesis: View;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
@@ -117,7 +116,7 @@ export class StateTransfer {
     };
   }
 
-  /** Takes one input. Returns the effects, which must be performed in order. It must not be called while another call still runs. */
+  /** The effects must be performed in order. Not reentrant. */
   step(input: TransferInput): readonly TransferEffect[] {
     this.#effects = [];
     if (!this.#finished) {
@@ -164,10 +163,7 @@ export class StateTransfer {
     }
   }
 
-  /**
-   * Handles a report about work on the staged state. If the donor was dropped meanwhile, the report is ignored, because `discarded` will
-   * say which chunks are on disk.
-   */
+  /** Ignored if the donor was dropped meanwhile: `discarded` will say which chunks are on disk. */
   #onReport(input: Exclude<StagingReport, { type: "discarded" }>): void {
     const attempt = this.#attempt;
     if (!attempt) return;
@@ -194,10 +190,7 @@ export class StateTransfer {
     }
   }
 
-  /**
-   * Called when a member's data has an unknown level. A single member can lie about the level, but at least one of W members is correct. So
-   * the transfer ends only after W such members.
-   */
+  /** One member can lie about the level, so the transfer ends only after W have shown an unknown one. */
   #onLevelUnknown(attempt: Attempt, error: QuorateError): void {
     this.#beyond.add(attempt.trial.end() ?? attempt.donor);
     if (this.#beyond.size < this.#options.view.weakQuorum) {
@@ -211,8 +204,7 @@ export class StateTransfer {
   #onMessage(from: ReplicaId, message: Message): void {
     const { view, self } = this.#options;
     if (from === self || !memberOf(view, from)) return;
-    // This replica also accepts a message from a member that is in another view, if the message contains its own proof. Every other message
-    // must belong to the view of this replica.
+    // From another view, only messages that carry their own proof count.
     if (message.view !== view.id && !["HISTORY", "MANIFEST", "CHUNK"].includes(message.type)) return;
     const attempt = this.#attempt;
     switch (message.type) {
@@ -236,7 +228,7 @@ export class StateTransfer {
         if (attempt?.donor === from) this.#end(attempt, attempt.fetch.onChunk(message));
         return;
       default:
-      // Other messages are ignored, because votes and requests are for a replica that has a state.
+      // Votes and requests are for a replica that has a state.
     }
   }
 
@@ -245,8 +237,7 @@ export class StateTransfer {
   #askOffer(to: ReplicaId): void {
     const { view, self } = this.#options;
     if (to === self) return;
-    // FETCH_OFFER has two uses. Here, this replica asks for checkpoints and roots. A replica that lost its journal also sends FETCH_OFFER,
-    // to ask what others remember of its votes.
+    // Here FETCH_OFFER asks for checkpoints and roots. Vote recovery sends it, too, to learn what others remember.
     const { rootsFrom } = this.#attempt ?? this.#donors;
     const message = { type: "FETCH_OFFER", view: view.id, regency: 0, rootsFrom } as const;
     this.#port.send(to, message);
@@ -310,7 +301,7 @@ export class StateTransfer {
     this.#end(attempt, attempt.advance());
   }
 
-  /** Reacts to the end of an attempt. If `ending` is null, the attempt continues. */
+  /** Null: the attempt continues. */
   #end(attempt: Attempt, ending: Ending | null): void {
     switch (ending?.type) {
       case undefined:
@@ -339,14 +330,13 @@ export class StateTransfer {
   #accept({ place, trial }: Attempt): void {
     this.#finished = true;
     const settledFrom = place.instance >= trial.settledFrom ? 0 : trial.settledFrom;
-    // In bft mode, this replica keeps one of the offered certificates, because the certificate contains the signed votes of Q members. In
-    // crash mode, a certificate contains no votes. It says only that one member has accepted a batch, so this replica must not keep it as
-    // its own.
+    // In bft mode a certificate has the signed votes of Q members. In crash mode it says only that one member has
+    // accepted a batch, so this replica must not keep it as its own.
     const certificate = this.#options.view.mode === "cft" ? null : this.#offers.certificateAt(place.instance);
     this.#effects.push({ type: "accepted", certificate, place, settledFrom });
   }
 
-  /** Ends the transfer because no checkpoint is needed. The replica fetches the missing log instead. */
+  /** Ends the transfer; the replica fetches the missing log instead. */
   #needless(): void {
     this.#finished = true;
     this.#effects.push({ type: "needless" });

@@ -1,6 +1,6 @@
 /**
- * The inputs and the effects of the pure part of a state transfer (protocol section 6). The folder `server/transfer/` gives the
- * inputs and performs the effects, both in order.
+ * Inputs and effects of the pure part of a state transfer (protocol section 6). server/transfer/ performs them in
+ * order.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../protocol/base/errors.ts";
@@ -13,7 +13,7 @@ import type { ProvenBatch } from "./segments.ts";
 
 export type { ProvenBatch } from "./segments.ts";
 
-/** A chunk that matches its manifest, with its entries. Storage uses the same shape, but this folder may not import it. */
+/** A chunk that matches its manifest. Storage has the same shape, but this folder may not import it. */
 export interface VerifiedChunk {
   readonly digest: Digest;
   readonly bytes: number;
@@ -22,9 +22,8 @@ export interface VerifiedChunk {
 
 export type TransferInput =
   /**
-   * `instance` is the last instance of this replica's current state. Only newer checkpoints help. `optional` is true if the journal
-   * continues this state without a gap. Then this replica can also fetch the missing log instead of a checkpoint. `held` contains the size
-   * in bytes of each staged chunk, by digest.
+   * `instance`: the last one of the current state; only newer checkpoints help. `optional`: the journal continues this
+   * state without a gap, so the missing log would do as well. `held`: the bytes of each staged chunk, by digest.
    */
   | {
       readonly type: "started";
@@ -48,11 +47,11 @@ export type StagingReport =
   | { readonly type: "completed" }
   | { readonly type: "replayed" }
   | { readonly type: "root"; readonly instance: number; readonly root: Digest }
-  /** The result of `try`: the root that the state would have after this instance. Null if the batch of that instance cannot be executed. */
+  /** The root that the state would have after this instance; null if its batch cannot be executed. */
   | { readonly type: "tried"; readonly instance: number; readonly root: Digest | null }
   /**
-   * The staged state is invalid: it cannot be loaded, a batch cannot be executed on it, or its chunks overlap (`error` is null then). This
-   * never happens with the state of an honest donor.
+   * The staged state cannot be loaded, a batch cannot be executed on it, or its chunks overlap (then `error` is null).
+   * Never happens with an honest donor.
    */
   | { readonly type: "unusable"; readonly error: unknown }
   /** The staged state, or the batch that was tried, has a level that this release does not know. */
@@ -66,26 +65,19 @@ export type TransferEffect =
   | { readonly type: "chosen"; readonly donor: ReplicaId; readonly header: ImageHeader }
   | { readonly type: "dropped"; readonly donor: ReplicaId; readonly code: string }
   /**
-   * The named replica sent something that is provably false. If `final` is true, the replica is not used again for the same purpose: as the
-   * donor, as a source of the log, or as a witness.
+   * The replica sent something provably false. With `final` it is not used again in that role: as donor, source of the
+   * log, or witness.
    */
   | { readonly type: "blame"; readonly replica: ReplicaId; readonly code: string; readonly final: boolean }
-  /**
-   * Enough other members have the same roots as the staged state, so the state is believed from now on. `instance` is its last instance.
-   */
+  /** The state is *believed*: enough other members have the same roots. `instance` is its last instance. */
   | { readonly type: "believed"; readonly instance: number }
-  /**
-   * The transfer ends, because the data of W members has a level that this release does not know. At least one of these members is correct.
-   */
+  /** Ends the transfer: the data of W members, and so of a correct one, has a level that this release does not know. */
   | { readonly type: "levelUnknown"; readonly error: QuorateError }
-  /**
-   * The transfer ends. Either no member has anything newer, or there is no donor, and this replica can perhaps fetch the missing log
-   * instead.
-   */
+  /** Ends the transfer: no member has anything newer, or there is no donor and the missing log may do. */
   | { readonly type: "needless" }
   | StagingEffect;
 
-/** Steps on the staged state. They are carried out strictly one after another. All but `retain` and `accepted` are answered by a report. */
+/** Steps on the staged state, strictly one after another. All but `retain` and `accepted` are answered by a report. */
 export type StagingEffect =
   /** Drop all staged chunks except these. */
   | { readonly type: "retain"; readonly digests: ReadonlySet<Digest> }
@@ -97,17 +89,13 @@ export type StagingEffect =
   | { readonly type: "replay"; readonly batches: readonly ProvenBatch[] }
   /** Execute one batch on the staged state, compute the root, and undo the batch. Answered by `tried`. */
   | { readonly type: "try"; readonly batch: ProvenBatch }
-  /** Compute the root of the present staged state. `instance` is the last instance that was executed on it. Answered by `root`. */
+  /** Compute the root of the staged state, whose last instance is `instance`. Answered by `root`. */
   | { readonly type: "computeRoot"; readonly instance: number }
-  /**
-   * The donor was dropped. Keep the staged chunks if no state was made from them yet, otherwise begin again without chunks. Answered by
-   * `discarded`.
-   */
+  /** The donor was dropped. Keep the staged chunks unless a state was made from them. Answered by `discarded`. */
   | { readonly type: "discard" }
   /**
-   * The transfer ends, and `place` is the last instance of the staged state. `certificate` is the verified certificate that this replica
-   * keeps as its newest one, or null (`Offers.certificateAt`). If `settledFrom` is above 0, some entries of the state may be wrong until
-   * this replica has executed that instance. After that, the state is certainly right (decision 021).
+   * Ends the transfer at `place`. `certificate` becomes the replica's newest (`Offers.certificateAt`). If `settledFrom`
+   * is above 0, some entries may be wrong until that instance is executed (decision 021).
    */
   | {
       readonly type: "accepted";
@@ -123,19 +111,18 @@ export interface TransferState {
   readonly donor: ReplicaId | null;
   /** Members that delivered proven log. */
   readonly sources: readonly ReplicaId[];
-  /** The instance of the staged state, or of the checkpoint that is being fetched. 0 if there is neither. */
+  /** Of the staged state, or of the checkpoint being fetched; 0 if there is neither. */
   readonly instance: number;
-  /** The highest instance that this replica knows to be decided. */
+  /** The highest instance known to be decided. */
   readonly target: number;
   readonly bytes: number;
   readonly bytesTotal: number;
-  /** How many of `bytes` the donor sent. The other bytes were staged before. */
+  /** How many of `bytes` the donor sent; the rest was staged before. */
   readonly receivedBytes: number;
-  /** True if all chunks of the checkpoint have arrived. */
+  /** All chunks have arrived. */
   readonly fetched: boolean;
 }
 
-/** The functions that all parts of a transfer use. */
 export interface TransferPort {
   nowUs(): number;
   send(to: ReplicaId, message: Message): void;

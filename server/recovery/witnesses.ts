@@ -1,13 +1,12 @@
 /**
- * Finds out which other members confirm the staged state, because they have the same roots (protocol section 6). f such members
- * prove the state: together with the donor they are f+1 members, so one of them is correct. W members with other roots prove that the donor
- * lied. A single member proves nothing. In cft mode, the donor alone is enough.
+ * Which other members confirm the staged state by having the same roots (protocol section 6). f of them prove it: with
+ * the donor they are f+1, so one is correct. W members with other roots prove that the donor lied. In cft mode the
+ * donor alone is enough.
  *
  * Invariants
- *  1. Each member counts at most once: either for the state or against it.
- *  2. A root is computed only at an instance where a member that was not compared yet has a root. The comparison decides whether that
- *     member counts for or against the state, even if the member sends other roots meanwhile. So liars cannot cause more computations than
- *     there are members.
+ * 1. Each member counts at most once: for the state or against it.
+ * 2. A root is computed only where a member that was not compared yet has one, and the comparison judges that member
+ *    even if it sends other roots meanwhile. So liars cannot cause more computations than there are members.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -24,13 +23,13 @@ export interface WitnessesOptions {
 export class Witnesses {
   readonly #options: WitnessesOptions;
   readonly #members: readonly ReplicaId[];
-  /** The roots of the staged state that this replica has computed. The keys are the instances. */
+  /** Roots of the staged state, by instance. */
   readonly #computed = new Map<number, Digest>();
-  /** The roots that members had for an instance when this replica began to compute its own root there. */
+  /** The members' roots as they were when the computation at their instance began. */
   readonly #compared: { readonly id: ReplicaId; readonly instance: number; readonly root: Digest }[] = [];
   readonly #matched = new Set<ReplicaId>();
   readonly #contradicting = new Set<ReplicaId>();
-  /** Members whose root matched at one instance and differed at another. They count neither for nor against the state. */
+  /** Members whose root matched at one instance and differed at another. They count for neither side. */
   readonly #both = new Set<ReplicaId>();
 
   constructor(options: WitnessesOptions) {
@@ -51,10 +50,7 @@ export class Witnesses {
     return this.#members.filter((id) => this.#contradicting.has(id));
   }
 
-  /**
-   * Called when the computation of the root at this instance begins. Remembers the roots that members have for this instance, because newer
-   * roots can replace these roots before the comparison.
-   */
+  /** Remembers the members' roots at this instance, because newer ones may evict them before the comparison. */
   computing(instance: number): void {
     for (const id of this.#unjudged()) {
       const root = this.#options.rootsOf(id).get(instance);
@@ -67,7 +63,6 @@ export class Witnesses {
     this.judge();
   }
 
-  /** Compares the roots of other members with the roots that this replica has computed for the same instances. */
   judge(): void {
     for (const id of this.#members) {
       for (const [instance, root] of this.#options.rootsOf(id)) {
@@ -82,8 +77,7 @@ export class Witnesses {
   }
 
   /**
-   * Returns the next instance for which a member has a root that was not compared yet, or null if there is none. The instance is at least
-   * `executed`, and at most `reachable`, the instance up to which the log can be proven.
+   * The lowest instance from `executed` to `reachable` (the end of the provable log) with a root of an unjudged member.
    */
   next(executed: number, reachable: number): number | null {
     let next: number | null = null;
@@ -94,15 +88,12 @@ export class Witnesses {
     return next;
   }
 
-  /** Returns the members that have a root at exactly this instance, and whose roots were not compared yet. */
+  /** The unjudged members that have a root at exactly this instance. */
   at(instance: number): readonly ReplicaId[] {
     return this.#unjudged().filter((id) => this.#options.rootsOf(id).has(instance));
   }
 
-  /**
-   * Takes the result of a trial: after a batch from `member`, the state has this root. Members with the same root confirm the state.
-   * Returns true if there is such a member.
-   */
+  /** A trial with a batch from `member` gave this root. True if a member has the same, and so confirms the state. */
   tried(member: ReplicaId, instance: number, root: Digest): boolean {
     const matching = this.at(instance).filter((id) => this.#options.rootsOf(id).get(instance) === root);
     for (const id of matching) this.#matched.add(id);
@@ -110,12 +101,12 @@ export class Witnesses {
     return matching.length > 0;
   }
 
-  /** Called when a batch from this member and the staged state do not fit together. One of them is false. */
+  /** A batch from this member does not fit the staged state, so one of them is false. */
   contradicted(member: ReplicaId): void {
     if (this.#unjudged().includes(member)) this.#contradicting.add(member);
   }
 
-  /** Returns whether f members can still confirm the state with the roots that are known. */
+  /** Whether f members can still confirm the state with the known roots. */
   enough(executed: number, reachable: number): boolean {
     const open = this.#unjudged().filter((id) => this.#firstRoot(id, executed, reachable) !== null);
     return this.#matched.size + open.length >= this.#options.view.rootWitnesses;
@@ -142,9 +133,8 @@ export class Witnesses {
     }
     before.delete(id);
     this.#both.add(id);
-    // The member's root matched before, and now another root of this member differs. A right state never becomes false, so the member
-    // contradicts itself. In the opposite case the member is not blamed: a false state can become right when all its false entries are
-    // overwritten.
+    // A right state never becomes false, so a member that matched and now differs contradicts itself. The reverse is
+    // not blamed: a false state can become right when all its false entries are overwritten.
     if (!matches) this.#options.contradictsItself(id);
   }
 }
