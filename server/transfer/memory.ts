@@ -1,7 +1,6 @@
 /**
- * While this replica fetches a state, this file answers other replicas that start and ask which of their own votes this replica remembers
- * (protocol section 4, "Lost journal"). During the transfer this replica does not vote, but it still knows the votes in its
- * journal. So the other replicas need not wait until the state is fetched. If this replica has lost its own journal, it cannot answer.
+ * Answers the vote recovery of other replicas during a transfer (protocol section 4, "Lost journal"). This replica does
+ * not vote then, but its journal still holds their votes, so they need not wait until it has a state.
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -15,11 +14,7 @@ import { acceptedIn } from "../replica/recover.ts";
 
 export type Memory = (asker: ReplicaId) => MessageOf<"OFFER">;
 
-/**
- * Returns a function that makes an OFFER for a replica that asks which of its votes this replica remembers. Returns null if this replica
- * has lost its journal.
- * @throws QuorateError STORAGE_DAMAGED
- */
+/** Null if this replica has lost its own journal. @throws QuorateError STORAGE_DAMAGED */
 export async function memoryOf(options: {
   crypto: Crypto;
   cluster: Cluster;

@@ -1,13 +1,10 @@
-/** Combines a snapshot with a group of changes that are not written to disk. The result is the state as it would be after these changes. */
+/** A snapshot as it would be after a group of changes that is not written to disk. */
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Group } from "../service/executor.ts";
 
 type Entry = readonly [key: string, value: Uint8Array];
 
-/**
- * Returns the state as it would be if the changes of the group were written to the state in the snapshot. Closing the result also closes
- * the snapshot.
- */
+/** Closing the result closes the snapshot. */
 export function overlaid(snapshot: StateSnapshot, { changes, applied }: Group): StateSnapshot {
   const changed = [...changes].sort(([a], [b]) => (a < b ? -1 : 1));
   return {
@@ -15,7 +12,7 @@ export function overlaid(snapshot: StateSnapshot, { changes, applied }: Group): 
     async *chunks({ from, to }) {
       const above = changed.filter(([key]) => key >= from && key < to);
       let at = 0;
-      /** Yields the changes to keys below `end`. If `end` is null, yields all remaining changes. A deletion yields no entry. */
+      /** The remaining changes below `end` (null: all), without deletions. */
       function* next(end: string | null): Iterable<Entry> {
         for (let change = above[at]; change && (end === null || change[0] < end); change = above[++at]) {
           const [key, value] = change;

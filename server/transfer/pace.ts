@@ -1,13 +1,11 @@
 /**
- * Measures how fast a checkpoint arrives, and estimates how long it takes until this replica has caught up with the others.
- *
- * When the last chunk has arrived, this replica must still load the state, compare its roots with those of other members, and install it.
- * Then the replica executes the log that was decided during the transfer. Measurements showed that all this takes about as long as fetching
- * the state, in an idle cluster and under load (docs/evaluation.md).
+ * Measures how fast a checkpoint arrives, and estimates the time until the replica has caught up. What follows the last
+ * chunk (loading, comparing roots, installing, executing the log decided meanwhile) was measured to take about as long
+ * as the fetch, idle or under load.
  */
 import type { TransferState } from "../recovery/transfer-contract.ts";
 
-/** `bytesPerSecond` is the mean speed over this time. */
+/** `bytesPerSecond` is the mean over this time. */
 const WINDOW_US = 5_000_000;
 
 type Fetched = Pick<TransferState, "bytes" | "bytesTotal" | "receivedBytes" | "fetched">;
@@ -15,15 +13,12 @@ type Fetched = Pick<TransferState, "bytes" | "bytesTotal" | "receivedBytes" | "f
 export class Pace {
   #samples: { readonly atUs: number; readonly bytes: number }[] = [];
   #state: Fetched = { bytes: 0, bytesTotal: 0, receivedBytes: 0, fetched: false };
-  /** The time when the last chunk arrived, and the time that it takes to fetch all chunks. */
+  /** When the last chunk arrived, and how long fetching all chunks takes. */
   #end: { readonly atUs: number; readonly wholeUs: number } | null = null;
   #nowUs = 0;
   bytesPerSecond = 0;
 
-  /**
-   * Takes the present state of the transfer. If the number of received bytes is smaller than in the last call, the transfer has changed to
-   * another donor, and the measurement begins again.
-   */
+  /** Fewer received bytes than before mean another donor, and the measurement begins again. */
   sample(atUs: number, state: Fetched): void {
     const { receivedBytes, bytesTotal, fetched } = state;
     this.#nowUs = atUs;
@@ -46,7 +41,7 @@ export class Pace {
     }
   }
 
-  /** The estimated time until this replica has caught up; null if it cannot be estimated. */
+  /** Null if there is no estimate. */
   get secondsLeft(): number | null {
     const { bytes, bytesTotal } = this.#state;
     if (this.#end) {

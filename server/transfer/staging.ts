@@ -1,14 +1,14 @@
 /**
- * Builds the staged state during a transfer (protocol section 6). Chunks are written first, then batches are executed on them. The
- * transfer decides each step. This class carries out the steps one after another, and reports how each step ended. It reports null if this
- * replica has given up the donor in the meantime. Nothing here changes the current state, which stays in use.
+ * Carries out the steps of a transfer on the staged state, one after another (protocol section 6): chunks are written,
+ * then batches are executed on them. A step reports null if the donor was dropped meanwhile. The current state is not
+ * touched.
  *
- * What an error means:
- * - A state is *believed* when f members besides the donor have confirmed it. Until then, an error in loading the state, or in executing
- *   batches on it, is the donor's fault. The state is then reported as unusable.
- * - If this replica's disk fails, the promise rejects.
- * - A level that this release does not know is no replica's fault, because the donor may run a later release. If the proven log raises the
- *   state to that level, the promise rejects.
+ * Whose fault an error is:
+ * - Until the state is *believed* (confirmed by f members besides the donor), an error in loading it or in executing
+ *   batches is the donor's, and the state is reported as unusable.
+ * - If the local disk fails, the promise rejects.
+ * - An unknown level is nobody's fault: the donor may run a later release. If the proven log raises the state to that
+ *   level, the promise rejects.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -29,7 +29,7 @@ import type { ServiceFactory } from "../service/contract.ts";
 import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
 import { overlaid } from "./overlay.ts";
 
-/** When batches of this many bytes were executed, their changes are written to disk. */
+/** Changes are written after batches of this many bytes. */
 const GROUP_BYTES = 8 * 1024 * 1024;
 
 export interface StagingOptions {
@@ -40,7 +40,7 @@ export interface StagingOptions {
   readonly service: ServiceFactory;
   readonly levelNewest: number;
   readonly clientLimits?: ExecutorOptions["limits"];
-  /** Throws if the heap, which holds all keys, is too small for the loaded state. */
+  /** Throws if the heap is too small for the keys loaded so far. */
   readonly fits?: (() => void) | undefined;
   readonly clock: Clock;
 }
@@ -52,7 +52,7 @@ export class Staging {
   #staged: StagedState | null = null;
   #state: StateStore | null = null;
   #executor: Executor | null = null;
-  /** Builds the image from which a root is computed. Null while no root is computed. */
+  /** Null while no root is being computed. */
   #builder: ImageBuilder | null = null;
   #unwrittenBytes = 0;
   #abandoned = false;
@@ -63,7 +63,7 @@ export class Staging {
     this.#slices = new Slices(options.clock);
   }
 
-  /** The size in bytes of each staged chunk, by digest. */
+  /** The bytes of each staged chunk, by digest. */
   get held(): ReadonlyMap<Digest, number> {
     return this.#open.held;
   }
@@ -78,15 +78,12 @@ export class Staging {
     this.#staged = await this.#opening;
   }
 
-  /**
-   * Call this when enough other members have confirmed the state. After that, an error in executing batches on it is not the donor's fault,
-   * but a bug of this program.
-   */
+  /** From now on an error in executing batches is not the donor's fault, but a bug. */
   believe(): void {
     this.#believed = true;
   }
 
-  /** Makes the present work end soon. The result of this work is ignored. */
+  /** Makes the present step end soon, without a result. */
   abandon(): void {
     this.#abandoned = true;
     this.#builder?.stop();
@@ -99,12 +96,11 @@ export class Staging {
 
   async add(chunks: readonly StagedChunk[]): Promise<StagingReport> {
     const fit = await this.#open.add(chunks);
-    // Chunks do not fit if they cannot belong to the same image as the chunks that are staged already.
+    // They cannot belong to the same image as the chunks staged before.
     if (!fit) return { type: "unusable", error: null };
     return { type: "staged", digests: chunks.map((chunk) => chunk.digest) };
   }
 
-  /** Turns the chunks into a state, and creates an executor that can execute the next batches on it. */
   async complete(place: Position): Promise<StagingReport | null> {
     if (this.#abandoned) return null;
     const { instance, digest, timestampMs } = place;
@@ -114,12 +110,10 @@ export class Staging {
     return this.#load(state);
   }
 
-  /** Creates an executor with the entries of the state. With it, the next batches can be executed on this state. */
   async #load(state: StateStore): Promise<StagingReport | null> {
     const { crypto, cluster, views, service, levelNewest, clientLimits: limits } = this.#options;
     const { applied } = state;
-    // A state contains the view in force only after the first change of the view. Before that, the executor needs the first view of the
-    // cluster.
+    // A state holds its view only after the first view change. Before that the executor needs the first view.
     const founding = foundingOf({ ...cluster, view: views.chain.genesis });
     let executor: Executor;
     try {
@@ -141,7 +135,6 @@ export class Staging {
     return { type: "completed" };
   }
 
-  /** Executes the next batches of the log on the staged state. */
   async replay(batches: readonly ProvenBatch[]): Promise<StagingReport | null> {
     const { crypto } = this.#options;
     const executor = this.#executor;
@@ -161,7 +154,6 @@ export class Staging {
     return { type: "replayed" };
   }
 
-  /** Computes the root of the present state. `instance` is the last instance that was executed on it. */
   async root(instance: number): Promise<StagingReport | null> {
     if (this.#abandoned || !this.#state) return null;
     await this.#flush();
@@ -169,7 +161,7 @@ export class Staging {
     return root === null ? null : { type: "root", instance, root };
   }
 
-  /** Computes the root after one more batch. The batch is then undone, and nothing of it is written. */
+  /** Computes the root after one more batch, which is then undone without being written. */
   async tryOut({ instance, bytes, digest }: ProvenBatch): Promise<StagingReport | null> {
     const { crypto } = this.#options;
     const state = this.#state;
@@ -209,7 +201,6 @@ export class Staging {
     }
   }
 
-  /** Writes the changes of all executed batches. Resolves when they are on disk. */
   async #flush(): Promise<void> {
     this.#unwrittenBytes = 0;
     const group = this.#executor?.takeGroup();
@@ -219,22 +210,19 @@ export class Staging {
   }
 
   /**
-   * Makes the state ready to be installed. If `settledFrom` is above 0, some entries of the state may still be wrong. The batch of that
-   * instance overwrites them, so the state is right once this replica has executed it (decision 021).
+   * Makes the state ready to be installed. With `settledFrom` above 0, some entries may be wrong until the batch of
+   * that instance overwrites them (decision 021).
    */
   async accept(settledFrom: number): Promise<void> {
     await this.#flush();
     assert(this.#state, "only a completed state is accepted");
     await this.#options.views.store(this.#state);
     if (settledFrom > 0) await noteSettled(this.#state, settledFrom);
-    // The replica loads the installed state itself. This executor contains all keys, too, and is not needed any more.
+    // Frees the keys: the replica loads the installed state itself.
     this.#executor = null;
   }
 
-  /**
-   * Called when the donor was dropped. Keeps the staged chunks if no state was made from them yet. Otherwise the staged state begins empty
-   * again, because executed batches may have changed its entries.
-   */
+  /** Keeps the staged chunks unless a state was made from them, whose entries executed batches may have changed. */
   async discard(): Promise<StagingReport> {
     this.#abandoned = false;
     if (this.#state) {
@@ -244,12 +232,11 @@ export class Staging {
     return { type: "discarded", held: this.held };
   }
 
-  /** Closes the staged state. If no state was made from its chunks yet, the next start can use these chunks. */
+  /** The next start can use the staged chunks unless a state was made from them. */
   async close(): Promise<void> {
     this.#executor = null;
     this.#unwrittenBytes = 0;
-    // If a transfer is stopped right after its start, the staged state is perhaps still being opened. Wait for this, so that the next
-    // transfer can open the staged state.
+    // A transfer stopped right after its start may still be opening the state, which would lock out the next one.
     await this.#opening?.catch(() => undefined);
     this.#opening = null;
     await this.#state?.close();

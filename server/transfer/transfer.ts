@@ -1,8 +1,7 @@
 /**
- * Fetches a state for a replica that needs a checkpoint (protocol section 6). `StateTransfer` makes all decisions. This class
- * does all I/O: it gives `StateTransfer` the messages, the time and the results of signature checks. It sends messages, and lets the class
- * `Staging` carry out one step after another. During a transfer, this replica neither votes nor answers reads, and its current journal and
- * state do not change.
+ * The I/O of a state transfer (protocol section 6): feeds `StateTransfer`, which makes all decisions, and performs its
+ * effects, those on the staged state through `Staging`. Meanwhile the replica neither votes nor answers reads, and its
+ * journal and state do not change.
  */
 
 import { assertNever } from "../../protocol/base/errors.ts";
@@ -32,7 +31,7 @@ const TICK_US = 100_000;
 const REPORT_US = 5_000_000;
 
 export interface TransferParts {
-  /** The cluster with the newest view that is known. This replica asks the members of that view for a state. */
+  /** With the newest known view, whose members are asked. */
   readonly cluster: Cluster;
   readonly views: Views;
   readonly self: ReplicaId;
@@ -41,23 +40,23 @@ export interface TransferParts {
   readonly service: ServiceFactory;
   readonly levelNewest: number;
   readonly clientLimits?: StagingOptions["clientLimits"];
-  /** Throws if the heap, which holds all keys, is too small for the loaded state. */
+  /** Throws if the heap is too small for the keys loaded so far. */
   readonly fits?: (() => void) | undefined;
   readonly clock: Clock;
   readonly verifier: Verifier;
   readonly logger: DriverLogger;
   readonly send: (to: ReplicaId, message: Message) => void;
-  /** Called when another replica sent something false, so that the metrics count it. */
+  /** Counts, for the metrics, that a replica sent something false. */
   readonly fault: (from: ReplicaId, code: string) => void;
 }
 
-/** The result of a transfer: the staged state is at `place`, ready for `Storage.install`. */
+/** The staged state is at `place`, ready for `Storage.install`. */
 export interface Transferred {
   readonly certificate: Certificate | null;
   readonly place: Position;
 }
 
-/** The progress of a transfer, as /status shows it in the field `recovery`. */
+/** The field `recovery` of /status. */
 export interface TransferProgress {
   readonly phase: TransferPhase;
   readonly donor: ReplicaId | null;
@@ -77,7 +76,6 @@ export class Transfer {
   readonly #startedMs: number;
   readonly #pace = new Pace();
   readonly #inputs: TransferInput[] = [];
-  /** The steps that are still to be done on the staged state. */
   readonly #toDo: StagingEffect[] = [];
   #working: Promise<void> | null = null;
   #stepping = false;
@@ -105,14 +103,13 @@ export class Transfer {
     return { phase, donor, sources, instance, bytes, bytesTotal, ...pace, startedMs: this.#startedMs };
   }
 
-  /** True if the transfer ended without a new state, because this replica can fetch the missing log instead. */
+  /** The transfer ended without a new state, because the missing log will do. */
   get needless(): boolean {
     return this.#needless;
   }
 
   /**
-   * Resolves when enough other members have confirmed the staged state, and it is complete on disk. Resolves with null when the transfer
-   * was stopped before, or when this replica can fetch the missing log and needs no transfer.
+   * Resolves when the staged state is confirmed and complete on disk; with null after `stop`, or if it is `needless`.
    * @throws QuorateError STORAGE_FAILED, STORAGE_FULL, STORAGE_DAMAGED, LEVEL_UNKNOWN (rejections)
    */
   async start(): Promise<Transferred | null> {
@@ -131,7 +128,7 @@ export class Transfer {
     return ended;
   }
 
-  /** Ends the transfer soon. If no state was made from the staged chunks yet, the next start can use these chunks. */
+  /** The next start can use the staged chunks unless a state was made from them. */
   async stop(): Promise<void> {
     this.#end({ result: null });
     this.#staging.abandon();
@@ -139,10 +136,7 @@ export class Transfer {
     await this.#staging.close();
   }
 
-  /**
-   * Takes one decoded message from another replica, whose identity was checked. The message must not refer to memory that is used again
-   * later.
-   */
+  /** `from` is authenticated. The message must not refer to memory that is reused. */
   onMessage(from: ReplicaId, message: Message): void {
     this.#input({ type: "message", from, message });
   }
@@ -168,7 +162,7 @@ export class Transfer {
     this.#cancelTick = clock.at(nowUs + TICK_US, () => this.#tick());
   }
 
-  /** Handles one input at a time. If an effect causes another input immediately, that input waits in a queue. */
+  /** An input that an effect causes at once waits in a queue, because `step` is not reentrant. */
   #input(input: TransferInput): void {
     if (!this.#settle || !this.#running) return;
     this.#inputs.push(input);
@@ -234,7 +228,6 @@ export class Transfer {
     this.#parts.logger.warn({ peer: replica, code, reason: reasonOf(code) }, "this replica sent something false");
   }
 
-  /** Carries out the effects on the staged state, one after another, and reports to `StateTransfer` how each one ended. */
   async #work(): Promise<void> {
     try {
       for (let effect = this.#toDo.shift(); effect && this.#running; effect = this.#toDo.shift()) {
@@ -304,7 +297,7 @@ export class Transfer {
   }
 }
 
-/** For each fault code, the reason why a donor was dropped or a replica was blamed, in plain words for the log. */
+/** The fault codes in plain words, for the log. */
 const REASONS: Readonly<Record<string, string>> = {
   STALLED: "it delivered nothing for five seconds",
   SLOW: "it delivered too little",
