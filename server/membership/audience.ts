@@ -1,5 +1,6 @@
 /**
- * Sends the messages of a running replica, and decides what a removed member gets of them (protocol section 7, "Removed members").
+ * Sends the messages of a running replica, and limits what a removed member gets (protocol section 7, "Removed
+ * members").
  *
  * Invariant: apart from view links, a removed member gets nothing that depends on an instance after its last one.
  */
@@ -34,12 +35,14 @@ export class Audience {
     this.#removals = removalsUpTo(parts.views.chain, view);
   }
 
-  /** The last instance of the log that this replica may get. */
+  /** The last instance of the log that `replica` may get. */
   lastFor(replica: ReplicaId): number {
     return this.#removals.get(replica)?.link.instance ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the message as this replica should handle it, or null. A removed member cannot make it read or take checkpoints. */
+  /**
+   * The message as it is to be handled, or null. A removed member cannot make this replica read or take checkpoints.
+   */
   heard(from: ReplicaId, message: Message): Message | null {
     if (!this.#removals.has(from)) return message;
     if (message.type === "FETCH_OFFER") return { ...message, rootsFrom: 0 };
@@ -52,7 +55,7 @@ export class Audience {
     if (shown) say(this.#links(), [to], shown);
   }
 
-  /** Sends a message to all other members. A STATUS also goes to future members, which follow the cluster by it, and to former ones. */
+  /** To all other members. A STATUS also goes to future members, which follow the cluster by it, and to former ones. */
   broadcast(message: Message): void {
     say(this.#links(), this.#otherMembers, message);
     if (message.type !== "STATUS") return;

@@ -1,12 +1,11 @@
 /**
- * The replicas that administrators have invited to become members. They may fetch the state before they join (protocol section 7).
- * Each of them needs an invitation that administrators of the newest view signed. Invitations are kept in memory only: the administrators
- * send them again while they wait for the new member.
+ * The replicas that administrators have invited, which may fetch the state before they join (protocol section 7). Kept
+ * in memory only: the administrators repeat an invitation while they wait for the new member.
  *
  * Invariants:
- * 1. A replica is accepted only with valid signatures of enough administrators of the newest view, and only until the time that the
- *    invitation names. An invitation ends early if too few of its signers are still administrators, or if a view has used its id.
- * 2. There are at most `INVITED_MAX` invited replicas at a time. No earlier member had the id of an invited replica.
+ * 1. An invitation needs valid signatures of enough administrators of the newest view. It ends at the time that it
+ *    names, when too few of its signers are still administrators, or when a view has used its id.
+ * 2. At most `INVITED_MAX` replicas are invited at a time, none with the id of an earlier member.
  */
 
 import { type Digest, sameBytes } from "../../protocol/base/bytes.ts";
@@ -21,10 +20,10 @@ const INVITED_MAX = 16;
 
 interface Invited {
   readonly member: Member;
-  /** The number of the signed statement. If an earlier statement arrives again, it does not replace a later statement. */
+  /** Of the signed statement, so that a replayed earlier one does not replace a later one. */
   readonly number: number;
   readonly notAfterMs: number;
-  /** The keys of the administrators that signed the invitation. Their signatures were verified. */
+  /** The keys of the administrators whose signatures were verified. */
   readonly signers: readonly Uint8Array[];
 }
 
@@ -38,10 +37,7 @@ export class Invitations {
     this.#cluster = cluster;
   }
 
-  /**
-   * Returns the replicas that are invited at the time `nowMs`. The second argument must be the newest view, because an invitation ends when
-   * too few of the people who signed it are still administrators.
-   */
+  /** The replicas invited at `nowMs`. The view must be the newest (invariant 1). */
   at(nowMs: number, { administrators, administratorThreshold, idsBelow }: View): readonly Member[] {
     for (const [id, { notAfterMs, signers }] of [...this.#invited]) {
       const left = signers.filter((signer) => administrators.some((key) => sameBytes(key, signer))).length;
@@ -50,7 +46,7 @@ export class Invitations {
     return [...this.#invited.values()].map(({ member }) => member);
   }
 
-  /** Stores an invitation if it is valid. Returns the member that it invites, or null if the invitation is not valid. */
+  /** Stores the invitation and returns its member; null if it is not valid. */
   take(bytes: Uint8Array, view: View, nowMs: number): Member | null {
     const signed = decoded(() => decodeSignedStatement(bytes));
     if (isRejection(signed) || signed.type !== "invite" || signed.notAfterMs < nowMs) return null;

@@ -1,8 +1,7 @@
 /**
- * This file ends a replica that the cluster has removed (protocol section 7). The removed replica still sends view links, log and
- * checkpoints to others until enough members of the next view have reached that view. Then the other replicas do not need the removed
- * replica any more. If a replica was down when the cluster removed it, it learns of its removal after it has started again.
- * If it cannot get the log up to its removal, it retires without this log.
+ * Ends a replica that the cluster has removed (protocol section 7). It serves view links, log and checkpoints until
+ * enough members have reached the next view. One that was down at its removal learns of it after its start, and retires
+ * without the log up to there if it cannot get it.
  */
 
 import type { Link, ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -11,13 +10,9 @@ import { type Member, memberOf, type ReplicaId, type View } from "../../protocol
 import type { Clock } from "../ports/clock.ts";
 
 const INTERVAL_US = 500_000;
-/**
- * This replica connects to former members, so that they learn that the cluster has removed them. It connects to at most this many of them,
- * because most former members are gone permanently.
- */
+/** Former members that are dialled, so that they learn of their removal. Bounded, because most are gone for good. */
 const FORMER_MAX = 16;
 
-/** The parts of the running replica (replica/driver.ts) that this file needs. */
 interface Leaving {
   readonly halted: boolean;
   readonly draining: boolean;
@@ -32,7 +27,7 @@ export interface Removal {
   readonly link: Link;
 }
 
-/** Returns the replicas that were members of an earlier view but are not members of `view`. */
+/** The members of earlier views that `view` does not have. */
 export function removalsUpTo(chain: ViewChain, view: View): ReadonlyMap<ReplicaId, Removal> {
   const removals = new Map<ReplicaId, Removal>();
   for (let id = 0; id < view.id; id++) {
@@ -43,10 +38,7 @@ export function removalsUpTo(chain: ViewChain, view: View): ReadonlyMap<ReplicaI
   return removals;
 }
 
-/**
- * Returns former members that perhaps do not know this view yet. The members that left last come first. A former member is left out if a
- * present member uses its address, because another replica listens there.
- */
+/** Former members that may not know this view yet, latest first, except those whose address a present member uses. */
 export function formerMembers(chain: ViewChain, view: View): Member[] {
   const taken = new Set(view.members.map(({ host, peerPort }) => `${host}:${peerPort}`));
   const former = new Map<ReplicaId, Member>();
@@ -60,10 +52,7 @@ export function formerMembers(chain: ViewChain, view: View): Member[] {
   return [...former.values()];
 }
 
-/**
- * This replica is not a member of `view`. This function checks at regular intervals whether enough members have reached `view`. When they
- * have, nobody needs this replica any more, and it ends. The checks also end when the replica stops.
- */
+/** Polls until enough members have reached `view`, of which this replica is no member, and then ends the replica. */
 export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void {
   clock.at(clock.nowUs() + INTERVAL_US, () => {
     if (replica.halted || replica.draining) return;
@@ -74,8 +63,8 @@ export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void
 }
 
 /**
- * Like `retireWhenDone`, for a replica that fetches a state from the members of `view`. They give none to a removed replica. `retired`
- * resolves when enough of them have shown by a STATUS that they know of the removal. It never resolves without a `removal`.
+ * Like `retireWhenDone`, during a transfer, in which the members give a removed replica no state. `retired` resolves
+ * when enough of them have shown by a STATUS that they know of the `removal`; without one, never.
  */
 export function retirementWithoutState(
   removal: Removal | undefined,

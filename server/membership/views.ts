@@ -1,12 +1,11 @@
 /**
- * The chain of views that this replica knows (protocol section 7). This replica keeps the chain on disk, and sends it to other
- * replicas and to clients. It learns of new views only by view links. The process has one chain in all its stages. view-change.ts describes
- * how a replica moves to the next view.
+ * The chain of views that the replica knows (protocol section 7): one for all stages of the process, kept on disk,
+ * served to replicas and clients, and extended only by view links. view-change.ts moves the replica along it.
  *
  * Invariants:
- * 1. A view link is added to the chain only if all its signatures are verified.
- * 2. View links are written to disk in order. A replica does nothing in a view before the view links to that view are on disk.
- * 3. Messages of other replicas about views cause only a bounded number of signature checks.
+ * 1. A view link joins the chain only with all its signatures verified.
+ * 2. View links are written in order. A replica does nothing in a view before the links to it are on disk.
+ * 3. Other replicas' messages about views cause only a bounded number of signature checks.
  */
 
 import { sameBytes } from "../../protocol/base/bytes.ts";
@@ -18,19 +17,16 @@ import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { StateStore } from "../../storage/base/contract.ts";
 
-/**
- * This replica sends view links to the same replica at most once in this time. It also asks the same replica for view links at most once in
- * this time.
- */
+/** The least time between two sendings of view links to one replica, and between two requests to it. */
 const INTERVAL_US = 200_000;
-/** After a replica has sent invalid view links, its view links are ignored for this long. */
+/** A replica that sent invalid view links is not heard on views for this long. */
 const LIE_PAUSE_US = 10_000_000;
 
 export interface ViewsParts {
   readonly crypto: Crypto;
   readonly genesis: View;
   readonly nowUs: () => number;
-  /** Called when another replica has sent invalid view links. */
+  /** A replica has sent invalid view links. */
   readonly misbehaved: (from: ReplicaId) => void;
 }
 
@@ -53,12 +49,12 @@ export class Views {
     return this.#chain;
   }
 
-  /** Returns true if this is the key of an administrator of the newest view. Administrators of earlier views have no rights any more. */
+  /** Only the administrators of the newest view have rights. */
   administers(signKey: Uint8Array): boolean {
     return this.#chain.newest.administrators.some((key) => sameBytes(key, signKey));
   }
 
-  /** Loads from the state store the view links that the chain does not have yet. */
+  /** Adds the stored view links that the chain lacks. */
   load(state: Pick<StateStore, "note">): void {
     let viewId = 0;
     for (let note = state.note(noteOf(0)); note; note = state.note(noteOf(viewId))) {
@@ -72,7 +68,7 @@ export class Views {
     this.#stored = viewId;
   }
 
-  /** The number of the newest view to which this replica has all view links on disk. */
+  /** The newest view to which all links are on disk. */
   get stored(): number {
     return this.#stored;
   }
@@ -86,20 +82,18 @@ export class Views {
     }
   }
 
-  /** Adds a view link that this replica has made itself from signed ACCEPTs. This replica has verified their signatures one by one. */
+  /** For a link that this replica has made from signed ACCEPTs, which it verified one by one. */
   adopt(view: View, link: Link): void {
     if (view.id !== this.#chain.newest.id) return;
     this.#chain = this.#chain.extended(this.#parts.crypto, link) ?? this.#chain;
   }
 
   /**
-   * Handles what a message of another replica says about views. `mine` is this replica's view. `answer` is the message to send back, if
-   * any. `longer` is true if the chain has grown.
-   * - View links in the message are verified and added to the chain.
-   * - Any other message that belongs to the view `mine` gets no answer.
-   * - A replica that asks for view links gets them.
-   * - If the message belongs to a view that is older than the newest known one, the sender gets view links, too.
-   * - If the message belongs to a view that this replica does not know yet, this replica asks the sender for view links.
+   * Handles what a message says about views; `mine` is this replica's. Returns the answer, and whether the chain grew.
+   * - View links are verified and added.
+   * - Any other message of the view `mine` gets no answer.
+   * - A sender that asks for view links, or is in an older view than the newest known, gets them.
+   * - A sender in an unknown view is asked for them.
    */
   receive(
     from: ReplicaId,
@@ -118,24 +112,21 @@ export class Views {
     return viewId < this.#chain.newest.id ? this.#serve(from, viewId) : null;
   }
 
-  /**
-   * Returns the view links from the view `viewId` on. Returns null if there are none. Also returns null if the replica `to` got view links
-   * less than `INTERVAL_US` ago, so that a replica that asks again and again causes little work.
-   */
+  /** Null if there are no links from `viewId` on, or `to` got some within `INTERVAL_US`. */
   #serve(to: ReplicaId, viewId: number): MessageOf<"LINKS"> | null {
     const links = this.encodedFrom(viewId);
     if (links.length === 0 || !this.#due(this.#servedUs, to, INTERVAL_US)) return null;
     return { type: "LINKS", view: this.#chain.newest.id, regency: 0, links };
   }
 
-  /** Returns the encoded view links, beginning with the link from this view to the next one: at most as many as one answer may contain. */
+  /** Beginning with the link out of this view, as many as one answer may hold. */
   encodedFrom(viewId: number): Uint8Array[] {
     return this.#chain.linksFrom(viewId).slice(0, LINKS_PER_ANSWER_MAX).map(encodeLink);
   }
 
   /**
-   * Returns the new view links in `links`, up to the first one that does not continue the chain. The chain itself does not change. This
-   * function checks the signatures of each returned view link, and of the first invalid one.
+   * The new links up to the first that does not continue the chain, which stays unchanged. Verifies each of them, and
+   * the first invalid one.
    */
   leadingOn(links: readonly Uint8Array[]): { readonly proven: readonly Uint8Array[]; readonly all: boolean } {
     const { crypto } = this.#parts;
@@ -152,8 +143,7 @@ export class Views {
   }
 
   /**
-   * Leaves out view links to views that this replica already knows. It compares the instances and not the bytes, because the same view link
-   * can have signatures of other members.
+   * Drops links to known views. Compares instances, not bytes: the same link can have the signatures of other members.
    */
   #fresh(links: readonly Uint8Array[]): Uint8Array[] {
     const firstInstance = this.#chain.firstInstanceOf(this.#chain.newest.id);
@@ -168,7 +158,7 @@ export class Views {
     return { type: "FETCH_LINKS", view: Math.max(mine, this.#chain.newest.id), regency: 0 };
   }
 
-  /** Adds the view links that are new to the chain, but only if all of them are valid. Returns true if the chain has grown. */
+  /** Adds the new links only if all are valid. True if the chain grew. */
   #follow(from: ReplicaId, { links }: MessageOf<"LINKS">): boolean {
     const { crypto, nowUs, misbehaved } = this.#parts;
     if (nowUs() < (this.#heardUs.get(from) ?? 0)) return false;
