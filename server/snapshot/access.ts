@@ -1,8 +1,7 @@
 /**
- * Answers requests at the admin port whose path begins with /snapshot/. These requests are only for clients that may read everything. An
- * answer contains an offer, a manifest, a chunk or a part of the log, in the same form in which replicas send it to each other. The replica
- * reads no data before it has verified the signature of the request. It answers at most `ANSWERS_AT_ONCE` requests of all clients together
- * at the same time.
+ * Serves /snapshot/ at the admin port: offer, manifest, chunks and log, encoded as between replicas. Nothing is read
+ * before the request's signature is verified, and at most `ANSWERS_AT_ONCE` requests of all clients are answered at
+ * once.
  */
 
 import { type Digest, fromHex, latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -16,12 +15,9 @@ import type { SnapshotAnswer, SnapshotRequest } from "../network/admin/admin.ts"
 
 export const ANSWERS_AT_ONCE = 2;
 
-/** Reads the data that this replica offers to others. Each method returns null if the replica does not have what was requested. */
+/** Each method returns null if the replica does not have what is requested. */
 export interface SnapshotSource {
-  /**
-   * Returns what the replica offers. If `rootsFrom` is above 0, the replica takes a checkpoint, unless it already has a root for the
-   * instance `rootsFrom` or a later one.
-   */
+  /** With `rootsFrom` above 0, takes a checkpoint unless there is a root at that instance or later. */
   offer(rootsFrom: number): Promise<MessageOf<"OFFER"> | null>;
   manifest(checkpoint: { instance: number; root: Digest }): Promise<MessageOf<"MANIFEST"> | null>;
   chunk(checkpoint: { instance: number; root: Digest }, index: number): Promise<MessageOf<"CHUNK"> | null>;
@@ -34,7 +30,7 @@ export interface SnapshotAccessOptions {
   readonly replica: number;
   readonly source: SnapshotSource;
   readonly nowMs: () => number;
-  /** Returns whether this client may read all keys. Only such clients get a snapshot, because a snapshot contains everything. */
+  /** Whether the client may read all keys, as it must, because a snapshot has everything. */
   readonly mayRead: (client: Digest) => boolean;
 }
 
@@ -42,7 +38,6 @@ function refusal(status: SnapshotAnswer["status"], why: string): SnapshotAnswer 
   return { status, body: utf8(`${why}\n`) };
 }
 
-/** Thrown when a parameter of the request is malformed. */
 class WrongQuery extends Error {}
 
 export class SnapshotAccess {
@@ -53,7 +48,6 @@ export class SnapshotAccess {
     this.#options = options;
   }
 
-  /** Answers one request of a client that reads data for a snapshot. `AdminRoutes.snapshot` calls this. */
   async answer(request: SnapshotRequest): Promise<SnapshotAnswer> {
     const why = this.#refused(request);
     if (why !== null) return refusal(401, why);
@@ -72,7 +66,7 @@ export class SnapshotAccess {
     }
   }
 
-  /** Returns why this request is refused, or null if it is allowed. */
+  /** The reason, or null if the request is allowed. */
   #refused(request: SnapshotRequest): string | null {
     const { crypto, cluster, replica, nowMs, mayRead } = this.#options;
     return refusalOf({ crypto, cluster: cluster.id, replica, nowMs }, request, (keys) =>

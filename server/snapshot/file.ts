@@ -1,6 +1,6 @@
 /**
- * A snapshot file as a sequence of records (docs/internals/snapshot-format.md). It is written and read as a stream, with one record in memory at a
- * time. If a reader reaches the end without an error, the file contains exactly the bytes that were written, in the same order.
+ * A snapshot file as a stream of records, one in memory at a time (docs/internals/snapshot-format.md). A reader that
+ * reaches the end without an error has read exactly the bytes that were written.
  */
 
 import { createHash, type Hash } from "node:crypto";
@@ -21,7 +21,7 @@ import {
 import { digest } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
-/** The name of the snapshot file in the data directory of a replica whose first state comes from this snapshot. */
+/** In the data directory of a replica whose first state comes from a snapshot. */
 export const SNAPSHOT_FILE = "snapshot";
 
 const MAGIC = utf8("QSNAP1");
@@ -30,10 +30,7 @@ const SHA_BYTES = 32;
 const MIB = 1024 * 1024;
 const ROOTS_MAX = REPLICAS_MAX * 2 * ROOTS_KEPT;
 
-/**
- * The kinds of records, in their order in a file. A record whose `many` is true may be absent or repeated. Every other record occurs
- * exactly once.
- */
+/** In their order in a file. A record with `many` may be absent or repeated; every other occurs exactly once. */
 const RECORDS = [
   { kind: "cluster", code: 1, many: false, bytesMax: 4 * MIB },
   { kind: "link", code: 8, many: true, bytesMax: LINK_BYTES_MAX },
@@ -80,14 +77,13 @@ export class SnapshotWriter {
     this.#file = file;
   }
 
-  /** Creates the file, or replaces an existing one. */
+  /** Replaces an existing file. */
   static async create(path: string): Promise<SnapshotWriter> {
     const writer = new SnapshotWriter(await open(path, "w", 0o600));
     await writer.#write(MAGIC);
     return writer;
   }
 
-  /** Bytes written so far. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -153,7 +149,7 @@ export class SnapshotReader {
     throw unreadable("is a directory");
   }
 
-  /** Reads all records in order, from the start, and returns the SHA-256 of the whole file. @throws QuorateError SNAPSHOT_INVALID */
+  /** Always from the start. Returns the SHA-256 of the whole file. @throws QuorateError SNAPSHOT_INVALID */
   async *records(): AsyncGenerator<SnapshotRecord, Uint8Array> {
     this.#position = 0;
     this.#hash = createHash("sha256");
@@ -179,10 +175,7 @@ export class SnapshotReader {
     await this.#file.close();
   }
 
-  /**
-   * Reads the next record. `previous` is the kind of the record before it, and `index` is the kind of this record: both are positions in
-   * `RECORDS`, counted from 1. With them, the method checks the order of the records.
-   */
+  /** `previous` and `index` are positions in `RECORDS`, from 1, by which the order of the records is checked. */
   async #record(previous: number): Promise<{ kind: Kind; value: Uint8Array; index: number }> {
     const at = this.#position;
     const header = await this.#read(RECORD_HEADER_BYTES);

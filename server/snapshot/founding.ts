@@ -1,14 +1,13 @@
 /**
- * Creates the first state of a replica (*founds* the replica) in a cluster that begins with a snapshot of another cluster
- * (docs/internals/snapshot-format.md, "Founding").
+ * *Founds* a replica: makes its first state from the snapshot of another cluster (docs/internals/snapshot-format.md,
+ * "Founding").
  *
  * Guarantees:
- * 1. A *founder* is a replica whose first state comes from the snapshot. Every founder verifies the whole file, and checks that it is the
- *    snapshot that cluster.json names.
- * 2. The new state has the newest version of each key that has no lease, with its revisions. The revision of the store rises by the
- *    `revisionOffset` in cluster.json. The level stays the same, because the meaning of the entries depends on the level.
+ * 1. Every such *founder* verifies the whole file, and that it is the snapshot that cluster.json names.
+ * 2. The new state has the newest version of each key without a lease, with its revisions. The store's revision rises
+ *    by the `revisionOffset` in cluster.json. The level stays, because the meaning of the entries depends on it.
  * 3. Clients and sessions are not taken over.
- * 4. After a crash, the founding starts again from the beginning.
+ * 4. After a crash, the founding starts from the beginning.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -22,11 +21,10 @@ import { SNAPSHOT_FILE } from "./file.ts";
 import { newestEntries } from "./newest-entries.ts";
 import { isOrigin, verifySnapshot } from "./verify.ts";
 
-/** The name of a note in the stored state. The note contains the SHA-256 of the snapshot with which the state began. */
+/** The note in the state that holds the SHA-256 of the snapshot with which it began. */
 const ORIGIN_NOTE = "origin";
 const CHUNKS_AT_ONCE = 8;
 
-/** Returns true if this replica must be founded from the snapshot before it executes anything. */
 export function needsFounding(cluster: Cluster, state: Pick<StateStore, "applied" | "note">): boolean {
   if (!cluster.origin || state.applied.instance > 0) return false;
   const note = state.note(ORIGIN_NOTE);
@@ -43,9 +41,8 @@ export interface OriginOptions {
 }
 
 /**
- * Founds a replica from the snapshot if this is necessary. Every founder verifies its own copy of the snapshot, and does not start with a
- * wrong one. Returns "ready" if nothing had to be done, and "installed" if the snapshot has become the state. Returns "gone" if the state
- * must be fetched from the other replicas, because the copy is missing, or because it is damaged and this replica has run before.
+ * Founds the replica if necessary. "ready": nothing to do. "installed": the snapshot has become the state. "gone": the
+ * state must be fetched from the others, because the copy is missing, or is damaged and the replica has run before.
  * @throws QuorateError SNAPSHOT_INVALID
  */
 export async function foundOrigin(options: OriginOptions): Promise<"ready" | "installed" | "gone"> {
@@ -75,7 +72,6 @@ function isAlone({ view }: Cluster, { journal: { summary } }: Storage): boolean 
   return view.n === 1 && summary.regency.view === 0 && summary.forgotten === null;
 }
 
-/** Adds to an error what the operator can do: copy the snapshot of another founder, or let the replica fetch the state of the others. */
 function withTodo({ code, message, detail, cause }: QuorateError): QuorateError {
   const todo = `copy another founder's data/${SNAPSHOT_FILE} here, or remove it`;
   return new QuorateError(
@@ -90,15 +86,15 @@ function isInvalid(error: unknown): error is QuorateError {
   return error instanceof QuorateError && error.code === "SNAPSHOT_INVALID";
 }
 
-/** Returns whether this replica has run before, even if its data is lost or damaged. */
+/** True even if the data has since been lost or damaged. */
 function hasRun({ journal, repairs }: Storage): boolean {
   const { last, forgotten } = journal.summary;
   return last > 0 || forgotten !== null || repairs.length > 0;
 }
 
 /**
- * Fills `staged` with the entries of the snapshot, as a complete state at instance 0. Chunks that `staged` already contains are removed
- * first. After this call, `Storage.install` can make `staged` the state of the replica.
+ * Replaces the content of `staged` with the snapshot's entries, as a complete state at instance 0 for
+ * `Storage.install`.
  * @throws QuorateError SNAPSHOT_INVALID, and like `StagedState`
  */
 export async function foundFromSnapshot(options: {
@@ -125,7 +121,7 @@ export async function foundFromSnapshot(options: {
   }
 }
 
-/** Like `foundFromSnapshot`, for the entries of a snapshot that is verified. `level` is its level. */
+/** Like `foundFromSnapshot`, for a snapshot that is verified already. `level` is the snapshot's. */
 export async function stageOrigin(options: {
   readonly cluster: Cluster;
   readonly crypto: Crypto;
@@ -145,7 +141,6 @@ export async function stageOrigin(options: {
   await store.writeNote(ORIGIN_NOTE, fromHex(origin.snapshot));
 }
 
-/** Returns the entries as chunks, a few chunks at a time. */
 async function* chunkGroups(
   crypto: Crypto,
   entries: AsyncIterable<readonly [key: string, value: Uint8Array]>,

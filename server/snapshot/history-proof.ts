@@ -1,7 +1,6 @@
 /**
- * Checks a part of the log that contains its own proof (protocol sections 4.7 and 6). A HISTORY message names h(from - 1), the
- * history digest before its first batch. The digests of its batches continue from there. The certificate in the message proves all batches
- * before its own instance.
+ * Checks a HISTORY message by its own certificate, without a replica (protocol sections 4.7 and 6;
+ * recovery/segments.ts).
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -12,9 +11,9 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { type ProvenBatch, provenCount, segmentOf } from "../recovery/segments.ts";
 
 /**
- * Returns the batches that the certificate proves, from the first one on. Returns an empty list if the certificate proves none or is not
- * valid. In cft mode the list is always empty, because there a certificate has no signatures. It proves something only to a replica that
- * received it directly from the member that accepted the batch.
+ * The proven batches, from the first on; none if the certificate is invalid. Always none in cft mode, where a
+ * certificate has no signatures and convinces only a replica that got it directly from the member that accepted the
+ * batch.
  */
 export function provenBatches(crypto: Crypto, chain: ViewChain, history: MessageOf<"HISTORY">): readonly ProvenBatch[] {
   const { batches, proof } = history;
@@ -29,7 +28,7 @@ export function provenBatches(crypto: Crypto, chain: ViewChain, history: Message
   return valid ? segment.batches.slice(0, count) : [];
 }
 
-/** Returns a HISTORY with only the first `count` of the proven batches. The same certificate proves all of them. */
+/** Shortens a HISTORY to its first `count` proven batches, which the same certificate still proves. */
 export function provenPrefix(crypto: Crypto, history: MessageOf<"HISTORY">, count: number): MessageOf<"HISTORY"> {
   const { from, batches, proof } = history;
   if (!proof || count === batches.length) return history;

@@ -1,8 +1,8 @@
 /**
- * Chooses the entries with which a new cluster begins when it is created from a snapshot. These are the newest versions of all keys, in key
- * order. They have the format of the levels below 2. A snapshot of level 2 or later also contains old versions of keys (history) and
- * leases. The new cluster does not get them, and it does not get keys that have a lease (docs/internals/store.md, "History"). It gets the level.
- * From level 6 on it also gets the number of lease ids that the replicas counted below that level, so that nobody can choose these ids.
+ * The entries with which a cluster founded from a snapshot begins: the newest versions of all keys, in key order and in
+ * the format of the levels below 2. It gets no history, no leases and no keys with a lease (docs/internals/store.md,
+ * "History"). It gets the level and, from level 6 on, the number of lease ids that were counted below that level, so
+ * that nobody can choose them.
  */
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
@@ -17,10 +17,7 @@ import type { ScratchState } from "./scratch-state.ts";
 
 type Entry = readonly [key: string, value: Uint8Array];
 
-/**
- * Yields the entries with which the new cluster begins, as the first comment of this file describes. `level` is the level of the snapshot.
- * The first entry is the revision of the store, raised by `revisionOffset`.
- */
+/** `level` is the snapshot's. The first entry is the store's revision, raised by `revisionOffset`. */
 export async function* newestEntries(
   state: Pick<ScratchState, "get" | "entries">,
   { level, revisionOffset }: { readonly level: number; readonly revisionOffset: number },

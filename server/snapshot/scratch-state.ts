@@ -1,7 +1,4 @@
-/**
- * A temporary state on disk, which is used to verify one snapshot file (protocol section 6). It can return the entries in key
- * order, single values, and the header of an image. Nothing in it is synced, and closing it deletes it.
- */
+/** A temporary state on disk for verifying one snapshot file (protocol section 6). Never synced; closing deletes it. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
@@ -25,7 +22,6 @@ export class ScratchState implements StoredState {
     this.#level = level;
   }
 
-  /** Creates the state in a new directory inside `parent`. */
   static async open(parent: string): Promise<ScratchState> {
     const directory = await mkdtemp(join(parent, "quorate-verify-"));
     const level: Database = new Level(directory, { keyEncoding: "view", valueEncoding: "view", compression: false });
@@ -46,7 +42,7 @@ export class ScratchState implements StoredState {
     await batch.write();
   }
 
-  /** Yields all entries in key order. */
+  /** In key order. */
   async *entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]> {
     const iterator = this.#level.iterator({ fillCache: false });
     try {
@@ -60,7 +56,7 @@ export class ScratchState implements StoredState {
     }
   }
 
-  /** Returns the header of an image of the current entries. */
+  /** The header of an image of the current entries. */
   async header(crypto: Crypto, place: Position): Promise<ImageHeader> {
     const builder = new ChunkBuilder();
     const chunks: ChunkSummary[] = [];

@@ -1,9 +1,9 @@
 /**
- * Verifies a snapshot file (docs/internals/snapshot-format.md; protocol section 6). The chunks must match the header of the checkpoint.
- * Certificates must prove the log after the checkpoint. This log is executed on the state in the chunks. The execution must reproduce the
- * signed roots of W different members, so that at least one of them is correct.
+ * Verifies a snapshot file (docs/internals/snapshot-format.md; protocol section 6). The chunks must match the header,
+ * certificates must prove the log after the checkpoint, and executing that log must reproduce the signed roots of W
+ * members, of which one is correct.
  *
- * Only the state at the end of the log is proven. The state in the chunks is only a claim of the replica that sent them.
+ * Only the state at the end of the log is proven. The state in the chunks is merely the claim of their sender.
  */
 
 import { type Digest, hex, textOf } from "../../protocol/base/bytes.ts";
@@ -42,12 +42,9 @@ import { ScratchState } from "./scratch-state.ts";
 export interface SnapshotOptions {
   readonly file: string;
   readonly crypto: Crypto;
-  /**
-   * The cluster to which the snapshot must belong. If this is null, the cluster file in the snapshot is used, and nothing outside the
-   * snapshot confirms the cluster.
-   */
+  /** The cluster to which the snapshot must belong. Null trusts the cluster file inside it, which nothing confirms. */
   readonly clusterFile: ClusterFile | null;
-  /** The directory in which a temporary directory may be created. The temporary directory contains the state during the verification. */
+  /** Where a temporary directory may hold the state during the verification. */
   readonly scratchParent: string;
   readonly onProgress?: (progress: { readonly bytes: number; readonly bytesTotal: number }) => void;
 }
@@ -57,29 +54,28 @@ export interface RootHolder {
   readonly instance: number;
 }
 
-/** The content of a valid snapshot. */
 export interface SnapshotSummary {
   readonly clusterFile: ClusterFile;
-  /** The last instance in the state, after the whole log of the snapshot was executed. */
+  /** The last instance, after the whole log was executed. */
   readonly instance: number;
   readonly root: Digest;
   readonly timestampMs: number;
   readonly revision: number;
-  /** The level in force at that instance. A cluster that is founded from the snapshot begins at this level. */
+  /** The level in force there, at which a cluster founded from the snapshot begins. */
   readonly level: number;
-  /** The number of keys in the store. */
+  /** Keys in the store. */
   readonly entries: number;
-  /** How many of these keys have a lease. A cluster that is founded from the snapshot does not get them. */
+  /** Keys with a lease, which a cluster founded from the snapshot does not get. */
   readonly leased: number;
-  /** The size of the state, including its client table. */
+  /** Of the state, including its client table. */
   readonly bytes: number;
   /** The instance of the checkpoint with which the snapshot begins. */
   readonly checkpoint: number;
-  /** The members whose signed roots are equal to the roots that this program has computed from the file. */
+  /** The members whose signed roots equal those computed from the file. */
   readonly signedBy: readonly RootHolder[];
-  /** The members whose signed roots differ from the roots that this program has computed. */
+  /** The members whose signed roots differ. */
   readonly contradictedBy: readonly RootHolder[];
-  /** SHA-256 of the file. */
+  /** Of the file. */
   readonly sha256: Uint8Array;
 }
 
@@ -90,9 +86,8 @@ export interface VerifiedSnapshot {
 }
 
 /**
- * Verifies a snapshot file: executes its log and computes the roots again.
- * @throws QuorateError LEVEL_UNKNOWN; SNAPSHOT_INVALID, with a message that says what is wrong. `detail.foreign` is true if the snapshot
- * contains the entries of another service, not of the key-value store
+ * @throws QuorateError LEVEL_UNKNOWN; SNAPSHOT_INVALID, whose `detail.foreign` is true if the snapshot holds the
+ * entries of another service than the key-value store
  */
 export async function verifySnapshot(options: SnapshotOptions): Promise<VerifiedSnapshot> {
   const reader = await SnapshotReader.open(options.file);
@@ -116,14 +111,11 @@ export async function verifySnapshot(options: SnapshotOptions): Promise<Verified
   }
 }
 
-/**
- * Everything in the file except the chunks and the log. `readFrame` has checked it as far as this is possible without the chunks and the
- * log.
- */
+/** Everything but the chunks and the log, checked as far as is possible without them. */
 interface Frame {
   readonly clusterFile: ClusterFile;
   readonly cluster: Cluster;
-  /** All views from the first view of the cluster to the view whose members signed the roots. */
+  /** From the first view to the one whose members signed the roots. */
   readonly chain: ViewChain;
   readonly header: ImageHeader;
   readonly root: Digest;
@@ -200,18 +192,12 @@ function clusterIn(bytes: Uint8Array, options: SnapshotOptions): { clusterFile: 
   }
 }
 
-/**
- * Reads the file a second time: writes the chunks into a temporary state, executes the log on them, and compares the computed roots with
- * the signed ones.
- */
+/** The second pass over the file: stages the chunks, executes the log, and compares the roots. */
 class Replay {
   readonly #options: SnapshotOptions;
   readonly #frame: Frame;
   readonly #state: ScratchState;
-  /**
-   * Null until all chunks are read. The executor can load the entries only then, because their meaning depends on the level, and the level
-   * is one of the entries.
-   */
+  /** Null until all chunks are read: the meaning of the entries depends on the level, which is one of them. */
   #executor: Executor | null = null;
   #service: KvService | null = null;
   readonly #rootInstances: ReadonlySet<number>;
@@ -257,7 +243,7 @@ class Replay {
     await this.#state.write(entries);
   }
 
-  /** Returns the executor with all entries of the chunks. The first call loads the entries. @throws QuorateError LEVEL_UNKNOWN */
+  /** The first call loads the entries. @throws QuorateError LEVEL_UNKNOWN */
   async #loaded(): Promise<Executor> {
     if (this.#executor) return this.#executor;
     this.#requireAllChunks();
@@ -364,8 +350,7 @@ class Replay {
 }
 
 /**
- * Calls `read`, which decodes the stored entry with this key or, if `key` is empty, all stored entries. If that fails, the snapshot
- * contains an entry that no replica writes, so the snapshot is invalid.
+ * `read` decodes the entry with this key, or any if `key` is empty. A failure shows an entry that no replica writes.
  * @throws QuorateError SNAPSHOT_INVALID, LEVEL_UNKNOWN
  */
 function orUnwritten<T>(key: string, read: () => T): T {
@@ -384,7 +369,6 @@ function holders(instances: ReadonlyMap<number, number>): RootHolder[] {
   return all.sort((a, b) => a.replica - b.replica);
 }
 
-/** Returns whether this is the snapshot that `origin` names. */
 export function isOrigin(summary: SnapshotSummary, origin: ClusterOrigin): boolean {
   const same = summary.instance === origin.instance && hex(summary.root) === origin.root;
   return same && hex(summary.sha256) === origin.snapshot && summary.clusterFile.clusterId === origin.clusterId;
