@@ -1,7 +1,6 @@
 /**
- * Raises alarms about time (docs/operations.md) when the agreed time is ahead of the clocks, or when the clock of this machine is wrong.
- * The agreed time is the timestamp of the newest decided batch. The times are checked once a second, so that an alarm can say when the
- * problem began.
+ * Alarms for an agreed time (that of the newest decided batch) that is ahead of the clocks, and for a wrong local
+ * clock. Checked once a second, so that an alarm can say when the problem began.
  */
 import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
 import type { Alarm } from "../ports/alarm.ts";
@@ -9,12 +8,9 @@ import type { DriverLogger } from "../ports/logger.ts";
 
 type Times = Pick<AgreedTime, "aheadMs" | "clockCorrectionMs">;
 
-/** Smaller differences between clocks are normal, and raise no alarm. */
+/** Smaller differences between clocks are normal. */
 const AHEAD_MS_MIN = 5_000;
-/**
- * How many consecutive checks must find the clock wrong before the alarm is raised. To a replica that was busy or disconnected, the clocks
- * of the other replicas can seem late for a few seconds.
- */
+/** Consecutive checks before CLOCK_WRONG: after being busy or cut off, the other clocks seem late for a few seconds. */
 const PATIENCE_LOOKS = 10;
 
 export class ClockAlarms {
@@ -30,7 +26,7 @@ export class ClockAlarms {
     return [...this.#alarms.values()];
   }
 
-  /** Checks the times, and sets or ends the alarms. `time`: null while no replica runs in this process. */
+  /** `time` is null while no replica runs in this process. */
   look(time: Times | null, wallMs: number): void {
     const { aheadMs, clockCorrectionMs } = time ?? { aheadMs: 0, clockCorrectionMs: 0 };
     this.#set("TIME_AHEAD", wallMs, aheadMs >= AHEAD_MS_MIN ? aheadText(aheadMs) : null);
@@ -60,10 +56,7 @@ function wrongText(correctionMs: number): string {
   return `this machine's clock is ${durationText(Math.abs(correctionMs))} ${way} those of the other replicas; set it right`;
 }
 
-/**
- * Returns a duration as text, such as "90 s", "45 min", "30 h" or "12 days". The unit is the largest one that gives a number of at least 2.
- * If there is no such unit, the unit is seconds.
- */
+/** In the largest unit that gives at least 2: "90 s", "45 min", "30 h", "12 days". */
 function durationText(ms: number): string {
   const units = [
     ["days", 86_400_000],

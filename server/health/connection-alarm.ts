@@ -1,13 +1,12 @@
 /**
- * Reports that a replica refuses connections, and which limit causes this (docs/operations.md, CONNECTIONS_FULL). A replica cannot tell the
- * reason to the program that it refuses, so operators need this alarm.
+ * The alarm CONNECTIONS_FULL, which names the limit: a replica cannot tell the reason to the program that it refuses.
  */
 
 import type { SocketBudget } from "../network/base/socket-budget.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** The alarm ends when no connection was refused for this long. If a connection is refused after that, the problem is logged again. */
+/** The alarm ends after this long without a refusal. The next refusal is logged again. */
 const QUIET_MS = 60_000;
 
 export class ConnectionAlarm {
@@ -28,7 +27,6 @@ export class ConnectionAlarm {
     return this.#alarm;
   }
 
-  /** Raises the alarm. Call this when a connection to this port was refused. */
   turnedAway(port: keyof SocketBudget): void {
     if (!this.alarm) {
       const { descriptors, [port]: most } = this.#budget;

@@ -1,10 +1,7 @@
-/** Compares the free space of the data directory's disk with the reserve, the setting `diskReserveBytes` (protocol section 8). */
+/** Compares the free space under the data directory with `diskReserveBytes` (protocol section 8). */
 import { statfs } from "node:fs/promises";
 
-/**
- * After writes were refused, free space must exceed the reserve by this factor before they are accepted again. This avoids frequent changes
- * near the limit.
- */
+/** Refusals end only when the free space exceeds the reserve by this factor. */
 const HYSTERESIS = 1.1;
 
 export class DiskReserve {
@@ -17,7 +14,7 @@ export class DiskReserve {
     this.#bytes = bytes;
   }
 
-  /** Returns whether less space is free than the reserve. If the system does not report the free space, the space counts as sufficient. */
+  /** Whether less than the reserve is free. Space that the system does not report counts as sufficient. */
   async isTouched(): Promise<boolean> {
     if (this.#bytes === 0) return false;
     try {

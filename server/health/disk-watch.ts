@@ -1,12 +1,9 @@
-/**
- * Watches the free space on the disk with the data directory. Remembers since when the space is low or the disk is full, and notices when
- * there is free space again.
- */
+/** Remembers since when the disk is low or full, and notices when a full disk has space again. */
 import type { Alarm } from "../ports/alarm.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** How often a replica with a full disk checks whether there is free space again. */
+/** How often a full disk is polled. */
 export const SPACE_INTERVAL_US = 1_000_000;
 
 const LOW =
@@ -25,7 +22,7 @@ export class DiskWatch {
     this.#hasSpace = parts.hasSpace;
   }
 
-  /** True while less disk space is free than `diskReserveBytes`. */
+  /** Less than `diskReserveBytes` is free. */
   get low(): boolean {
     return this.#lowSinceMs !== null;
   }
@@ -44,16 +41,13 @@ export class DiskWatch {
     return this.#lowSinceMs === null ? null : { code: "DISK_LOW", detail: LOW, sinceMs: this.#lowSinceMs };
   }
 
-  /**
-   * Called when a write failed because the disk is full. `still` is for the log message: it says what this replica does until there is free
-   * disk space.
-   */
+  /** A write found the disk full. `still` says, for the log, what the replica does until there is space. */
   filled(error: unknown, still: string): void {
     this.#fullSinceMs = this.#clock.wallMs();
     this.#logger.error({ error: String(error) }, `the disk is full: this replica ${still} until there is room`);
   }
 
-  /** Waits until there is free disk space again, and then ends the stage of this replica. The host begins a new stage. */
+  /** Ends the replica's stage once there is space again, so that the host begins a new one. */
   await(replica: { readonly halted: boolean; leaveFullDisk(): void }): void {
     this.#clock.at(this.#clock.nowUs() + SPACE_INTERVAL_US, () => {
       if (replica.halted) return;

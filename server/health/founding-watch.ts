@@ -1,7 +1,7 @@
 /**
- * Finds out whether a replica without its journal can ever vote again (protocol section 4, "Lost journal"). Such a replica asks the
- * others what they remember of its votes. Other replicas that have also lost their journal do not answer. If too few replicas can answer,
- * the cluster cannot begin. This happens at a first start without the data directories that kv init made, or when no disk was mounted.
+ * Finds out whether a replica without its journal can ever vote (protocol section 4, "Lost journal"). It needs others
+ * to say what they remember of its votes, and those without a journal do not answer. If too few can, the cluster cannot
+ * begin: at a first start without the data directories of kv init, or with no disk mounted.
  */
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { decodeMessage } from "../../protocol/ordering/messages.ts";
@@ -9,21 +9,21 @@ import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { CoreState } from "../replica/core.ts";
 import type { HostView } from "./host-view.ts";
 
-/** A replica that has its journal answers immediately. A replica that does not answer for this long counts as one that lost its journal. */
+/** A replica with a journal answers at once. One that is silent for this long counts as having none. */
 const SILENCE_MS = 5_000;
-/** A server process does not start before it knows whether the cluster can begin. If no other replica answers, it waits only this long. */
+/** How long the start of a server waits for the verdict if no other replica answers. */
 const ALONE_MS = 10_000;
 
 export interface Look {
   readonly core: Pick<CoreState, "forgotten" | "heard" | "lastDecided">;
   readonly view: Pick<View, "members" | "n" | "rememberers">;
-  /** The last instance that another replica claims to have decided; undefined before its first claim. */
+  /** The last instance that a replica claims to have decided; undefined before its first claim. */
   readonly decidedBy: (replica: ReplicaId) => number | undefined;
-  /** Monotonic time. */
+  /** Monotonic. */
   readonly nowMs: number;
 }
 
-/** "unknown" means that other replicas may still answer. An error means that the cluster cannot begin, and says why. */
+/** "unknown": others may still answer. An error says why the cluster cannot begin. */
 export type Verdict = "begun" | "unknown" | QuorateError;
 
 export class FoundingWatch {
@@ -31,12 +31,8 @@ export class FoundingWatch {
   readonly #remembering = new Set<ReplicaId>();
   readonly #silentSinceMs = new Map<ReplicaId, number>();
   #begun = false;
-  /** Called when the cluster cannot begin. */
   readonly #lost: (error: QuorateError) => void;
-  /**
-   * Resolves when the cluster is known to have begun, or when no replica runs in this process, for example during a transfer. If the others
-   * do not answer, it resolves `ALONE_MS` after the first check.
-   */
+  /** Resolves when the cluster has begun, when no replica runs (during a transfer, say), or after `ALONE_MS`. */
   readonly started: Promise<void>;
   #start: () => void = () => undefined;
   #firstCheckMs: number | null = null;
@@ -50,14 +46,14 @@ export class FoundingWatch {
     });
   }
 
-  /** Call this for each message of another replica. An OFFER shows that its sender has not lost its journal. */
+  /** Sees every message of another replica. An OFFER shows that its sender has a journal. */
   received(from: ReplicaId, payload: Uint8Array): void {
     if (this.#begun) return;
     const message = decodeMessage(payload);
     if (!isRejection(message) && message.type === "OFFER") this.#remembering.add(from);
   }
 
-  /** Checks whether the cluster can begin. Call this twice a second. It does nothing once the answer is known. */
+  /** Expected twice a second. Does nothing once the verdict is known. */
   check({ stage }: HostView): void {
     if (this.#over) return;
     const nowMs = performance.now();

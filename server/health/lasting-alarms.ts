@@ -1,4 +1,4 @@
-/** Alarms that stay when the stage that raised them ends. Most of them last until the process ends. */
+/** Alarms that outlast the stage that raised them, most until the process ends. */
 import type { Repair } from "../../storage/base/contract.ts";
 import { KEPT_HISTORY_NOTE, type KeptHistory } from "../../storage/base/kept-history.ts";
 import type { Alarm } from "../ports/alarm.ts";
@@ -8,15 +8,14 @@ const MANUAL = 'see "Replicas with different histories" in docs/operations.md';
 
 export class LastingAlarms {
   readonly #wallMs: () => number;
-  /** The alarm of the newest repair of each store. The repair of one store must not hide the repair of the other store. */
+  /** The newest repair of each store, so that one does not hide the other. */
   readonly #repairs = new Map<Repair["store"], Alarm>();
   #rollback: Alarm | null = null;
   #unfounded: Alarm | null = null;
-  /** This alarm comes from a file in `aside/`, so it also exists after a restart of the process. */
+  /** Comes from a file in `aside/`, so it survives a restart. */
   #otherHistory: Alarm | null = null;
   /**
-   * The time since which this replica knows at least W members whose decided batches differ from its own. One of these members is correct.
-   * But they are no quorum, so they cannot continue without this replica.
+   * Since when W members, and so a correct one, have another history, without being a quorum that could go on alone.
    */
   #differingSinceMs: number | null = null;
 
@@ -29,9 +28,7 @@ export class LastingAlarms {
     return [...this.#repairs.values(), ...others];
   }
 
-  /**
-   * Why this replica lacks the snapshot with which the cluster begins. Null if the replica has the snapshot, or does not need it any more.
-   */
+  /** Why the snapshot with which the cluster begins is missing; null if it is there or not needed. */
   get unfounded(): string | null {
     return this.#unfounded?.detail ?? null;
   }
@@ -45,9 +42,7 @@ export class LastingAlarms {
     this.#repairs.set(store, this.#alarm("REPAIRED", `the ${store} store was begun anew: ${reason}${where}`));
   }
 
-  /**
-   * Returns the alarm of a replica that does not continue, because the decided batches of other members differ from those of this replica.
-   */
+  /** The alarm of a replica that goes no further, because other members have another history. */
   differing(found: OtherHistory | null): readonly Alarm[] {
     this.#differingSinceMs = found && (this.#differingSinceMs ?? this.#wallMs());
     // Another h(0) has an alarm of its own (voters.ts).
@@ -57,9 +52,8 @@ export class LastingAlarms {
   }
 
   /**
-   * Sets or ends the alarm about a history that this replica has set aside, because it had executed other batches than the other replicas.
-   * `kept` is the content of the file in `aside/` about this. It is null if there is no such file, for example because an operator has
-   * deleted it.
+   * `kept` is the file in `aside/` about a history that was set aside. Null, as after an operator deleted it, ends the
+   * alarm.
    */
   set keptHistory(kept: KeptHistory | null) {
     this.#otherHistory = kept && { code: "OTHER_HISTORY", detail: keptText(kept), sinceMs: kept.sinceMs };

@@ -1,7 +1,6 @@
 /**
- * Makes all regular checks of a replica's process: heap, disk, stores, clocks and votes. One more check finds out whether a new cluster
- * cannot begin, because too many replicas have lost their data. One timer serves all checks. `#look` shows how often each check is made.
- * After `close` no check begins.
+ * The periodic checks of a replica's process, on one timer: heap, disk, stores, clocks, votes, and whether a new
+ * cluster can begin.
  */
 import type { ServerConfig } from "../config.ts";
 import type { Alarm } from "../ports/alarm.ts";
@@ -52,7 +51,7 @@ export class Monitor {
     return alarm ? [...this.#clocks.list, alarm] : this.#clocks.list;
   }
 
-  /** Resolves after the first check of the disk and the first check whether the cluster can begin. */
+  /** Resolves after the first checks of the disk and of the founding. */
   async start(): Promise<void> {
     await this.#lookAtDisk();
     this.#founding.check(this.#host);
@@ -88,7 +87,7 @@ export class Monitor {
     this.#host.diskLow = await this.#reserve.isTouched();
   }
 
-  /** Checks the stores. A check can take longer than a second. The next check of the stores does not begin before this check has ended. */
+  /** A check can outlast its period; checks never overlap. */
   async #lookAtStores(): Promise<void> {
     if (this.#lookingAtStores) return;
     this.#lookingAtStores = true;

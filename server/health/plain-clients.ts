@@ -1,44 +1,37 @@
 /**
- * Remembers which clients connect without encryption. Administrators look at this list before they forbid such connections, because these
- * clients would then be refused (docs/operations.md, "Encryption"). The list has a limit, and is empty after a restart.
+ * The clients that connect without encryption, which administrators look at before they forbid that
+ * (docs/operating/security.md). Bounded, and empty after a restart.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
 
 const DAY_MS = 86_400_000;
-/** A client that has not connected without encryption for this time is forgotten. */
 const REMEMBERED_MS = 7 * DAY_MS;
-/** The greatest number of clients that are remembered although they are not connected. */
+/** Of the clients that are not connected; the oldest is evicted. */
 const REMEMBERED_MAX = 1_000;
 const NAMED_MAX = 20;
 
 export interface PlainClientsStatus {
   /**
-   * How many clients connected without encryption in the last 7 days. Connections before the start of this replica do not count. Of the
-   * clients that are not connected at the moment, at most 1,000 count.
+   * How many clients connected without encryption in the last 7 days, since the replica started. At most 1,000 that are
+   * not connected now count.
    */
   readonly count: number;
-  /**
-   * The clients that connected last without encryption, at most 20. `client` is the client's id. `lastMs` is the time at which it was last
-   * connected.
-   */
+  /** The last 20 of them, by id, with the time at which each was last connected. */
   readonly newest: readonly { readonly client: string; readonly lastMs: number }[];
 }
 
 export class PlainClients {
   readonly #nowMs: () => number;
-  /** How many connections without encryption each client has. */
+  /** The number of unencrypted connections of each client. */
   readonly #connected = new Map<Digest, number>();
-  /**
-   * The clients that have no connection without encryption at the moment, with the time of their last one. The client with the oldest time
-   * is first.
-   */
+  /** When the other clients last had one, oldest first. */
   readonly #gone = new Map<Digest, number>();
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
-  /** Call this when a client tries to connect without encryption, even if the replica refuses the connection. */
+  /** Also for a connection that is refused. */
   tried(client: Digest): void {
     if (this.#connected.has(client)) return;
     this.#gone.delete(client);

@@ -1,18 +1,11 @@
-/**
- * Reports how far the recovery of this replica is. Fetching a checkpoint and fetching the missing log are reported in the same way, both in
- * the metrics and by the logger.
- */
+/** Reports catching up by the log in the same form as a transfer, for the metrics and the logger. */
 import type { DriverLogger } from "../ports/logger.ts";
 import type { LogProgress } from "../recovery/log-progress.ts";
 import type { TransferProgress } from "../transfer/transfer.ts";
 
-/** `look` is called once a second, and only every fifth call writes the progress to the logger. */
 const LOOKS_PER_LINE = 5;
 
-/**
- * Returns the progress of fetching the missing log. The result has the same form as the progress of a transfer, but names no donor. The
- * total size is an estimate, computed from the data that has arrived so far.
- */
+/** Names no donor, and extrapolates the total size from what has arrived. */
 export function byLog(
   progress: LogProgress,
   now: { readonly nowUs: number; readonly wallMs: number },
@@ -44,7 +37,7 @@ export class CatchingUpReport {
     this.#logger = logger;
   }
 
-  /** Call this once a second. `now`: null while this replica is not behind. */
+  /** Expected once a second. `now` is null while the replica is not behind. */
   look(now: TransferProgress | null): void {
     if (now && this.#looks++ % LOOKS_PER_LINE === 0) {
       this.#logger.info({ ...now }, "catching up by the log of the other replicas");

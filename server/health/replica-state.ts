@@ -1,4 +1,4 @@
-/** The state of a replica in one word, as `/status` and `kv status` show it (ARCHITECTURE.md, "The states of a replica"). */
+/** The state of a replica in one word, as `/status` and `kv status` show it. */
 import { assertNever } from "../../protocol/base/errors.ts";
 import type { Driver } from "../replica/driver.ts";
 import type { Stage } from "./host-view.ts";
@@ -22,7 +22,7 @@ export function stateOf(stage: Stage): string {
 
 function runningState(replica: Driver): string {
   const { abstainingUntil, catchingUp, synchronized, forgotten, heard } = replica.core.state;
-  // This replica has ended, and the host will begin the next stage.
+  // The host will begin the next stage.
   if (replica.halted) return "recovering";
   if (replica.draining) return "draining";
   if (replica.space.diskFull) return "disk full";

@@ -30,7 +30,7 @@ import type { PlainClients, PlainClientsStatus } from "./plain-clients.ts";
 import { stateOf } from "./replica-state.ts";
 import type { Voters } from "./voters.ts";
 
-/** A replica counts as ready only if it is at most this many instances behind the others (`#lag`). */
+/** A ready replica is at most this many instances behind (`#lag`). */
 const READY_LAG_MAX = 1_000;
 
 export interface HealthParts {
@@ -39,43 +39,42 @@ export interface HealthParts {
   readonly metrics: Metrics;
   readonly version: string;
   readonly access: SnapshotAccess;
-  /** The keys of this replica, and the keys that will replace them, if `kv init --rotate-key` has created some. */
+  /** `next`: the keys that will replace the current ones, after `kv init --rotate-key`. */
   readonly keys: { readonly current: Identity; readonly next: Identity | null };
   readonly monitor: Monitor;
   readonly voters: Voters;
   readonly heap: Heap;
-  /** Other parts of the process that may have an alarm. */
+  /** Other parts of the process that may raise an alarm. */
   readonly alarming: readonly { readonly alarm: Alarm | null }[];
   readonly plainClients: PlainClients;
 }
 
-/** Greatest number of kinds of faults in /status. */
+/** Kinds of faults listed in /status. */
 const FAULT_KINDS_MAX = 64;
 
-/** What this replica knows about another replica. `decided` is only a claim of the other replica. */
+/** What a replica knows about another. `decided` is only the other's claim. */
 export interface PeerStatus {
   readonly replica: number;
   readonly connected: boolean;
-  /** True if the other replica is connected and says that it takes part in ordering. */
+  /** It is connected and says that it takes part in ordering. */
   readonly votes?: boolean;
-  /** The last instance that the other replica has decided. Null if it has not said so yet. */
+  /** Its last decided instance; null until it has said so. */
   readonly decided: number | null;
-  /**
-   * The last instance in which the other replica does not vote because it was started again. 0 if there is no such instance, and null if
-   * the other replica has not said so yet.
-   */
+  /** The last instance in which it abstains after a restart, or 0; null until it has said so. */
   readonly abstainingUntil: number | null;
-  /** Bytes that wait to be sent to the other replica. */
+  /** Bytes that wait to be sent to it. */
   readonly queuedBytes: number;
 }
 
-/** What a replica reports about itself. `/status` has more; docs/operations.md explains the fields. */
+/**
+ * What a replica reports about itself. `/status` has more; docs/reference/status-and-metrics.md explains the fields.
+ */
 export interface ReplicaStatus {
   readonly replica: number;
   readonly version: string;
   /**
-   * "voting" in normal operation. Otherwise "recovering", "transferring", "catching up", "following", "recalling", "forgotten",
-   * "synchronizing", "abstaining", "draining", "disk full" or "halted" (docs/operations.md).
+   * "voting" in normal operation. Otherwise "recovering", "transferring", "catching up", "following", "recalling",
+   * "forgotten", "synchronizing", "abstaining", "draining", "disk full" or "halted".
    */
   readonly state: string;
   readonly n: number;
@@ -88,22 +87,22 @@ export interface ReplicaStatus {
   readonly decided: number;
   /** The last executed instance. */
   readonly executed: number;
-  /** The revision of the service: see `Service.revision`. */
+  /** See `Service.revision`. */
   readonly revision: string;
   /** How many clients the client table holds, and how many it may hold; null while no replica runs. */
   readonly clients: { readonly known: number; readonly most: number } | null;
-  /** True if administrators have decided that clients must encrypt their connections. */
+  /** Whether administrators have decided that clients must encrypt their connections. */
   readonly clientsMustEncrypt: boolean;
-  /** The clients that connect without encryption. When administrators forbid such connections, these clients are refused. */
+  /** The clients that connect without encryption, and would be refused if that were forbidden. */
   readonly plainClients: PlainClientsStatus;
   /**
-   * The oldest revision that can be read, how many changes the history has, their size, and the limits that administrators have set. Null
+   * The oldest readable revision, the number and size of the kept changes, and the limits set by administrators. Null
    * if the service keeps no history, for example below level 2.
    */
   readonly history: (KeptHistory & { readonly oldest: string }) | null;
-  /** How many watches clients have at this replica. */
+  /** Open watches at this replica. */
   readonly watches: number;
-  /** The history digest of the last executed instance, in hexadecimal digits. It is equal on replicas that executed the same batches. */
+  /** Of the last executed instance, in hexadecimal digits; equal on replicas that executed the same batches. */
   readonly historyDigest: string;
   /** The level in force after the last executed instance. */
   readonly level: number;
@@ -112,11 +111,9 @@ export interface ReplicaStatus {
   readonly peers: readonly PeerStatus[];
   /** The progress of fetching a checkpoint or the missing log; null at other times. */
   readonly recovery: TransferProgress | null;
-  /** How far the cluster's time is ahead of the clocks, in milliseconds; 0 in normal operation. */
+  /** How far the cluster's time is ahead of the clocks; 0 in normal operation. */
   readonly timeAheadMs: number;
-  /**
-   * How many milliseconds this machine's clock is ahead of the clocks of the other replicas. Below 0 if it is behind, and 0 if it is right.
-   */
+  /** How far this machine's clock is ahead of those of the other replicas; below 0 if it is behind. */
   readonly clockErrorMs: number;
   /** Problems that an operator should look at. */
   readonly alarms: readonly Alarm[];
@@ -136,7 +133,7 @@ export class Health implements AdminRoutes {
     return stage.type === "replica" ? stage : null;
   }
 
-  /** The view that this replica is in. While the replica has no state, this is the newest view that it knows. */
+  /** Without a state, the newest known view. */
   get #view(): View {
     return this.#running?.executor.view ?? this.#parts.host.views.chain.newest;
   }
@@ -146,9 +143,8 @@ export class Health implements AdminRoutes {
   }
 
   /**
-   * Returns the READY of a replica that is to become a member or to get other keys. The READY is signed, and names a recent state. Returns
-   * null while there is no such state, or while this replica is far behind. If the newest state with a root is old, this replica begins a
-   * checkpoint, and a later call finds the new root.
+   * The signed READY of a replica that is to join or to get other keys; it names a recent state. Null while there is
+   * none, or the replica is far behind. If the newest root is old, a checkpoint begins, which a later call finds.
    */
   ready(): string | null {
     const { host, config, keys } = this.#parts;
@@ -164,10 +160,7 @@ export class Health implements AdminRoutes {
     return readyText({ view: newest.digest, replica: config.replica, ready: { ...proven, signature } });
   }
 
-  /**
-   * How many instances this replica is behind. This is computed from the highest instance that at least W members claim to have decided.
-   * One of them is correct, so this replica stays ready even if a single member lies.
-   */
+  /** Instances behind the highest that W members claim, so that liars alone cannot make the replica unready. */
   get #lag(): number {
     const claims = this.#peers().map((peer) => peer.decided ?? 0);
     const credible = claims.sort((a, b) => b - a)[this.#view.weakQuorum - 1] ?? 0;
@@ -324,7 +317,7 @@ export class Health implements AdminRoutes {
   }
 }
 
-/** What the status contains while no replica runs in this process, for example during a transfer. */
+/** The status while no replica runs in this process, for example during a transfer. */
 const IDLE = {
   regency: 0,
   wantedRegency: 0,

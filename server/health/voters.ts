@@ -1,8 +1,8 @@
 /**
- * Knows which members take part in ordering (docs/operations.md, "Health and status"). A link proves too little: a replica without its
- * journal, with a full disk or without a leader stays connected. So each replica says twice a second whether it votes (HEALTH).
+ * Which members take part in ordering (docs/operating/monitoring.md). A link proves too little: a replica without its
+ * journal, with a full disk or without a leader stays connected. So each says twice a second whether it votes (HEALTH).
  *
- * Only health checks use this. A liar can claim that it votes, or that it does not, but each member speaks only for itself.
+ * Only health checks use this. A liar can claim either, but only about itself.
  */
 
 import { bytesOf } from "../../protocol/base/bytes.ts";
@@ -18,9 +18,11 @@ import { stateOf } from "./replica-state.ts";
 
 /** Longer messages are not decoded here. */
 const HEALTH_BYTES_MAX = 32;
-/** A member that sends nothing for this many looks is frozen or cut off. Looks, unlike a clock, stand still while this process does. */
+/**
+ * A member silent for this many looks is frozen or cut off. Looks, unlike a clock, stand still while this process does.
+ */
 const SILENT_LOOKS = 10;
-/** A change of the leader is normal. Ordering is stuck if it takes longer than this, and than `STUCK_TIMEOUTS` times T. */
+/** A leader change is normal. Ordering is stuck if one takes longer than this, and than `STUCK_TIMEOUTS` times T. */
 const STUCK_MS = 10_000;
 const STUCK_TIMEOUTS = 5;
 const OTHER_FILE = "other members were started with another version of cluster.json; kv status says what differs";
@@ -46,7 +48,7 @@ export class Voters {
     return this.#alarm;
   }
 
-  /** Takes each message of another replica. Returns true for a HEALTH, which nobody else needs. */
+  /** Sees every message of another replica. True for a HEALTH, which nobody else needs. */
   received(from: ReplicaId, payload: Uint8Array): boolean {
     const said = this.#said.get(from);
     if (said) said.look = this.#looks;
@@ -65,7 +67,10 @@ export class Voters {
     return said?.votes === true && this.#looks - said.look <= SILENT_LOOKS;
   }
 
-  /** Why this replica does not vote, or null. It counts only once the others were told, so that the next one may stop then. */
+  /**
+   * Why this replica does not vote, or null. It counts as voting only once the others were told, so that the next
+   * replica may be stopped then.
+   */
   hindrance(stage: Stage): string | null {
     return this.#hindrance(stage) ?? (this.#told ? null : "it has only just begun");
   }
@@ -86,7 +91,7 @@ export class Voters {
     links.flush();
   }
 
-  /** A replica that abstains after a crash counts: one decision or one change of the leader ends that. */
+  /** A replica that abstains after a crash counts as voting: one decision or leader change ends that. */
   #hindrance(stage: Stage): string | null {
     if (stage.type === "replica") {
       const { halted, draining, space, core } = stage.replica;

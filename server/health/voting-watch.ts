@@ -1,17 +1,13 @@
 /**
- * Watches whether this replica votes. While a member does not vote, the cluster tolerates one fault less. Without this alarm nobody would
- * notice, because reads and writes still work. The state is checked once a second, so that the alarm can say since when this replica has
- * not voted (docs/operations.md, NOT_VOTING).
+ * The alarm NOT_VOTING. While a member does not vote, the cluster tolerates one fault less, and nobody would notice,
+ * because reads and writes still work. Checked once a second, so that the alarm can say since when.
  */
 import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** The time that recovery normally needs at most. If recovery takes longer, an operator should check the replica. */
+/** The longest that recovery normally takes. */
 const PATIENCE_MS = 120_000;
-/**
- * In these states, this replica raises no alarm about missing votes. The reason: it votes, or no other replica waits for its vote, or
- * another alarm says why it does not vote.
- */
+/** No alarm in these states: the replica votes, nobody waits for its vote, or another alarm gives the reason. */
 const EXCUSED: ReadonlySet<string> = new Set(["voting", "draining", "following", "disk full", "halted"]);
 
 interface Silence {
@@ -28,12 +24,11 @@ export class VotingWatch {
     this.#logger = logger;
   }
 
-  /** The alarm that this replica does not vote. It is null while the replica votes, and for a short while after it stops voting. */
   get alarm(): Alarm | null {
     return this.#alarm;
   }
 
-  /** Checks the state. `nowMs` is monotonic time, `wallMs` is wall time. */
+  /** `nowMs` is monotonic. */
   look({ state, nowMs, wallMs }: { readonly state: string; readonly nowMs: number; readonly wallMs: number }): void {
     if (EXCUSED.has(state)) {
       if (this.#alarm) this.#logger.info({ state }, "this replica does its part again");
