@@ -1,17 +1,13 @@
-/**
- * The clock and the timers of a replica. `Clock` is the interface. `realClock` is the implementation for real replicas. The simulator has
- * its own implementation.
- */
+/** The clock and timers of a replica; the simulator has its own. `nowUs` is monotonic. */
 export interface Clock {
   nowUs(): number;
   wallMs(): number;
-  /** Calls `callback` once, after the inputs that have already arrived are handled. */
+  /** Runs `callback` after the inputs that have already arrived. */
   defer(callback: () => void): void;
-  /** Calls `callback` once, at the time `us` or soon after. The returned function cancels this timer. */
+  /** Runs `callback` at the time `us` or soon after. Returns a function that cancels it. */
   at(us: number, callback: () => void): () => void;
 }
 
-/** Monotonic time in microseconds, and wall time in milliseconds. */
 export const realClock: Clock = {
   nowUs: () => Math.floor(performance.now() * 1000),
   wallMs: () => Date.now(),

@@ -1,7 +1,4 @@
-/**
- * Erases the secret keys of a replica that was removed from the cluster. After that, nobody can sign in its name (protocol section
- * 7).
- */
+/** Erases the secret keys of a removed replica, so that nobody can sign in its name (protocol section 7). */
 import {
   closeSync,
   existsSync,
@@ -14,16 +11,13 @@ import {
   writeSync,
 } from "node:fs";
 
-/**
- * The suffix of a text file beside the key file. The text says that the keys were erased because their replica is not a member any more.
- */
+/** Of a text file beside the key file, which says why the keys are gone. */
 export const RETIRED_SUFFIX = ".retired";
 
 /**
- * Overwrites the key file in place, syncs it to disk, and removes it. Copies that the file system or the disk keeps in older blocks are not
- * erased. This function first writes the file with `RETIRED_SUFFIX`, so that the replica can say at a later start why the keys are gone. A
- * key file that is a mount point cannot be removed. It stays as an empty file. @throws Error of the system when the folder or the file
- * cannot be written
+ * Writes the `RETIRED_SUFFIX` file first, for later starts. Then overwrites the key file in place, syncs and removes
+ * it. Copies in older blocks of the file system or the disk are not erased.
+ * @throws Error of the system when the folder or the file cannot be written
  */
 export function eraseKeys(keyPath: string): void {
   const note =
@@ -40,11 +34,10 @@ export function eraseKeys(keyPath: string): void {
   try {
     rmSync(keyPath);
   } catch {
-    // The file stays, but it is empty.
+    // A mount point cannot be removed. It stays, empty.
   }
 }
 
-/** Returns whether the keys of this key file were erased. */
 export function areErased(keyPath: string): boolean {
   return existsSync(`${keyPath}${RETIRED_SUFFIX}`) && !(existsSync(keyPath) && statSync(keyPath).size > 0);
 }

@@ -1,7 +1,7 @@
 /**
- * Writes the lines of the logger to stderr. Guarantees:
- * 1. Writing never waits for the program that reads stderr. Otherwise a program that stops reading would stop the replica.
- * 2. Lines that are not read yet are kept, up to a limit. Further lines are left out and counted.
+ * Writes log lines to stderr. Guarantees:
+ * 1. Writing never blocks: otherwise a reader that stops would stop the replica.
+ * 2. Unread lines are kept up to a limit. Further lines are dropped and counted.
  * 3. A line that was begun is completed, and no failed write ends the process.
  */
 import { constants, fstatSync, openSync, writeSync } from "node:fs";
@@ -11,18 +11,18 @@ const WAITING_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 50;
 
 export class LogOutput {
-  /** Lines left out since the start. */
+  /** Since the start. */
   linesLost = 0;
   readonly #file: number;
   readonly #waitingBytesMax: number;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** True if a part of the first waiting line is written already. */
+  /** A part of the first waiting line is written. */
   #begun = false;
   #reported = 0;
   #retry: NodeJS.Timeout | null = null;
 
-  /** `file` is the descriptor to write to. A write to it must never wait: see `nonBlocking`. */
+  /** `file` is a descriptor that must never block: see `nonBlocking`. */
   constructor(file: number, waitingBytesMax = WAITING_BYTES_MAX) {
     this.#file = file;
     this.#waitingBytesMax = waitingBytesMax;
@@ -39,10 +39,7 @@ export class LogOutput {
     if (this.#retry === null) this.#flush();
   }
 
-  /**
-   * Returns how many lines were left out since the last call, so that the logger can report this. Returns 0 while other lines are waiting,
-   * because the report would have to wait, too.
-   */
+  /** Lines dropped since the last call; 0 while lines wait, because a report would have to wait, too. */
   takeLost(): number {
     if (this.#waitingBytes > 0) return 0;
     const lost = this.linesLost - this.#reported;
@@ -65,8 +62,8 @@ export class LogOutput {
         this.#retry = setTimeout(() => this.#flush(), RETRY_MS).unref();
         return;
       }
-      // The reader is gone, or stderr is a file and its disk is full. All waiting lines are left out, but a line that was partly written is
-      // kept and completed later. The next call of `write` tries again.
+      // The reader is gone, or stderr is a file on a full disk. The waiting lines are dropped, except a begun one. The
+      // next `write` tries again.
       const begun = this.#waiting.splice(0, this.#begun ? 1 : 0);
       this.linesLost += this.#waiting.length;
       this.#waiting = begun;
@@ -82,16 +79,16 @@ export class LogOutput {
   }
 }
 
-/** Returns a descriptor of stderr whose writes fail with EAGAIN instead of waiting for a reader. */
+/** A descriptor of stderr whose writes fail with EAGAIN instead of waiting for a reader. */
 function nonBlocking(): number {
   const stderr = 2;
   if (fstatSync(stderr).isFile()) return stderr;
   try {
-    // This opens stderr a second time. Otherwise O_NONBLOCK would also apply to other programs that write to the same pipe or terminal.
+    // Opened anew, or O_NONBLOCK would also apply to other programs that write to the same pipe or terminal.
     return openSync(`/dev/fd/${stderr}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    // stderr is a socket, as under systemd, or a pipe of another user. Node.js makes such a descriptor non-blocking when `process.stderr`
-    // is first used.
+    // A socket, as under systemd, or another user's pipe. Node.js makes it non-blocking at the first use of
+    // `process.stderr`.
     void process.stderr;
     return stderr;
   }
@@ -99,7 +96,7 @@ function nonBlocking(): number {
 
 let shared: LogOutput | null = null;
 
-/** Returns the only `LogOutput` of this process. */
+/** One for the whole process. */
 export function standardError(): LogOutput {
   shared ??= new LogOutput(nonBlocking());
   return shared;

@@ -1,4 +1,4 @@
-/** The logger of a replica. `pino` has this interface, and so do the loggers in tests. */
+/** The logger of a replica. `pino` has this interface. */
 export interface DriverLogger {
   info(detail: Readonly<Record<string, unknown>>, message: string): void;
   warn(detail: Readonly<Record<string, unknown>>, message: string): void;

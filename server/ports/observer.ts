@@ -1,4 +1,4 @@
-/** What a running replica reports. The metrics registry and the checkers of the simulator receive these reports. */
+/** What a running replica reports to the metrics, or to the checkers of the simulator. */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 
@@ -6,14 +6,14 @@ export interface DriverObserver {
   decided(batch: { instance: number; requests: number; bytes: number; digest: Digest }): void;
   phase(name: "journal" | "verify" | "execute" | "state_write", seconds: number): void;
   fault(source: "message", from: ReplicaId, code: string): void;
-  /** Called when a client sent something that no correct client sends. */
+  /** A client sent something that no correct client sends. */
   clientFault(client: Digest, code: string): void;
   suspected(leader: ReplicaId, reason: string): void;
   regencyInstalled(regency: number, leader: ReplicaId): void;
   fetched(kind: "batch" | "history"): void;
-  /** Called when a damaged store was set aside and a new one was begun. */
+  /** A damaged store was set aside and begun anew. */
   repaired(): void;
   checkpoint(taken: { instance: number; root: Digest; bytes: number; chunks: number; seconds: number }): void;
-  /** Called when a member's root at this instance differs from this replica's root. */
+  /** A member's root differs from ours. */
   rootMismatch(replica: ReplicaId, instance: number): void;
 }

@@ -1,10 +1,9 @@
 /**
- * Makes and verifies Ed25519 signatures, and computes shared secrets with X25519, with libsodium if the package sodium-native is installed.
- * A signature takes a third of the time that node:crypto needs. The package for servers contains the binary file of sodium-native
- * (build/pack-server.ts).
+ * Ed25519 and X25519 with libsodium, if sodium-native is installed or packed (build/pack-server.ts). A signature takes
+ * a third of the time of node:crypto.
  *
- * Invariant: a signature is valid here exactly if it is valid with node:crypto (decision 045). libsodium refuses some keys that
- * node:crypto accepts, and accepts nothing that node:crypto refuses. So if libsodium refuses a signature, node:crypto decides.
+ * Invariant: a signature is valid here exactly if it is valid with node:crypto (decision 045). libsodium is only ever
+ * stricter, so node:crypto decides whatever libsodium refuses.
  */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -14,11 +13,11 @@ import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 
 const SIGNATURE_BYTES = 64;
-/** The length of public keys, seeds and secret X25519 keys. */
+/** Of public keys, seeds and secret X25519 keys. */
 const KEY_BYTES = 32;
 const SIGN_SECRET_BYTES = 64;
 
-/** The part of sodium-native that is used here. If an array has a wrong length, or libsodium refuses a key, the functions throw an error. */
+/** The functions throw for a wrong length, or a key that libsodium refuses. */
 interface Sodium {
   crypto_sign_seed_keypair(publicKey: Uint8Array, secretKey: Uint8Array, seed: Uint8Array): void;
   crypto_sign_detached(signature: Uint8Array, data: Uint8Array, secretKey: Uint8Array): void;
@@ -30,8 +29,8 @@ interface Sodium {
 type Place = readonly [buffer: ArrayBufferLike, offset: number, length: number];
 
 /**
- * The binary file of sodium-native. Its functions check no lengths, and a wrong length can end the process. Instead of throwing an error,
- * they return a number that is not 0.
+ * The bare binary of sodium-native. It checks no lengths, so a wrong one can end the process. Failure is a status other
+ * than 0.
  */
 interface SodiumBinary {
   crypto_sign_seed_keypair(publicKey: Uint8Array, secretKey: Uint8Array, seed: Uint8Array): number;
@@ -41,7 +40,6 @@ interface SodiumBinary {
   crypto_scalarmult_base(publicKey: Uint8Array, secretKey: Uint8Array): number;
 }
 
-/** Gives the functions of the binary file the same form as those of the package sodium-native. */
 function sodiumFrom(binary: SodiumBinary): Sodium {
   const succeed = (status: number): void => {
     if (status !== 0) throw new Error(`libsodium refuses this key (status ${status})`);
@@ -64,7 +62,7 @@ function sodiumFrom(binary: SodiumBinary): Sodium {
   };
 }
 
-/** Returns libsodium from the binary file at this path, or from the package sodium-native. Returns null if there is neither. */
+/** From the binary at `packed`, or else from the package sodium-native; null if there is neither. */
 function loadSodium(packed: string): Sodium | null {
   const load = createRequire(packed);
   try {
@@ -109,10 +107,7 @@ function withSodium(crypto: Crypto, sodium: Sodium): Crypto {
   };
 }
 
-/**
- * Returns the cryptography of a server: node:crypto, but libsodium for signatures and X25519 if it is installed. `packed` is the path of
- * the binary file in the package for servers.
- */
+/** `packed` is the path of the binary in the package for servers. */
 export function serverCryptoWith(packed: string): Crypto {
   const sodium = loadSodium(packed);
   return sodium ? withSodium(nodeCrypto, sodium) : nodeCrypto;

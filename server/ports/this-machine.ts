@@ -1,4 +1,4 @@
-/** Says whether an address belongs to this machine. */
+/** Whether an address belongs to this machine. */
 import { BlockList, isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 
@@ -6,13 +6,13 @@ const LOOPBACK = new BlockList();
 LOOPBACK.addSubnet("127.0.0.0", 8, "ipv4");
 LOOPBACK.addAddress("::1", "ipv6");
 
-/** Returns true for `localhost` and for loopback addresses, also in the form `::ffff:127.0.0.1`. */
+/** Includes `localhost`, and the form `::ffff:127.0.0.1`. */
 export function isLoopback(host: string): boolean {
   const family = isIP(host);
   return family === 0 ? host === "localhost" : LOOPBACK.check(host, family === 6 ? "ipv6" : "ipv4");
 }
 
-/** Returns true for loopback addresses, and for the addresses of this machine in its networks. */
+/** Loopback, or the address of one of the machine's interfaces. */
 export function isThisMachine(host: string, interfaces = networkInterfaces): boolean {
   if (isLoopback(host)) return true;
   const [address = ""] = host.split("%");

@@ -1,6 +1,6 @@
 /**
- * Verifies signatures: up to four on the event loop, more than four on libuv's thread pool. In a real replica, consensus uses no other
- * verifier. `protocol/crypto/ed25519.ts` decides which signatures are valid.
+ * The signature verifier of a real replica: a few checks on the event loop, more on libuv's thread pool.
+ * protocol/crypto/ed25519.ts defines which signatures are valid.
  */
 import { verify } from "node:crypto";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
@@ -9,20 +9,16 @@ import { isVerified, type SignatureCheck } from "../../protocol/ordering/certifi
 import { serverCrypto } from "./sodium.ts";
 
 /**
- * Checks signatures. Calls `then` once, after this function has returned, with one result for each check. Malformed keys and signatures
- * count as not valid.
+ * Calls `then` once, never synchronously, with one result for each check. Malformed keys and signatures are invalid.
  */
 export type Verifier = (checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void) => void;
 
-/**
- * At most this many checks run on the event loop. More checks run on a thread pool. It would cost more to give a few checks to a thread
- * than to run them here.
- */
+/** Handing so few checks to a thread would cost more than running them here. */
 const HERE_MAX = 4;
 
 export const threadPoolVerifier: Verifier = (checks, then) => {
   if (checks.length <= HERE_MAX) {
-    // The checks run after the caller has continued. So the disk can write the caller's journal records while the checks run.
+    // Deferred, so that the disk writes the caller's journal records while the checks run.
     setImmediate(() => then(checks.map((check) => isVerified(serverCrypto, check))));
     return;
   }

@@ -3,8 +3,8 @@ import type { Worker } from "node:worker_threads";
 import { InvariantViolation } from "../../protocol/base/errors.ts";
 
 /**
- * Returns the program `worker` in the folder of the module with this URL. In the compiled package it is `worker.js`. The TypeScript source
- * needs tsx, and each thread must load tsx itself.
+ * The program `worker` beside the given module: `worker.js` when compiled. From source, each thread must load tsx
+ * itself.
  */
 export function workerProgram(moduleUrl: string): URL {
   if (!moduleUrl.endsWith(".ts")) return new URL("./worker.js", moduleUrl);
@@ -15,7 +15,7 @@ export function workerProgram(moduleUrl: string): URL {
   return new URL(`data:text/javascript,${encodeURIComponent(program)}`);
 }
 
-/** Calls `failed` when the thread fails or ends. The caller must ignore an end that it has asked for. `name` begins the error message. */
+/** Reports any failure or end of the thread, so the caller must ignore an end that it asked for. */
 export function watchWorker(worker: Worker, name: string, failed: (error: Error) => void): void {
   const report = (why: string, cause?: unknown): void => failed(new InvariantViolation(`${name} ${why}`, { cause }));
   worker.on("error", (error) => report(`died: ${error.message}`, error));
