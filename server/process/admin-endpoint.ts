@@ -1,8 +1,8 @@
 /**
- * The admin port of a replica. When a new view changes the address of this replica, the port moves to the new address.
+ * The admin port, which moves when a view gives the replica another address.
  *
- * Invariant: from the first successful open until `close`, one port always answers. The old port stays open until the new one is open.
- * Before the first successful open, no port answers, because this machine perhaps does not have the address yet.
+ * Invariant: from the first successful open until `close`, one port always answers: the old one stays until the new one
+ * is open. The first open may be late, because this machine may not have the address yet.
  */
 
 import { hostPort } from "../../protocol/config/host-name.ts";
@@ -16,7 +16,7 @@ const RETRY_MS = 5_000;
 
 export interface AdminEndpointOptions extends Omit<AdminOptions, "listen" | "onError"> {
   readonly logger: DriverLogger;
-  /** How long to wait before the next attempt to open a port, in milliseconds. */
+  /** Between attempts to open a port. */
   readonly retryMs?: number;
 }
 
@@ -51,10 +51,7 @@ export class AdminEndpoint {
     return `http://${hostPort(host, this.#open?.admin.port ?? this.#wanted.port)}/`;
   }
 
-  /**
-   * Moves the admin port to this address. Resolves when the port answers there, or when this function has logged why the port cannot be
-   * opened yet.
-   */
+  /** Resolves when the port answers there, or after logging why it cannot be opened yet. */
   move(listen: Listen): Promise<void> {
     this.#wanted = listen;
     return this.#try(true);
@@ -65,7 +62,7 @@ export class AdminEndpoint {
     return this.#moving;
   }
 
-  /** Moves to the address that was requested last. */
+  /** To the address that was requested last. */
   async #move(first: boolean): Promise<void> {
     if (this.#retry) clearTimeout(this.#retry);
     const listen = this.#wanted;

@@ -1,7 +1,4 @@
-/**
- * Creates the options with which the gateway opens the port for clients in one view. These options connect the gateway with the running
- * replica (replica/driver.ts). The gateway passes each request of a client to the replica with `onRequest`.
- */
+/** Connects the gateway, the port for clients, with the running replica (replica/driver.ts) for one view. */
 
 import { ADDRESSES_ASKED, encodeAddressList } from "../../protocol/membership/address-list.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";

@@ -1,4 +1,4 @@
-/** The settings with which a server runs its core: some come from node.yaml, and the others are fixed. */
+/** The settings of a server's core: some from node.yaml, the others fixed. */
 import { BATCH_BYTES_MAX, STATUS_INTERVAL_MS } from "../../protocol/base/limits.ts";
 import type { ServerConfig } from "../config.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
@@ -6,7 +6,7 @@ import type { ConsensusOptions } from "../consensus/state/contract.ts";
 const BATCH_WAIT_US = 40_000;
 const CLOCK_DRIFT_MS = 5_000;
 const EXECUTION_LAG_MAX = 16;
-/** If an empty replica is more than this many instances behind, it fetches a checkpoint instead of the whole log. */
+/** An empty replica that is further behind fetches a checkpoint instead of the whole log. */
 const EMPTY_LAG_MAX = 64;
 
 export function consensusOptions(config: Pick<ServerConfig, "batch" | "requestTimeoutMs">): ConsensusOptions {

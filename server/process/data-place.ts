@@ -1,6 +1,5 @@
 /**
- * Checks whether a data directory can be used at all, and says what an operator has to change. Without this check, the stores would fail
- * later, with a less helpful error.
+ * Refuses a data directory that cannot be used, and says what to change. The stores would fail later and less clearly.
  */
 
 import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } from "node:fs";
@@ -12,7 +11,7 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 type Access = (path: string, mode: number) => void;
 
 /**
- * Refuses a data directory that cannot be used. `access` throws the system's error for a file that may not be read and written.
+ * `access` throws the system's error for a file that may not be read and written.
  * @throws QuorateError CONFIG_INVALID, STORAGE_FAILED
  */
 export function refuseUnusable(dataDir: string, access: Access = accessSync): void {
@@ -38,7 +37,7 @@ function refuseLinkToNothing(dataDir: string): void {
   throw new QuorateError("STORAGE_FAILED", why, { dataDir });
 }
 
-/** Refuses a file that this user may not read and write. A typical cause is an earlier start by root, whose files belong to root. */
+/** The typical cause is an earlier start by root. */
 function refuseClosed(dataDir: string, path: string, access: Access): void {
   try {
     access(path, constants.R_OK | constants.W_OK);

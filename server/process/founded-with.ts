@@ -1,6 +1,6 @@
 /**
- * Keeps a copy of the cluster file in the data directory. The journal has only a digest of that file, which cannot say what was edited.
- * The copy decides nothing: it only explains the error.
+ * Keeps a copy of the cluster file in the data directory, because the journal's digest cannot say what was edited. The
+ * copy decides nothing: it only explains the error.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";

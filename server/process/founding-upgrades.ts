@@ -1,7 +1,7 @@
 /**
- * The UPGRADEs that a new cluster begins with (protocol section 9). `kv init` makes the administrators' key, so it also signs the
- * UPGRADEs. It writes them to each data directory, and the first leader orders them before anything else. Their effect is the same as that
- * of a later `kv view upgrade`. Once the cluster has ordered any other request, it does not order these UPGRADEs any more.
+ * The UPGRADEs that a new cluster begins with (protocol section 9). `kv init` signs them with the administrators' key
+ * and writes them to each data directory. The first leader orders them before anything else, with the effect of `kv
+ * view upgrade`. Once any other request is ordered, they lapse.
  */
 
 import { readFileSync } from "node:fs";
@@ -24,22 +24,16 @@ import {
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Executor } from "../service/executor.ts";
 
-/** The name of the file with the UPGRADEs, in the data directory. */
+/** In the data directory. */
 export const UPGRADES_FILE = "upgrades.json";
 
 const schema = z.strictObject({
   format: z.literal(1),
-  /**
-   * The requests to order, in hexadecimal digits. Each one raises the level by one, beginning above the level with which the cluster
-   * begins.
-   */
+  /** Requests in hexadecimal digits, each raising the level by one. */
   upgrades: z.array(z.string().regex(/^([0-9a-f]{2})+$/)).max(1_000),
 });
 
-/**
- * Returns the text for `UPGRADES_FILE`, with one UPGRADE for each level above `from` up to `to`. These UPGRADEs never expire, because the
- * cluster may start much later.
- */
+/** One UPGRADE for each level above `from` up to `to`. They never expire, because the cluster may start much later. */
 export function foundingUpgradesText(
   crypto: Crypto,
   options: { readonly cluster: Cluster; readonly administrator: Identity; readonly from: number; readonly to: number },
@@ -59,8 +53,7 @@ export function foundingUpgradesText(
 }
 
 /**
- * Reads `UPGRADES_FILE`. Returns an empty list if there is no such file: an earlier release made the cluster, or the cluster was made to
- * begin at level 0.
+ * Empty without the file: an earlier release made the cluster, or it is to begin at level 0.
  * @throws QuorateError CONFIG_INVALID
  */
 export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster: Cluster): readonly Request[] {
@@ -76,14 +69,14 @@ export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster:
     schema.safeParse(jsonOf(text)).data?.upgrades.map((each) => decodeRequest(crypto, fromHex(each))),
   );
   const read = requests && !isRejection(requests) ? requests : null;
-  // If the file belongs to another cluster, it is ignored here, because the stores in the same directory report this problem more clearly.
+  // Another cluster's file is ignored: the stores in the same directory report that more clearly.
   if (read?.some((request) => request.cluster !== cluster.id)) return [];
   if (read?.every((request) => isOurs(crypto, cluster, request))) return read;
   const todo = "copy another replica's, or remove it and use kv view upgrade";
   throw new QuorateError("CONFIG_INVALID", `${file} is not what kv init wrote for this cluster; ${todo}`, { file });
 }
 
-/** Returns the UPGRADEs that the cluster has not executed yet. Returns none if the cluster has already executed anything else. */
+/** The UPGRADEs that are not executed yet; none once the cluster has executed anything else. */
 export function upgradesLeft(
   upgrades: readonly Request[],
   { applied, level, levelNewest }: Pick<Executor, "applied" | "level" | "levelNewest">,

@@ -1,4 +1,4 @@
-/** The types of a host (host.ts): its parts, the events that its stages receive, and how a stage ends. */
+/** The parts of a host (host.ts), the events that its stages receive, and how a stage ends. */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -22,81 +22,68 @@ import type { RequestHooks } from "../requests/request-hooks.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import type { Executor, ExecutorOptions } from "../service/executor.ts";
 
-/**
- * The replicas to which this replica has links: the members of a view, and `others`. The others are former members that may lag behind, and
- * replicas that are invited to become members.
- */
+/** The replicas to link to. `others` are former members that may lag, and invited replicas. */
 export interface Peers {
   readonly view: View;
   readonly others: readonly Member[];
 }
 
-/** Receives the events of the links to other replicas. */
 export interface LinkListener {
   onMessage(from: ReplicaId, payload: Uint8Array): void;
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
 }
 
-/** The data in memory that a replica keeps when it goes from one view to the next. Everything else that a later stage needs is on disk. */
+/** What a replica keeps in memory from one view to the next. Everything else is on disk. */
 export interface Kept {
   readonly executor: Executor;
-  /** The votes in the old view that this replica may have forgotten. Null if they do not matter in the next view. */
+  /** Votes of the old view that may be forgotten; null if they do not matter in the next. */
   readonly forgotten: Forgotten | null;
   readonly cautiousUntilUs: number;
 }
 
 export type StageEnding =
   | Exclude<Ending, { readonly type: "view" }>
-  /** The view has ended. The replica continues in the next view with the data in `kept`. */
   | { readonly type: "view"; readonly kept: Kept };
 
 export interface HostParts {
   readonly cluster: Cluster;
   readonly self: ReplicaId;
-  /** Returns the keys that this replica has in a view. @throws QuorateError KEY_FILE_INVALID */
+  /** The replica's keys in a view. @throws QuorateError KEY_FILE_INVALID */
   readonly identityOf: (view: View) => Identity;
   readonly crypto: Crypto;
   readonly openStorage: (options: Parameters<OpenStorage>[0]["founding"]) => Promise<Storage>;
   readonly openLinks: (listener: LinkListener, peers: Peers) => Promise<Links>;
-  /** Opens the port for clients. The gateway gives their requests to the replica. */
   readonly openGateway: (replica: Driver, view: View) => Promise<Gateway>;
   readonly service: ServiceFactory;
-  /** Functions that can refuse requests and hold back replies. By default, every authentic request is accepted, and every reply is sent. */
+  /** Default: every authentic request is accepted, and every reply is sent. */
   readonly hooks?: RequestHooks;
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
-  /** The newest level that this replica can execute. Default: the newest level of this release. Tests may set another one. */
+  /** The newest level to execute. Default: that of this release; tests may set another. */
   readonly levelNewest?: number;
   /** Smaller limits of the client table, for the simulator. All replicas must have the same. */
   readonly clientLimits?: ExecutorOptions["limits"];
-  /** The UPGRADEs that a new cluster begins with (founding-upgrades.ts). */
+  /** See founding-upgrades.ts. */
   readonly foundingUpgrades?: readonly Request[];
   readonly clock: Clock;
   readonly verifier: Verifier;
-  /** Opens the intake stage, which checks clients' requests. By default it runs on the event loop. */
+  /** Default: on the event loop. */
   readonly openIntakeStage?: OpenIntakeStage;
   readonly logger: DriverLogger;
   readonly observer: DriverObserver;
-  /** Returns whether a disk that was full has room again. */
+  /** Whether a disk that was full has space again. */
   readonly hasSpace: () => Promise<boolean>;
-  /**
-   * Installs the snapshot with which the cluster begins, if there is one and the state is still empty. "ready": nothing had to be
-   * installed. "installed": the snapshot has replaced the state. "gone": the snapshot is not available any more, so the state must come
-   * from other members.
-   */
+  /** Installs the snapshot with which the cluster begins, if necessary. See `foundOrigin` for the results. */
   readonly found?: (storage: Storage) => Promise<"ready" | "installed" | "gone">;
-  /**
-   * Called when the cluster has removed this replica, and no other replica needs data from it any more. The caller then erases the keys and
-   * ends the process.
-   */
+  /** The cluster has removed this replica, and nobody needs its data any more. The caller erases the keys and exits. */
   readonly retired: () => void;
-  /** Called when the process must end, because this replica can no longer keep its guarantees. */
+  /** The process must end, because the replica cannot keep its guarantees. */
   readonly fatal: (error: unknown) => void;
-  /** Measures the heap, which holds all keys. Default: the heap counts as large enough. */
+  /** Default: the heap counts as large enough. */
   readonly heap?: Pick<Heap, "guard" | "require" | "alarm" | "unwrittenBytesMax" | "cacheBytesMax">;
-  /** Collects the garbage that a fetched state leaves in memory. Default: V8 alone decides when to collect garbage. */
+  /** Default: V8 alone decides when to collect garbage. */
   readonly garbage?: Pick<Garbage, "passed" | "collect">;
-  /** Called before a replica runs, so that the caller can observe the replica. */
+  /** Lets the caller observe each replica before it runs. */
   readonly incarnated?: (replica: Driver, executor: Executor) => void;
 }

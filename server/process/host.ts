@@ -1,18 +1,16 @@
 /**
- * Runs one replica until its process ends, even if its disk is lost or damaged (protocol section 6). The host opens the directory,
- * fetches a checkpoint when batches are missing between the state and the log, and runs the replica. When the replica ends for a reason
- * that the host can repair, the host begins again. Each time, the replica begins as after a crash: it keeps only what is on disk. Only when
- * a new view begins does the replica continue with the state in memory.
+ * Runs one replica until its process ends, even if its disk is lost or damaged (protocol section 6). The host opens the
+ * directory and runs *stages* on it: a replica, or a transfer if the log cannot complete the state. After an ending
+ * that it can repair it begins again, as after a crash. Only a new view continues with the state in memory.
  *
- * When the directory is empty, because the disk was lost or the replica is new, these stages follow each other:
- *  1. A replica (`#firstStage`). An empty directory does not show whether a checkpoint is needed: the log of the others may be enough.
- *  2. The replica's `CatchUp` finds that no log reaches back far enough, or that this replica has an empty state and is too many instances
- *     behind. So the stage ends, and a transfer begins (`#after`).
- *  3. The transfer installs a checkpoint, which closes the directory. The host opens the directory again, and a replica runs on the new
- *     state (`#run`).
+ * With an empty directory (a lost disk, or a new replica) these stages follow each other:
+ * 1. A replica (`#firstStage`), because the log of the others may be enough.
+ * 2. Its `CatchUp` finds that no log reaches back far enough, or that the empty state is too far behind. The stage
+ *    ends, and a transfer begins (`#after`).
+ * 3. The transfer installs a checkpoint, which closes the directory. It is opened again, and a replica runs (`#run`).
  *
  * Invariants:
- * 1. At most one stage runs, a replica or a transfer, and only this stage uses the open directory.
+ * 1. At most one stage runs, and only it uses the open directory.
  * 2. A damaged store is set aside before a new one is begun.
  * 3. A problem that the host cannot repair ends the process: a failed sync, a broken invariant, repeated damage.
  */
@@ -42,17 +40,17 @@ import { transferStage } from "./transfer-stage.ts";
 
 const UNFOUNDED =
   "the snapshot that this cluster begins with is missing or damaged in the data directory: the state comes from the other members once they have executed something, or copy the file from one of them and start again";
-/** The pause between two attempts to fetch a checkpoint, when perhaps no replica has a checkpoint. */
+/** Between two attempts to fetch a checkpoint that perhaps nobody has yet. */
 const UNFOUNDED_PAUSE_US = 5_000_000;
 
 /** What the host does next with an open directory. */
 type Next =
   | { readonly type: "transfer" }
-  /** `kept`: the data in memory from the view that has just ended. Null if the state must be loaded from the directory. */
+  /** `kept` is null if the state must be loaded from the directory. */
   | { readonly type: "replica"; readonly kept: Kept | null }
   | { readonly type: "close"; readonly why: Closing };
 
-/** Endings of a stage after which the directory is closed. */
+/** Endings after which the directory is closed. */
 type Closing = Exclude<StageEnding, { readonly type: "view" | "transfer" }>;
 
 export class Host implements HostView {
@@ -62,21 +60,19 @@ export class Host implements HostView {
   readonly #repairs: Repairs;
   readonly #rollback: Rollback;
   /**
-   * How many transfers ended without a checkpoint, because the other members had none, or because none was needed. If this is above 0, this
-   * replica fetches the missing log, even if its state is empty. The next transfer begins only if no other replica has had this log for a
-   * while.
+   * Transfers that ended without a checkpoint. Above 0, even an empty replica fetches the log (`withoutCheckpoint`).
    */
   #needless = 0;
   readonly #disk: DiskWatch;
   #diskUse: DiskUse = { journalBytes: 0, stateBytes: 0, asideBytes: 0, stagingBytes: 0 };
   readonly #views: Views;
   readonly #invitations: Invitations;
-  /** The invited replicas to which links may be open. */
+  /** Invited replicas to which links may be open. */
   readonly #guests = new Set<ReplicaId>();
-  /** Ends the transfer, or the wait for free space, that runs at the moment. */
+  /** Ends the present transfer, or the wait for free space. */
   readonly #interruption: Interruption;
   #loop: Promise<void> | null = null;
-  /** Called when a stage runs, or when the disk is too full to run a stage. The first call makes `start` resolve. */
+  /** Resolves `start`: a stage runs, or the disk is too full for one. */
   #stands: () => void = () => undefined;
 
   constructor(parts: HostParts) {
@@ -96,7 +92,6 @@ export class Host implements HostView {
     });
   }
 
-  /** The chain of views that this replica knows. */
   get views(): Views {
     return this.#views;
   }
@@ -109,7 +104,7 @@ export class Host implements HostView {
     return this.#stage.type === "replica" ? this.#stage.replica : null;
   }
 
-  /** The progress of fetching a checkpoint or the missing log. */
+  /** Of fetching a checkpoint or the missing log. */
   get recovery(): TransferProgress | null {
     if (this.#stage.type === "transfer") return this.#stage.transfer.progress;
     const { clock } = this.#parts;
@@ -117,7 +112,7 @@ export class Host implements HostView {
     return progress ? byLog(progress, { nowUs: clock.nowUs(), wallMs: clock.wallMs() }) : null;
   }
 
-  /** The monitor sets this to true while less disk space is free than `diskReserveBytes`. The value is also true while the disk is full. */
+  /** Set by the monitor. Reads as true on a full disk, too. */
   set diskLow(low: boolean) {
     this.#disk.low = low;
     if (this.replica) this.replica.space.diskLow = low;
@@ -127,20 +122,17 @@ export class Host implements HostView {
     return this.#disk.low || this.#diskFull;
   }
 
-  /**
-   * Refuses commands that add keys while the heap is almost full. Ends this replica when the state of the cluster does not fit in the heap.
-   */
   lookAtHeap(): void {
     const stage = this.#stage;
     if (stage.type === "replica") this.#parts.heap?.guard(stage.replica, stage.executor.heldBytes);
   }
 
-  /** True while the disk is full. A replica that already runs still answers reads. A replica that was started on a full disk waits. */
+  /** A running replica still answers reads then. One that was started on a full disk waits. */
   get #diskFull(): boolean {
     return this.#stage.type === "full" || this.replica?.space.diskFull === true;
   }
 
-  /** Returns whether this client may have a copy of the whole state. While no replica runs, no client may have one. */
+  /** Whether the client may copy the whole state. While no replica runs, none may. */
   mayReadAll(client: Digest): boolean {
     const stage = this.#stage;
     return stage.type === "replica" && stage.executor.permitsAll(client, this.#parts.clock.wallMs());
@@ -151,8 +143,7 @@ export class Host implements HostView {
   }
 
   /**
-   * Returns whether these keys belong to an administrator, a replica or a client of this cluster. While no replica runs, only the cluster
-   * file tells who is a client.
+   * Whether the keys are those of an administrator, a replica or a client. Without a state, the cluster file decides.
    */
   knows(keys: PublicKeys): boolean {
     const { crypto, cluster, clock } = this.#parts;
@@ -165,7 +156,6 @@ export class Host implements HostView {
     return cluster.clients === "open" || cluster.clients.has(client);
   }
 
-  /** The problems that an operator should look at. */
   get alarms(): readonly Alarm[] {
     const stage = this.#stage;
     const alarms: Alarm[] = stage.type === "replica" ? [...stage.replica.archive.alarms] : [];
@@ -174,7 +164,7 @@ export class Host implements HostView {
     return [...alarms, ...other, ...this.#lasting.list];
   }
 
-  /** Returns how much disk space this replica uses. While no store is open, these are the last known values. */
+  /** While no store is open, the last known values. */
   async diskUse(): Promise<DiskUse> {
     const stage = this.#stage;
     if (stage.type === "replica" || stage.type === "transfer") this.#diskUse = await stage.storage.diskUse();
@@ -182,14 +172,13 @@ export class Host implements HostView {
   }
 
   /**
-   * Halts a replica whose stores were deleted from the disk. The host then repairs the stores as after other damage. Everything that such a
-   * replica writes is lost, and an idle replica would notice that only when it needs a new file.
+   * Halts a replica whose stores were deleted, so that they are repaired like damaged ones. Its writes would be lost,
+   * and an idle one would notice only when it needs a new file.
    */
   async lookAtStores(): Promise<void> {
     const stage = this.#stage;
     if (stage.type !== "replica") return;
-    // An operator ends the alarm OTHER_HISTORY by deleting a file in `aside/`. So this file is read again here. If it cannot be read, the
-    // alarm stays as it is.
+    // An operator ends the alarm OTHER_HISTORY by deleting a file in `aside/`. If that cannot be read, the alarm stays.
     await stage.storage.keptHistory().then(
       (kept) => {
         this.#lasting.keptHistory = kept;
@@ -203,9 +192,9 @@ export class Host implements HostView {
   }
 
   /**
-   * Opens the directory and runs in the background. Resolves when the first stage runs, or when the disk is too full to run a stage.
-   * @throws QuorateError that an operator must act on: STORAGE_LOCKED, CLUSTER_MISMATCH, STORAGE_FORMAT, STORAGE_UNFOUNDED, PORT_IN_USE,
-   *   STORAGE_FAILED
+   * Runs in the background. Resolves when the first stage runs, or the disk is too full for one.
+   * @throws QuorateError that an operator must act on: STORAGE_LOCKED, CLUSTER_MISMATCH, STORAGE_FORMAT,
+   * STORAGE_UNFOUNDED, PORT_IN_USE, STORAGE_FAILED
    */
   async start(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
@@ -222,7 +211,6 @@ export class Host implements HostView {
     });
   }
 
-  /** Stops cleanly, and waits up to `drainMs` for pending requests. */
   async stop(drainMs: number): Promise<void> {
     this.#interruption.stop();
     if (this.#stage.type === "replica") await this.#stage.replica.stop(drainMs);
@@ -231,7 +219,6 @@ export class Host implements HostView {
 
   // ---- one stage after the other
 
-  /** Opens the directory and runs stages on it. Begins again whenever the directory had to be closed. */
   async #run(): Promise<void> {
     while (!this.#interruption.stopped) {
       let storage: Storage | null = null;
@@ -242,7 +229,7 @@ export class Host implements HostView {
       } catch (error) {
         why = { type: "failed", error };
       }
-      // Nothing may refer to the stage that ended. Otherwise its state would stay in memory beside the state of the next stage.
+      // Drops the reference to the ended stage, or its state would stay in memory beside the next one.
       this.#stage = { type: "opening" };
       await this.#close(storage, why);
     }
@@ -254,7 +241,7 @@ export class Host implements HostView {
     return openStorage({ cluster: cluster.id, replica: self, genesis: cluster.genesis });
   }
 
-  /** Runs one stage after the other on an open directory. Returns why the directory has to be closed. */
+  /** Returns why the directory has to be closed. */
   async #runStages(storage: Storage): Promise<Closing> {
     let next = await this.#firstStage(storage);
     while (next.type !== "close") {
@@ -262,8 +249,7 @@ export class Host implements HostView {
       await requireRememberers({ parts: this.#parts, views: this.#views, journal, interruption: this.#interruption });
       const ending = await (next.type === "transfer" ? this.#transfer(storage) : this.#replicate(storage, next.kept));
       this.#stage = { type: "opening" };
-      // Normally, everything that the stage wrote is on disk now, also the record of a rollback. After a failure, or on a full disk, this
-      // record may be missing.
+      // The record of a rollback is on disk now, except after a failure or on a full disk.
       if (ending.type !== "failed" && ending.type !== "space") this.#rollback.written();
       next = this.#after(ending);
       if (this.#interruption.stopped && next.type !== "close") return { type: "stopped" };
@@ -272,9 +258,8 @@ export class Host implements HostView {
   }
 
   /**
-   * Reads the content of a directory that was just opened, and chooses the first stage. The first stage is a transfer only if the log
-   * certainly cannot complete the state: batches between the state and the log are missing, or the snapshot with which the cluster begins
-   * is missing.
+   * A transfer only if the log certainly cannot complete the state: batches between the two are missing, or the
+   * snapshot with which the cluster begins.
    */
   async #firstStage(storage: Storage): Promise<Next> {
     const { found } = this.#parts;
@@ -301,18 +286,15 @@ export class Host implements HostView {
         logger.info({ reason: ending.reason }, "a checkpoint has to be fetched from the other replicas");
         return { type: "transfer" };
       case "stopped":
-        // A transfer has ended, because this replica learned of a newer view. The members of that view have the state. If the host itself
-        // was stopped, `#runStages` does not begin the next transfer.
+        // A transfer learned of a newer view, whose members have the state. If the host was stopped, `#runStages`
+        // begins nothing.
         return { type: "transfer" };
       default:
         return { type: "close", why: ending };
     }
   }
 
-  /**
-   * Closes the directory after a stage, and repairs a problem that ended the stage.
-   * @throws the error that cannot be repaired here
-   */
+  /** Also repairs what ended the stage. @throws the error that cannot be repaired here */
   async #close(storage: Storage | null, why: Closing): Promise<void> {
     switch (why.type) {
       case "retired":
@@ -322,14 +304,13 @@ export class Host implements HostView {
       case "stopped":
         return storage?.close();
       case "installed":
-        // The directory is already closed, because the fetched state was installed.
+        // Installing has closed the directory.
         this.#parts.garbage?.collect();
         return;
       case "needless":
         this.#needless++;
         await closeFailed(storage);
-        // The other replicas have no checkpoint yet. Without a pause, this replica would ask them so often that they write very many log
-        // lines.
+        // The others have no checkpoint yet. Asking without a pause would flood their logs.
         if (this.#lasting.unfounded) await this.#interruption.pause(UNFOUNDED_PAUSE_US);
         return;
       case "space":
@@ -346,11 +327,11 @@ export class Host implements HostView {
     }
   }
 
-  /** Closes the directory after an error. Sets a damaged store aside, or waits until a full disk has room. @throws every other error */
+  /** Sets a damaged store aside, or waits until a full disk has space. @throws every other error */
   async #closeAfter(error: unknown, storage: Storage | null): Promise<void> {
     const { code = null, detail, message = "" } = error instanceof QuorateError ? error : {};
     const store = detail?.store;
-    // If opening the directory failed, stores may have been set aside before this failure.
+    // A failed opening may have set stores aside first.
     this.#repairs.openFailed((detail?.repairs as readonly Repair[] | undefined) ?? []);
     if (code === "STORAGE_DAMAGED" && (store === "journal" || store === "state")) {
       await this.#repairs.setAside(storage, store, message);
@@ -366,13 +347,13 @@ export class Host implements HostView {
     }
   }
 
-  /** Waits until a full disk has room again. No store is open during this time. */
+  /** No store is open meanwhile. */
   async #waitForSpace(error: unknown): Promise<void> {
     const { logger, hasSpace } = this.#parts;
     this.#stage = { type: "full" };
     this.#disk.filled(error, "waits");
     this.#stands();
-    // If a quota makes writes fail, the system may still report free space. So there is a pause before every attempt.
+    // Under a quota the system may report free space although writes fail, so every attempt is preceded by a pause.
     do await this.#interruption.pause(SPACE_INTERVAL_US);
     while (!this.#interruption.stopped && !(await hasSpace()));
     if (!this.#interruption.stopped) logger.info({}, "there is room on the disk again");
@@ -415,10 +396,7 @@ export class Host implements HostView {
     this.#stands();
   }
 
-  /**
-   * Returns the replicas to which this replica has links: members of the view, former members that perhaps do not know this view yet, and
-   * invited replicas.
-   */
+  /** The members, former members that may not know this view yet, and invited replicas. */
   #peersOf(view: View): Peers {
     const { chain } = this.#views;
     const { clock } = this.#parts;
@@ -427,10 +405,6 @@ export class Host implements HostView {
     return { view, others: [...former, ...invited] };
   }
 
-  /**
-   * Takes an invitation that administrators signed. After that, this replica accepts links from the future member that the invitation
-   * names, and sends data to it. Returns false if the invitation is not valid.
-   */
   invite(bytes: Uint8Array): boolean {
     const member = this.#invitations.take(bytes, this.#views.chain.newest, this.#parts.clock.wallMs());
     const stage = this.#stage;

@@ -1,4 +1,4 @@
-/** Lets the host wait. `now` and `stop` end such a wait early. */
+/** The waits of the host, which `now` and `stop` end early. */
 import type { Clock } from "../ports/clock.ts";
 
 export class Interruption {
@@ -19,7 +19,7 @@ export class Interruption {
     this.#end?.();
   }
 
-  /** Ends the present wait. Every later wait ends immediately. */
+  /** Ends the present wait, and every later one at once. */
   stop(): void {
     this.#stopped = true;
     this.now();
@@ -37,7 +37,7 @@ export class Interruption {
     this.#end = null;
   }
 
-  /** Runs work that can be ended early: `interrupted` resolves when the work has to end. */
+  /** `interrupted` resolves when the work has to end. */
   async during<T>(work: (interrupted: Promise<null>) => Promise<T>): Promise<T> {
     const interrupted = new Promise<null>((resolve) => {
       this.#end = () => resolve(null);

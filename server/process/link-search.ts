@@ -1,7 +1,7 @@
 /**
- * Fetches missing view links (protocol section 7). They are missing when the state was rebuilt from the journal, because the view
- * links were lost with the old state. The members of the rebuilt state's view still have them. Until they arrive, this replica takes no
- * part in a view that is older than the newest view in its journal.
+ * Fetches view links that were lost with the old state, after the state was rebuilt from the journal (protocol section
+ * 7). The members of that state's view still have them. Until they arrive, the replica takes no part in a view older
+ * than the newest in its journal.
  */
 import { keepable } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -11,15 +11,14 @@ import type { Views } from "../membership/views.ts";
 import { say } from "../network/links/say.ts";
 import type { HostParts } from "./host-contract.ts";
 
-/** How often this replica asks for missing view links. */
 const INTERVAL_US = 300_000;
 
-/** Resolves with true when the chain of views reaches the view `upTo`, and with false when it is interrupted before. */
+/** True when the chain reaches the view `upTo`, false if interrupted before. */
 export async function fetchLinks(options: {
   openLinks: HostParts["openLinks"];
   clock: HostParts["clock"];
   views: Views;
-  /** The members of this view are asked for view links. */
+  /** Its members are asked. */
   view: View;
   upTo: number;
   interrupted: Promise<null>;

@@ -1,4 +1,4 @@
-/** Takes the reports of a running replica: counts them in the metrics, and logs the important ones. */
+/** Counts the reports of a running replica in the metrics, and logs the important ones. */
 import { shortId } from "../../protocol/membership/cluster.ts";
 import type { Metrics } from "../network/admin/metrics.ts";
 import type { FaultLog } from "../network/base/fault-log.ts";

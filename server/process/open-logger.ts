@@ -1,4 +1,6 @@
-/** Diagnostics: JSON lines on stderr, readable lines on a terminal. Text that an attacker controls is shortened before it gets here. */
+/**
+ * JSON lines on stderr, readable lines on a terminal. Text that an attacker controls is shortened before it gets here.
+ */
 import { isatty } from "node:tty";
 import { type Logger, pino } from "pino";
 import type { LogLevel } from "../config.ts";

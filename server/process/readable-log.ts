@@ -9,12 +9,12 @@ const LEVELS: Readonly<Record<number, readonly [name: string, color: number]>> =
   60: ["FATAL", 31],
 };
 
-/** Replaces control characters, so that text from clients or other replicas cannot control the terminal. */
+/** Escapes control characters, so that text from clients or other replicas cannot control the terminal. */
 function visible(text: string): string {
   return text.replace(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
-/** Returns a log line as a person reads it. `line` is a JSON line as pino writes it. */
+/** `line` is a JSON line as pino writes it. */
 export function readableLine(line: string, colors: boolean): string {
   const { level, time, msg, ...details } = JSON.parse(line) as { level: number; time: string; msg?: string };
   const [name, color] = LEVELS[level] ?? [String(level), 0];

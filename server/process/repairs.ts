@@ -1,17 +1,17 @@
 /**
- * Repairs the data directory of a host (protocol section 6). A damaged store is *set aside*: it is moved to the folder `aside/` of
- * the data directory. When the directory is opened again, a new store is begun.
+ * Repairs the data directory (protocol section 6). A damaged store is *set aside*: moved to `aside/`, so that the next
+ * opening begins a new one.
  *
  * Invariants:
- * 1. Every repair is reported once, with its cause: as an alarm, as a log line and in the metrics.
- * 2. After `REPAIRS_MAX` repairs the disk counts as unusable. The next repair closes the directory and throws its cause instead.
+ * 1. Every repair is reported once, with its cause: as an alarm, a log line and in the metrics.
+ * 2. After `REPAIRS_MAX` repairs the disk counts as unusable. The next closes the directory and throws its cause.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Repair, Storage } from "../../storage/base/contract.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { HostParts } from "./host-contract.ts";
 
-/** How many stores may be set aside in one process. */
+/** In one process. */
 const REPAIRS_MAX = 4;
 
 type Store = "journal" | "state";
@@ -20,14 +20,9 @@ export class Repairs {
   readonly #parts: Pick<HostParts, "clock" | "logger" | "observer">;
   readonly #alarms: LastingAlarms;
   #count = 0;
-  /**
-   * The stores that were set aside and reported since the directory was last opened. When the directory is opened again, these stores are
-   * missing, and this must not be reported again.
-   */
+  /** Stores reported since the last opening. The next opening finds them missing, which must not be reported again. */
   readonly #reported = new Set<Repair["store"]>();
-  /**
-   * True if the state was set aside because other replicas have another state. This replica then builds its state again from its own log.
-   */
+  /** The state differed from that of the others, and was rebuilt from the own log. */
   #rebuilt = false;
 
   constructor(parts: Pick<HostParts, "clock" | "logger" | "observer">, alarms: LastingAlarms) {
@@ -35,7 +30,7 @@ export class Repairs {
     this.#alarms = alarms;
   }
 
-  /** Reports the repairs that were made while the directory was opened. */
+  /** Reports the repairs that an opening made. */
   opened(repairs: readonly Repair[]): void {
     for (const repair of repairs) {
       if (repair.setAside !== null || !this.#reported.has(repair.store)) this.#report(repair);
@@ -43,7 +38,7 @@ export class Repairs {
     this.#reported.clear();
   }
 
-  /** Call this if the directory could not be opened. Reports the repairs that were made before the error. */
+  /** Reports the repairs that a failed opening made before its error. */
   openFailed(repairs: readonly Repair[]): void {
     for (const repair of repairs) {
       this.#report(repair);
@@ -51,22 +46,22 @@ export class Repairs {
     }
   }
 
-  /** Sets a damaged store aside. `storage`: null if it could not be opened. */
+  /** `storage` is null if it could not be opened. */
   async setAside(storage: Storage | null, store: Store, reason: string): Promise<void> {
     await this.#allow(new QuorateError("STORAGE_DAMAGED", reason, { store }), storage);
     let setAside: string | null = null;
     try {
       setAside = (await storage?.condemn(store)) ?? null;
     } finally {
-      // If the store cannot be set aside, the process ends. The cause must be reported in that case as well.
+      // The cause is reported even if the store cannot be set aside and the process ends.
       this.#report({ store, reason, setAside });
     }
     this.#reported.add(store);
   }
 
   /**
-   * Sets aside the history that this replica executed. The history is kept as evidence that other replicas lied, or that their disks went
-   * back to an older state. This replica begins again with the history of the others.
+   * Begins again with the history of the others. The own one is kept as evidence that they lied, or that their disks
+   * went back.
    */
   async setHistoryAside(storage: Storage | null, detail: string): Promise<void> {
     await this.#allow(new QuorateError("STORAGE_DAMAGED", detail, { store: "journal" }), storage);
@@ -77,13 +72,12 @@ export class Repairs {
     this.#reported.add("journal").add("state");
   }
 
-  /** Repairs a store whose content differs from the content that the other replicas report. */
+  /** Repairs a store whose content differs from what the other replicas report. */
   async differs(
     storage: Storage | null,
     { store, reason }: { readonly store: Store; readonly reason: string },
   ): Promise<void> {
-    // If `#rebuilt` is true, this replica has already rebuilt its state from its own log, and the state still differs from the others. So
-    // the others executed another log.
+    // A rebuilt state that still differs shows that the others executed another log.
     if (this.#rebuilt) await this.setHistoryAside(storage, reason);
     else await this.setAside(storage, store, reason);
     this.#rebuilt = !this.#rebuilt;
@@ -104,7 +98,7 @@ export class Repairs {
     this.#parts.logger.warn({ store, reason, setAside }, `the ${store} store is begun anew`);
   }
 
-  /** Counts a repair. @throws `cause` when there were too many repairs */
+  /** Counts a repair. @throws `cause` after too many */
   async #allow(cause: unknown, storage: Storage | null): Promise<void> {
     this.#count++;
     if (this.#count <= REPAIRS_MAX) return;
@@ -113,11 +107,11 @@ export class Repairs {
   }
 }
 
-/** Closes a directory whose stores may have failed. Errors of the closing itself are ignored. */
+/** Closes a directory whose stores may have failed. */
 export async function closeFailed(storage: Storage | null): Promise<void> {
   try {
     await storage?.close();
   } catch {
-    // An error does no harm here: after this, the directory is opened again, or the process ends.
+    // Harmless: the directory is opened again, or the process ends.
   }
 }

@@ -1,7 +1,6 @@
 /**
- * The keys of this replica in each view (protocol section 7). At the beginning, these are the keys in its key file. `kv init
- * --rotate-key` writes new keys to a file with the suffix `.next` beside the key file. When a view contains these new keys, the replica
- * uses them, and the file `.next` replaces the key file.
+ * The replica's keys in each view (protocol section 7). `kv init --rotate-key` writes new keys to a `.next` file beside
+ * the key file. When a view names them, the replica uses them, and that file replaces the key file.
  */
 import { existsSync, renameSync, writeFileSync } from "node:fs";
 import { sameBytes } from "../../protocol/base/bytes.ts";
@@ -11,7 +10,6 @@ import { type Member, memberOf, type ReplicaId, type View } from "../../protocol
 import { ROTATED_SUFFIX, readKeyFile } from "../config.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** Suffix of the file with a member's next secret keys. This file is beside the member's key file. */
 export const NEXT_KEY_SUFFIX = ".next";
 
 export class ReplicaKeys {
@@ -19,10 +17,7 @@ export class ReplicaKeys {
   readonly #self: ReplicaId;
   readonly #logger: DriverLogger;
   #current: Identity;
-  /**
-   * The last view for which `#withOthersThan` has logged its warning. `of` is called several times for each view, but the warning appears
-   * only once.
-   */
+  /** The last view for which `#withOthersThan` has warned, because `of` is called several times per view. */
   #saidOf: number | null = null;
 
   constructor(options: { keyPath: string; self: ReplicaId; identity: Identity; logger: DriverLogger }) {
@@ -36,23 +31,19 @@ export class ReplicaKeys {
     return this.#current;
   }
 
-  /** The keys that will replace the current ones, if `kv init --rotate-key` has created some. */
   get next(): Identity | null {
     const file = this.#nextPath;
     return existsSync(file) ? readKeyFile(file, "replica") : null;
   }
 
-  /**
-   * Returns the keys of this replica in this view. If the view contains the keys that `next` returns, they become the current keys.
-   * @throws QuorateError KEY_FILE_INVALID
-   */
+  /** If the view names the `next` keys, they become the current ones. @throws QuorateError KEY_FILE_INVALID */
   of(view: View): Identity {
     const member = memberOf(view, this.#self);
     if (!member || isOf(this.#current, member)) return this.#current;
     const { next } = this;
     if (!next || !isOf(next, member)) {
-      // This view is older than the change of the keys. After a loss of its data, this replica may know only such a view. The other
-      // replicas send it the newer views.
+      // The view precedes the change of keys: after losing its data the replica may know no later one, until others
+      // send it.
       if (existsSync(this.#rotatedPath)) return this.#withOthersThan(view);
       const why = `view ${view.id} has other keys for replica ${this.#self} than ${this.#keyPath} and its next ones`;
       throw new QuorateError("KEY_FILE_INVALID", why, { replica: this.#self });
@@ -63,13 +54,12 @@ export class ReplicaKeys {
   }
 
   /**
-   * Replaces the key file by the next one. If this process cannot write to the folder (for example, to a read-only volume of a container),
-   * both files stay. Then every start takes the next keys from their own file.
+   * In a folder that cannot be written, such as a read-only volume, both files stay, and every start reads the next
+   * keys.
    */
   #replaceFile(): void {
     try {
-      // The marker is written first. Otherwise a start between the two steps would find keys that differ from the cluster file, without the
-      // marker that explains them.
+      // The marker first: a start between the two steps must not find other keys than the cluster file's without it.
       writeFileSync(this.#rotatedPath, "");
       renameSync(this.#nextPath, this.#keyPath);
     } catch (error) {
@@ -82,8 +72,8 @@ export class ReplicaKeys {
   }
 
   /**
-   * Keeps the current keys although the view contains other keys for this replica, and logs a warning. After a change of the keys, this log
-   * line is the only sign of a wrong key file. The members accept no link from a replica with a wrong key file, so they cannot report it.
+   * Keeps the current keys although the view names others. After a change of keys this warning is the only sign of a
+   * wrong key file: the members accept no link from such a replica, so they cannot report it.
    */
   #withOthersThan({ id }: View): Identity {
     if (this.#saidOf !== id) {

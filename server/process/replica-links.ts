@@ -1,7 +1,4 @@
-/**
- * Creates the options for the links of a replica in one view. The options say to which replicas this replica connects, and what happens to
- * messages, faults and lost links.
- */
+/** The links of a replica in one view: whom it dials, and where messages, faults and lost links go. */
 
 import { overruled } from "../../protocol/membership/address-list.ts";
 import { encodeMessage } from "../../protocol/ordering/messages.ts";
@@ -21,7 +18,7 @@ import type { ReplicaKeys } from "./replica-keys.ts";
 const OVERRULED =
   "the list of addresses is older than the view's addresses of these replicas, which count: if they have moved since, sign a new list";
 
-/** The view in which a stage of this replica runs, the chain of views, and the addresses and keys of this replica in that view. */
+/** A stage's view, the chain of views, and the replica's addresses and keys in that view. */
 export interface AtView {
   readonly view: View;
   readonly views: Views;
@@ -29,10 +26,7 @@ export interface AtView {
   readonly keys: ReplicaKeys;
 }
 
-/**
- * Returns the `ChainPort` of this replica, which takes view links from other replicas. It accepts proven view links from every sender, even
- * if the sender is not a member.
- */
+/** Accepts proven view links from every sender, even one that is no member. */
 function chainFor(views: Views, heard: (payload: Uint8Array) => void): ChainPort {
   return {
     newest: () => views.chain.newest.id,

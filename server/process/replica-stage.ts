@@ -1,6 +1,6 @@
 /**
- * The stage in which a replica runs (protocol section 6). It begins with the state in the data directory, or with the state of the
- * view that just ended. When the stage ends for any reason, the links, the gateway and the intake are closed.
+ * The stage in which a replica runs (protocol section 6), on the state in the data directory or that of the view that
+ * just ended. However it ends, the links, the gateway and the intake are closed.
  */
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -30,10 +30,7 @@ import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
 import type { Rollback } from "./rollback.ts";
 
-/**
- * If no other replica has the missing log for this long, this replica asks for a checkpoint again. This time doubles with every attempt, up
- * to a maximum.
- */
+/** How long nobody may have the missing log before a checkpoint is sought again. Doubles with every attempt. */
 const OUT_OF_REACH_MS = 5_000;
 const OUT_OF_REACH_MS_MAX = 60_000;
 
@@ -41,15 +38,15 @@ export interface ReplicaStageOptions {
   readonly parts: HostParts;
   readonly views: Views;
   readonly storage: Storage;
-  /** The data in memory from the view that just ended. Null if the state must be loaded from the directory. */
+  /** From the view that just ended; null if the state must be loaded from the directory. */
   readonly kept: Kept | null;
   readonly rollback: Rollback;
   readonly disk: DiskWatch;
-  /** How many transfers of this process ended without a checkpoint. */
+  /** Transfers of this process that ended without a checkpoint. */
   readonly needless: number;
   readonly peersOf: (view: View) => Peers;
   readonly interruption: Interruption;
-  /** Called when this replica asks the members of the view for view links, before it can run. */
+  /** The replica cannot run yet, and asks the members for view links. */
   readonly asking: () => void;
   readonly running: (stage: Extract<Stage, { type: "replica" }>) => void;
 }
@@ -87,7 +84,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     );
     gateway = await parts.openGateway(replica, view);
     if (interruption.stopped) {
-      // The host did not know this replica yet, so it could not stop it. But the links may already have given it work.
+      // The host could not stop a replica that it did not know yet, but the links may already have given it work.
       await replica.stop(0);
       return { type: "stopped" };
     }
@@ -107,7 +104,6 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   }
 }
 
-/** Loads the state from the directory. */
 async function opened(parts: HostParts, storage: Storage): Promise<Recovered> {
   const { crypto, cluster, service, levelNewest, clientLimits, heap, garbage } = parts;
   const recovered = await recover({ crypto, cluster, storage, service, levelNewest, clientLimits, heap });
@@ -115,7 +111,6 @@ async function opened(parts: HostParts, storage: Storage): Promise<Recovered> {
   return recovered;
 }
 
-/** Continues with the state of the view that just ended. */
 async function continued({ executor, forgotten }: Kept, { journal, state }: Storage): Promise<Recovered> {
   const { view, applied } = executor;
   const newest = await journal.read(journal.last);
@@ -125,7 +120,7 @@ async function continued({ executor, forgotten }: Kept, { journal, state }: Stor
   return { executor, start, settledFrom: settledFrom(state), replayed: 0 };
 }
 
-/** Fetches the view links from this view on, up to a view that the journal names. Returns false if this was interrupted. */
+/** Fetches the view links up to a view that the journal names. False if interrupted. */
 function linksFetched(
   { parts, views, interruption, asking }: ReplicaStageOptions,
   view: View,
@@ -137,7 +132,6 @@ function linksFetched(
   return interruption.during((interrupted) => fetchLinks({ openLinks, clock, views, view, upTo, interrupted }));
 }
 
-/** Returns what the core needs at its start: the content of the journal, the forgotten votes, and the messages that it must send again. */
 function startIn(
   { parts, views }: ReplicaStageOptions,
   { executor, start: found, replayed }: Recovered,
@@ -145,8 +139,8 @@ function startIn(
 ): Start {
   const { view } = executor;
   const forgotten = forgottenFrom(views.chain.firstInstanceOf(view.id), known);
-  // Only messages of the present view are sent again. The replica wrote these messages to the journal when it stopped cleanly, so they
-  // belong to the view in which it stopped. But the state on disk may belong to an earlier view.
+  // The clean-stop record belongs to the view in which the replica stopped, but the state on disk may be of an earlier
+  // one.
   const resend = found.resend.filter((message) => message.view === view.id);
   const start: Start = { ...found, forgotten, resend };
   const at = { instance: start.lastDecided.instance, replayed, clean: start.eraseCleanStop };
@@ -181,7 +175,7 @@ function driverOf(
     clock,
     verifier,
     openIntakeStage: parts.openIntakeStage ?? inThreadStage,
-    // A replica that is cautious as a leader stays cautious in the next view.
+    // Cautious mode lasts into the next view.
     cautiousUntilUs: kept?.cautiousUntilUs ?? Number.NEGATIVE_INFINITY,
     diskFull: (error) => {
       disk.filled(error, "only answers reads");
@@ -196,9 +190,8 @@ function driverOf(
 }
 
 /**
- * Returns options with which a replica does not switch too often between a transfer and fetching the log. During a transfer, a replica
- * takes no part in a change of the leader, and the cluster may need this replica for that change. `times`: how many transfers ended without
- * a checkpoint.
+ * Keeps a replica from flapping between log and transfer after `times` transfers without a checkpoint. During a
+ * transfer it takes no part in a leader change, for which the cluster may need it.
  */
 function withoutCheckpoint(options: ConsensusOptions, times: number): ConsensusOptions {
   const outOfReachMs = Math.min(OUT_OF_REACH_MS_MAX, OUT_OF_REACH_MS * 2 ** (times - 1));

@@ -1,7 +1,4 @@
-/**
- * One replica with all its real parts: host, links, gateway and admin HTTP. Faults are counted and logged. `library.ts` is the public
- * interface.
- */
+/** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
 import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
@@ -56,14 +53,14 @@ const DRAIN_MS = 1_000;
 const OPEN_TO_ALL =
   "everybody who reaches the admin port can read the status and the metrics: write `admin: { access: local }` into node.yaml to prevent that, " +
   "or `admin: { access: all }` to allow it";
-/** A disk that was full must have this many free bytes before anything is written again. */
+/** Free bytes that a full disk needs before anything is written again. */
 const SPACE_BYTES_MIN = 64 * 1024 * 1024;
 
 export const VERSION: string = (
   JSON.parse(readFileSync(new URL("../../package.json", packageBase()), "utf8")) as { version: string }
 ).version;
 
-/** Returns the URL from which package.json is found. It lies two folders above the sources, and three folders above the compiled files. */
+/** package.json lies two folders above the sources, and three above the compiled files. */
 function packageBase(): string {
   return import.meta.url.includes("/dist/") ? new URL("../", import.meta.url).href : import.meta.url;
 }
@@ -72,25 +69,26 @@ export interface RunningServer {
   readonly host: Host;
   readonly health: Health;
   readonly addresses: { readonly clients: string; readonly peers: string; readonly http: string };
-  /** Resolves when this replica can no longer keep its guarantees. */
+  /** Resolves when the replica cannot keep its guarantees any more. */
   readonly failed: Promise<unknown>;
   /**
-   * Resolves when the cluster has removed this replica, and no other replica needs data from it any more. The value is the number of a view
-   * in which this replica is not a member. The caller should then erase its keys.
+   * Resolves with a view that lacks this replica, once nobody needs its data. The caller should then erase its keys.
    */
   readonly retired: Promise<number>;
-  /** Waits a moment for pending requests, writes to the journal the messages that the next start must send again, and closes everything. */
+  /**
+   * Waits a moment for pending requests, journals the messages that the next start must send again, and closes
+   * everything.
+   */
   stop(): Promise<void>;
 }
 
-/** The application that runs on a replica. */
 export interface Application {
   readonly service: ServiceFactory;
-  /** Functions that can refuse requests and hold back replies. By default, every authentic request is accepted, and every reply is sent. */
+  /** Default: every authentic request is accepted, and every reply is sent. */
   readonly hooks?: RequestHooks;
 }
 
-/** Parts of a replica that a test may replace with parts that misbehave. */
+/** Parts that a test may replace with ones that misbehave. */
 export interface ServerParts {
   readonly openLinks: (options: TcpLinksOptions) => Promise<Links & { readonly port: number }>;
   readonly openGateway: (options: GatewayOptions) => Promise<Gateway>;
@@ -99,8 +97,8 @@ export interface ServerParts {
 const REAL_PARTS: ServerParts = { openLinks: openTcpLinks, openGateway };
 
 /**
- * Opens and runs a replica. Only code can pass `parts`: no configuration and no environment variable leads to them. `waiting` waits for
- * addresses that this machine does not have yet. Ending `waiting` aborts a start that still waits.
+ * Only code can pass `parts`: no setting or environment variable leads to them. `waiting` waits for addresses that this
+ * machine does not have yet; ending it aborts the start.
  * @throws QuorateError of storage and ports (STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE, CONFIG_INVALID)
  */
 export async function startServer(
@@ -251,10 +249,7 @@ export async function startServer(
   }
 }
 
-/**
- * Returns whether the disk has room again. If the free space cannot be read, the result is true, and the next attempt shows whether there
- * is room.
- */
+/** True if the free space cannot be read: the next attempt will show. */
 async function hasSpace(directory: string): Promise<boolean> {
   try {
     const { bavail, bsize } = await statfs(directory);
@@ -264,7 +259,7 @@ async function hasSpace(directory: string): Promise<boolean> {
   }
 }
 
-/** Serves snapshots from the replica that runs at the moment. While none runs, there is nothing to serve. */
+/** Serves from whichever replica runs at the moment, if any. */
 function sourceOf(host: Host): SnapshotSource {
   return {
     offer: async (rootsFrom) => (await host.replica?.snapshotSource.offer(rootsFrom)) ?? null,

@@ -1,7 +1,7 @@
 /**
- * Handles the signals that a server receives. SIGTERM and SIGINT stop it. SIGHUP, SIGUSR1 and SIGUSR2 change nothing, because log rotation
- * sends them to every service. Without a handler, Node.js would end immediately or open a debugger. SIGHUP stops a server only if its
- * terminal was closed.
+ * SIGTERM and SIGINT stop a server. SIGHUP, SIGUSR1 and SIGUSR2 change nothing, because log rotation sends them to
+ * every service; without a handler Node.js would exit or open a debugger. SIGHUP stops it only if its terminal was
+ * closed.
  */
 import { closeSync, openSync } from "node:fs";
 import { isatty } from "node:tty";
@@ -10,7 +10,7 @@ import type { DriverLogger } from "../ports/logger.ts";
 export const EXIT_AT_ONCE = 1;
 const STREAMS = [0, 1, 2];
 
-/** Resolves with the first reason to stop. A second SIGTERM or SIGINT ends the process immediately. */
+/** Resolves with the first reason to stop. A second SIGTERM or SIGINT exits at once. */
 export function stopRequest(logger: DriverLogger): Promise<string> {
   return new Promise((resolve) => {
     let asked = false;
@@ -31,7 +31,7 @@ export function stopRequest(logger: DriverLogger): Promise<string> {
   });
 }
 
-/** The returned function says whether a standard stream that is a terminal now has been closed. */
+/** The returned function says whether a standard stream that is a terminal now has been closed since. */
 export function terminalWatch(): () => boolean {
   const terminals = STREAMS.filter(isatty);
   return () => {
@@ -45,10 +45,7 @@ function goesOn(logger: DriverLogger, signal: string): void {
   logger.info({ signal }, "this signal changes nothing: settings are read at the start, and the log goes to stderr");
 }
 
-/**
- * Opens /dev/null in the place of a terminal that was closed. Otherwise Node.js aborts when the process ends, because it cannot restore
- * that terminal.
- */
+/** Node.js would abort at its exit, because it cannot restore a closed terminal. */
 function replaceByNothing(stream: number): void {
   closeSync(stream);
   openSync("/dev/null", "r+");

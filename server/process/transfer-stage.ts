@@ -1,6 +1,6 @@
 /**
- * The stage in which a replica fetches a state from the members of the newest view that it knows (protocol section 6). During this
- * stage, the replica answers others only with what they need for their start: what it remembers of their votes, and view links.
+ * The stage in which a replica fetches a state from the members of the newest known view (protocol section 6).
+ * Meanwhile it gives others only what they need for their start: view links, and what it remembers of their votes.
  */
 import { keepable } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -26,13 +26,13 @@ export interface TransferStageOptions {
   /** Resolves when the stage has to end. */
   readonly interrupted: Promise<null>;
   readonly running: (transfer: Transfer, links: Links) => void;
-  /** Called when the chain of views has grown. The state of a newer view must then be fetched, from the members of that view. */
+  /** The state must now be fetched from the members of a newer view. */
   readonly viewsGrew: () => void;
 }
 
 /**
- * Resolves with "installed" when the fetched state is installed. Resolves with "needless" when the other members have no checkpoint, or
- * none is needed. This replica then fetches the missing log instead. Resolves with "retired" if this replica was removed. Otherwise resolves with "stopped".
+ * Ends with "installed"; "needless" if the log is to be fetched instead; "retired" if the replica was removed; or else
+ * "stopped".
  */
 export async function transferStage(options: TransferStageOptions): Promise<StageEnding> {
   const { parts, views, storage, peers, interrupted } = options;
@@ -118,7 +118,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     const accepted = await Promise.race([transfer.start(), retirement.retired, interrupted]);
     if (accepted === "retired") return { type: "retired" };
     if (!accepted) return { type: transfer.needless ? "needless" : "stopped" };
-    // `install` also closes the staged state. So `transfer.stop` must close it only if `install` was not successful.
+    // A successful `install` has closed the staged state, which `transfer.stop` must then not do.
     await storage.install(accepted.certificate);
     installed = true;
     return { type: "installed" };
