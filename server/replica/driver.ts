@@ -1,13 +1,11 @@
 /**
- * The driver: one event loop that feeds inputs into the core and carries out its effects, in order. It uses all real parts (links, gateway,
- * storage, clock) only through ports, so that the simulator runs the same code.
+ * The driver: one event loop that feeds inputs into the core and performs its effects in order. It reaches links,
+ * gateway, storage and clock only through ports, so that the simulator runs the same code.
  *
- * In each turn of the event loop, the driver first gives the core the current time, and the core may propose a batch. Then the driver sends
- * the waiting messages, executes one decided batch, sends its replies, and again sends the waiting messages. So the next proposal is sent
- * before the last decided batch executes.
+ * In each turn the core gets the time and may propose. Then messages are flushed, one decided batch is executed and
+ * answered, and messages are flushed again. So the next proposal leaves before the last decided batch executes.
  *
- * There are separate classes for the intake of requests, the execution, the archive (the data for other replicas), the change of the view
- * and the end of the stage. Each of these classes calls this driver directly, through an interface that lists what the class needs.
+ * Intake, execution, archive, view change and shutdown call the driver directly, each through an interface of its own.
  */
 import { type Digest, keepable } from "../../protocol/base/bytes.ts";
 import { assertNever, isRejection, QuorateError } from "../../protocol/base/errors.ts";
@@ -35,10 +33,7 @@ import { RecentInputs } from "./recent-inputs.ts";
 import { Shutdown } from "./shutdown.ts";
 import { WakeUp } from "./wake-up.ts";
 
-/**
- * A READY message contains the root of a state that is at most this many instances old. If this replica has only older roots, it computes a
- * new one first.
- */
+/** The greatest age, in instances, of the root in a READY. For an older one a new root is computed first. */
 const PROVEN_STATE_AGE = 10_000;
 
 export class Driver {
@@ -54,21 +49,18 @@ export class Driver {
   readonly #execution: Execution;
   readonly #viewChange: ViewChange;
   readonly #shutdown: Shutdown;
-  /**
-   * This replica answers reads once it has executed this instance. Before that, it has not executed every instance that its journal held at
-   * the start, or a fetched state may still be wrong (settled.ts).
-   */
+  /** Reads wait for this instance: the newest in the journal at the start, or the one that settles a fetched state. */
   readonly #readsFrom: number;
   /**
-   * The replicas of a new cluster raise the level in the instances up to this one (protocol section 9). This replica answers no
-   * reads before it has executed this instance, so that no client sees a lower level.
+   * A new cluster raises its level up to this instance (protocol section 9). Reads wait for it, so that no client sees
+   * a lower level.
    */
   readonly #foundedAt: number;
   #links: Links | null = null;
   #gateway: Gateway | null = null;
   #turnDue = false;
   #told = { regency: -1, collects: false, full: false };
-  /** What this replica has told the links and the gateway: whether connections to other replicas and to clients must be encrypted. */
+  /** What the links and the gateway were last told to require. */
   #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
 
@@ -81,8 +73,8 @@ export class Driver {
     this.space = new Space(executor, parts.logger);
     this.wakeUp = new WakeUp(parts.clock, () => this.schedule());
     this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.grants });
-    // A statement must have a valid envelope and, in addition, valid signatures of the administrators. Otherwise a client could fill
-    // batches with false signatures that every replica has to verify.
+    // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with false
+    // signatures that every replica has to verify.
     const authenticate: Authenticate = hooks.authenticating((request, envelope) =>
       request.kind === "administer" && !executor.proven(request)
         ? "unproven"
@@ -123,9 +115,9 @@ export class Driver {
     this.intake = new Intake(parts, this);
   }
 
-  /** Connects this replica to the network. Messages that the core sent before this call are lost, and the core sends them again. */
+  /** Connects the replica to the network. Messages that the core sent before are lost, and it repeats them. */
   run(links: Links, gateway: Gateway): void {
-    // Messages of other replicas arrive while the gateway opens, and they may already have ended this replica.
+    // Messages that arrived while the gateway opened may already have ended the replica.
     if (this.halted) return;
     this.#links = links;
     this.#gateway = gateway;
@@ -152,10 +144,7 @@ export class Driver {
     return this.archive.source(() => this.core.offerFacts);
   }
 
-  /**
-   * Returns the newest state of this replica for which a root was computed, or null if there is none yet. If that state is old, or there is
-   * none, this call begins a checkpoint, so that a later call finds a newer state.
-   */
+  /** The newest state with a root. If it is old or there is none, a checkpoint begins, which a later call finds. */
   requestProvenState(): { readonly instance: number; readonly root: Digest } | null {
     return this.archive.requestRoot(Math.max(1, this.executedInstance - PROVEN_STATE_AGE));
   }
@@ -164,35 +153,28 @@ export class Driver {
     return this.#execution.backlog;
   }
 
-  /** True if this replica is a member of its current view. */
   get member(): boolean {
     return memberOf(this.#parts.cluster.view, this.#parts.self) !== undefined;
   }
 
-  /** True once this replica has stopped, cleanly or after a failure. */
   get halted(): boolean {
     return this.#shutdown.halted;
   }
 
-  /** True once this replica is about to stop. New requests are refused from then on. */
   get draining(): boolean {
     return this.#shutdown.draining;
   }
 
-  /**
-   * True once this replica has executed every instance that its journal held at the start, and a fetched state cannot be wrong any more
-   * (settled.ts).
-   */
+  /** The journal of the start is executed, and a fetched state cannot be wrong any more (settled.ts). */
   get recovered(): boolean {
     return this.executedInstance >= this.#readsFrom;
   }
 
   /**
-   * True if this replica may answer reads that are not ordered. It must not answer them while its executed state may be older than a state
-   * that clients have already seen (protocol section 3).
+   * No unordered read is answered while the state may be older than one that clients have seen (protocol section 3).
    */
   get answersReads(): boolean {
-    // On a full disk this replica does not catch up, so its state may be hours old.
+    // On a full disk the replica does not catch up, so its state may be hours old.
     if (this.space.diskFull && this.core.behind) return false;
     if (this.executedInstance < this.#foundedAt) return false;
     return this.recovered && this.core.current && !this.core.ending;
@@ -205,34 +187,31 @@ export class Driver {
   }
 
   /**
-   * Returns whether this client may send requests now. Normally a grant expires when agreed time reaches the end of the grant. This check
-   * also uses the local clock, because agreed time does not advance while nothing is ordered.
+   * Grants expire by agreed time, which stands still while nothing is ordered. So this check uses the local clock, too.
    */
   admits(client: Digest): boolean {
     return this.#parts.executor.permits(client, this.core.time.nowMs);
   }
 
-  /** The information about the leader that clients get, so that they can send their requests only to the leader. */
+  /** What clients are told, so that they can send their requests to the leader alone. */
   get collector(): CollectorHint {
     const { id: view, faultModel, rotation } = this.#parts.cluster.view;
     const { regency, leads, behind, queue } = this.core;
     const able = this.recovered && !behind && !this.draining && !this.space.diskFull;
-    // If the leader is cautious, or has too many requests, the clients must send their requests to the other replicas as well.
+    // With a cautious or crowded leader, clients must send their requests to the other replicas as well.
     const collects = leads && able && !queue.cautious && !queue.crowded && faultModel !== "malicious" && rotation === 0;
     return { view, regency, collects, full: this.space.refusesSome };
   }
 
-  /** Returns this replica's view and installed regency. Every message to another replica contains both numbers. */
   place(): { readonly view: number; readonly regency: number } {
     return { view: this.#parts.cluster.view.id, regency: this.core.regency };
   }
 
-  /** True if administrators have decided that clients must encrypt their connections. */
   get clientsMustEncrypt(): boolean {
     return this.#parts.executor.clientsMustEncrypt;
   }
 
-  /** Closes connections that are not encrypted as soon as the executed state forbids them (section 2, "Encryption"). */
+  /** Closes unencrypted connections as soon as the executed state forbids them (section 2, "Encryption"). */
   #requireEncryption(): void {
     if (this.#links === null) return;
     const links = this.#parts.executor.level >= ENCRYPTION_LEVEL;
@@ -244,7 +223,7 @@ export class Driver {
 
   // ---- inputs
 
-  /** Takes one message of an authenticated replica. */
+  /** `from` is authenticated. */
   onMessage(from: ReplicaId, payload: Uint8Array): void {
     const decoded = decodeMessage(keepable(payload));
     if (isRejection(decoded)) {
@@ -262,19 +241,18 @@ export class Driver {
     }
   }
 
-  /** Takes another replica's MACs for the replies that this replica sends as the leader. */
+  /** Another replica's MACs for the replies that the leader sends for all. */
   #collect(from: ReplicaId, { view, instance, macs }: MessageOf<"REPLY_MACS">): void {
     const { cluster } = this.#parts;
     if (view !== cluster.view.id || !memberOf(cluster.view, from)) return;
     this.guard(() => this.intake.replies.collector.add(from, instance, macs));
   }
 
-  /** Takes a client's request. Both byte arrays are copied, so the caller may reuse them. */
+  /** Both byte arrays are copied, so the caller may reuse them. */
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void {
     this.guard(() => this.intake.receive(connection, envelope, request));
   }
 
-  /** Called when the connection of a client has ended. */
   onClosed(connection: ClientConnection): void {
     this.authenticity.keyring.closed(connection);
     this.guard(() => this.intake.watches.closed(connection));
@@ -286,20 +264,17 @@ export class Driver {
     this.archive.connected(peer);
   }
 
-  /**
-   * Gives the core an input, and performs the effects. Work that can wait, such as the execution of batches, follows in the next turn of
-   * the event loop. A vote that has no effect, because the quorum is not complete yet, needs no turn.
-   */
+  /** Work that can wait, such as execution, follows in the next turn. A vote without an effect needs no turn. */
   input(input: Input): void {
     if (this.#shutdown.closing) return;
     this.guard(() => {
-      // After an idle time, the core would otherwise use the old time of its last tick.
+      // After an idle time the core would otherwise use the time of its last tick.
       const timed = !this.#turnDue && this.#giveTime("time");
       if (this.#step(input) || timed || !isVote(input)) this.schedule();
     });
   }
 
-  /** Runs `work`, but only while this replica runs. If `work` throws, because of a bug or of damaged data, this replica halts. */
+  /** Runs `work` unless halted. An exception, from a bug or from damaged data, halts the replica. */
   guard(work: () => void): void {
     if (this.halted) return;
     try {
@@ -310,10 +285,7 @@ export class Driver {
     }
   }
 
-  /**
-   * Requests a turn of the driver, in which it executes a batch, answers reads and writes the state. The turn runs after the inputs that
-   * are already waiting.
-   */
+  /** Requests a turn, after the inputs that are already waiting. */
   schedule(): void {
     if (this.#turnDue || this.halted) return;
     this.#turnDue = true;
@@ -334,10 +306,7 @@ export class Driver {
     if (this.#execution.due) this.schedule();
   };
 
-  /**
-   * Tells the clients if one of these things has changed: the regency, whether this replica answers for all replicas, or whether it refuses
-   * some requests.
-   */
+  /** Tells the clients when their `collector` hint has changed. */
   #tellClients(): void {
     const { regency, collects, full } = this.collector;
     if (regency === this.#told.regency && collects === this.#told.collects && full === this.#told.full) return;
@@ -345,13 +314,12 @@ export class Driver {
     this.#gateway?.collectorChanged?.();
   }
 
-  /** Gives the core the current time. Returns true if this had an effect. */
+  /** True if this had an effect; likewise `#step`. */
   #giveTime(type: "tick" | "time"): boolean {
     const { clock } = this.#parts;
     return this.#step({ type, nowUs: clock.nowUs(), wallMs: clock.wallMs() });
   }
 
-  /** Gives the core an input, and performs the effects. Returns true if there was an effect. */
   #step(input: Input): boolean {
     this.#recent.add(input);
     const effects = this.core.step(input);
@@ -471,8 +439,8 @@ export class Driver {
   }
 
   /**
-   * Called when a write has failed. If the disk is full, this replica does not halt, and still answers reads. If it halted, there would be
-   * no quorum for reads as soon as more than f disks are full. Any other failure halts this replica.
+   * A write has failed. On a full disk the replica goes on answering reads: if it halted, more than f full disks would
+   * leave no quorum for them. Any other failure halts it.
    */
   failed(error: unknown): void {
     if (this.space.diskFull) return;
@@ -486,14 +454,14 @@ export class Driver {
     this.#parts.diskFull(error);
   }
 
-  /** Called when the disk has room again. This replica ends, and the host starts it again as after a crash. */
+  /** The disk has space again. The host restarts the replica as after a crash. */
   leaveFullDisk(): void {
     if (this.space.diskFull) this.#shutdown.finish({ type: "space" });
   }
 
   // ---- execution
 
-  /** Executes the next decided batch, if it is durable, and sends the replies. */
+  /** Executes the next durable batch, and replies. */
   #execute(): void {
     const executed = this.#execution.next();
     if (!executed) return;
@@ -511,10 +479,7 @@ export class Driver {
     this.#viewChange.leaveIfOver();
   }
 
-  /**
-   * Sends the replies of an executed batch to the clients. Some replies are sent by the leader for all replicas. For these, this replica
-   * sends only its MACs, to the leader.
-   */
+  /** For replies that the leader sends for all, only the MACs go out, to the leader. */
   #reply({ batch: { instance }, replies, envelopes }: Executed): void {
     const { leader, regency } = this.core;
     const macs = this.intake.replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
@@ -522,12 +487,11 @@ export class Driver {
     if (macs) this.audience.send(leader, { type: "REPLY_MACS", view, regency, instance, macs });
   }
 
-  /** Asks for a snapshot of the state after the last executed instance. Returns false if `then` will not be called. */
   cut(then: (snapshot: StateSnapshot) => void): boolean {
     return this.#execution.cut(then);
   }
 
-  // ---- messages that do not come from the core. They are sent in the next turn of the event loop
+  // ---- messages that do not come from the core; they leave in the next turn
 
   send(to: ReplicaId, message: Message): void {
     this.audience.send(to, message);
@@ -545,29 +509,24 @@ export class Driver {
 
   // ---- the end (shutdown.ts)
 
-  /** Resolves with the reason when this replica has ended. After that, this replica does not touch the disk. */
   get ended(): Promise<Ending> {
     return this.#shutdown.ended;
   }
 
-  /** Stops this replica cleanly (shutdown.ts), and waits up to `drainMs` for pending requests. */
   stop(drainMs: number): Promise<void> {
     return this.#shutdown.stop(drainMs);
   }
 
-  /** Ends this replica cleanly, so that the host can begin another stage. */
   leave(ending: Ending): void {
     this.#shutdown.leave(ending);
   }
 
-  /** Ends this replica immediately. */
   halt(error: unknown): void {
     this.#shutdown.halt(error);
   }
 
   /**
-   * Executes the batches that are durable. Then writes the view links to disk, and after them the state. In this order, the next start can
-   * always prove the view of the state.
+   * Executes the durable batches. Writes the view links before the state, so that the next start can prove its view.
    */
   async save(): Promise<void> {
     while (this.#execution.due) this.#execute();
@@ -576,7 +535,6 @@ export class Driver {
     await this.#execution.finish();
   }
 
-  /** Ends all work in the background. */
   close(): void {
     this.archive.close();
     this.wakeUp.cancel();

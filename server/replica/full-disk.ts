@@ -1,8 +1,7 @@
 /**
- * What a replica still does while its disk is full (protocol section 8). Such a replica behaves as if its disk never completed a
- * write, so it sends no message that must wait for a write. It still decides and executes the batches that its journal already holds. So if
- * a quorum has journaled a batch, a quorum can also answer reads that must see this batch. The replica with the full disk requests nothing
- * from the others.
+ * What a replica still does on a full disk (protocol section 8). It acts as if no write ever completed, so it sends
+ * nothing that must wait for one, and it requests nothing. It still decides and executes what its journal holds, so a
+ * batch that a quorum has journaled is seen by a quorum of reads.
  */
 import type { Effect } from "../consensus/state/contract.ts";
 

@@ -1,8 +1,7 @@
 /**
- * Measures how full the heap is, in which a replica keeps all keys (protocol section 8). Garbage does not count as used memory. The
- * measure is the memory in use after the last full collection, plus what the service has added since then, minus what it has removed. So a
- * busy replica does not refuse commands too early. A replica whose keys were deleted accepts commands again before V8 has collected these
- * keys.
+ * Measures how full the heap is, which holds all keys (protocol section 8). The measure is the memory in use after the
+ * last full collection, plus the service's net growth since. Garbage does not count, so a busy replica does not refuse
+ * too early, and one whose keys were deleted accepts again before V8 has collected them.
  */
 import { constants, PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
@@ -12,44 +11,40 @@ import { Garbage } from "./garbage.ts";
 
 const MIB = 1024 * 1024;
 /**
- * The *reserve* is the share of the heap that keys may not fill. It is for data that comes and goes: requests, changes that are not on disk
- * yet, caches, and tables that double their size when they grow. There is another reason for the reserve: V8 may end the process when
- * several consecutive collections leave more than 80 % of the heap in use. The reserve is never smaller than `RESERVE_BYTES_MIN`.
+ * The share of the heap that keys may not fill. It is for transient data: requests, unwritten changes, caches, and
+ * tables that double when they grow. Also, V8 may end the process when consecutive collections leave over 80 % in use.
  */
 const RESERVE = 0.3;
 const RESERVE_BYTES_MIN = 64 * MIB;
 /**
- * Commands that add keys are refused when only the reserve is still free. They are accepted again when the memory in use is below this
- * share of the heap without the reserve. This limit is lower than the first one, so that the replica does not change between the two states
- * all the time.
+ * Hysteresis: new keys are refused when only the reserve is free, and accepted again below this share of that limit.
  */
 const FINE = 0.93;
 /**
- * If less than this share of the reserve is free after a full garbage collection, the heap is too full. After `FULL_TIMES` consecutive
- * collections with this result, the replica halts, because the keys do not fit in its heap. A single result of this kind may have another
- * cause, such as many requests at the same time.
+ * The replica halts after `FULL_TIMES` consecutive full collections that leave less than this share of the reserve
+ * free. A single one may have another cause than the keys, such as a burst of requests.
  */
 const FULL = 0.5;
 const FULL_TIMES = 2;
 /**
- * V8 collects no garbage in an idle replica, so the replica would not notice that it has room for keys again. A replica that refuses keys
- * therefore makes a full collection itself when the last one is this old. If collections take long, the pause between them is longer: it is
- * at least `PAUSE_TIMES` times the duration of a collection.
+ * V8 collects nothing in an idle replica, which would never notice that keys fit again. So one that refuses keys
+ * collects by itself when the last collection is this old, and at least `PAUSE_TIMES` times as old as a collection
+ * takes.
  */
 const COLLECTED_MS_MAX = 5_000;
 const PAUSE_TIMES = 100;
 /** The limit of each cache, for a heap of 1 GiB and more. */
 const CACHE_BYTES_MAX = 32 * MIB;
 
-/** The source of the figures about the heap. It is V8, except in tests. */
+/** V8, except in tests. */
 export interface HeapFigures {
-  /** The most bytes that the old generation may use. This is the part of V8's heap for data that is kept for long. */
+  /** Of the old generation. */
   readonly bytesMax: number;
-  /** Returns how many bytes of the old generation are in use, including garbage. */
+  /** Bytes of the old generation, including garbage. */
   used(): number;
   /** Calls back after each full collection, until the returned function is called. */
   collected(then: () => void): () => void;
-  /** Makes a full collection now. */
+  /** A full collection, now. */
   collect(): void;
   nowMs(): number;
 }
@@ -57,15 +52,14 @@ export interface HeapFigures {
 const ALARM =
   "little is left of the heap, where all keys are: commands that add keys are refused with MEMORY_FULL; delete keys and then the history (kv compact), or give this replica more memory (QUORATE_HEAP_MIB)";
 
-/** How much of the heap is in use, as `/status` shows it. */
+/** As `/status` shows it. */
 export interface HeapUse {
   readonly heapBytes: number;
   readonly heapBytesMax: number;
-  /** True while commands that add keys are refused. */
+  /** Commands that add keys are refused. */
   readonly low: boolean;
 }
 
-/** The parts of the running replica (driver.ts) that `Heap` uses. */
 export interface Guarded {
   readonly space: { memoryLow: boolean };
   halt(error: unknown): void;
@@ -78,14 +72,14 @@ export class Heap {
   #alarm: Alarm | null = null;
   /** Bytes in use after the last full collection. */
   #live = 0;
-  /** Bytes that the service held at the last full collection. Null if this is not known yet. */
+  /** Bytes that the service held then; null until the next look. */
   #heldThen: number | null = 0;
-  /** The number of consecutive full collections that left too much memory in use. */
+  /** Consecutive full collections that left too much in use. */
   #fullTimes = 0;
-  /** When the last full collection ended, and how long a collection by this replica takes. */
+  /** When the last full collection ended, and how long one of our own takes. */
   #collectedAtMs = Number.NEGATIVE_INFINITY;
   #collectionMs = 0;
-  /** True while the replica waits for the result of its own collection. */
+  /** The report of our own collection is awaited. */
   #collecting = false;
 
   constructor(figures: HeapFigures = V8) {
@@ -106,24 +100,21 @@ export class Heap {
     return Math.max(this.#figures.bytesMax * RESERVE, RESERVE_BYTES_MIN);
   }
 
-  /**
-   * The size limit of each cache. The caches use a part of the reserve, so they may still grow while commands that add keys are refused.
-   */
+  /** For each cache. Caches live in the reserve, so they may grow while new keys are refused. */
   get cacheBytesMax(): number {
     return Math.min(CACHE_BYTES_MAX, this.#figures.bytesMax / 32);
   }
 
-  /** The limit for changes that are not on disk yet. Their number grows while the disk is slow. */
+  /** For changes that are not on disk yet, which pile up while the disk is slow. */
   get unwrittenBytesMax(): number {
     return this.#figures.bytesMax / 8;
   }
 
-  /** The alarm that is raised while commands that add keys are refused. */
   get alarm(): Alarm | null {
     return this.#alarm;
   }
 
-  /** Measures how full the heap is. `heldBytes` is roughly the number of bytes that the service holds in the heap. */
+  /** `heldBytes` is roughly what the service holds in the heap. */
   look(heldBytes: number): HeapUse {
     this.#heldThen ??= heldBytes;
     const heapBytes = Math.min(this.#figures.used(), Math.max(0, this.#live + heldBytes - this.#heldThen));
@@ -132,10 +123,7 @@ export class Heap {
     return { heapBytes, heapBytesMax, low: this.#low };
   }
 
-  /**
-   * Makes a replica refuse commands that add keys while the heap is almost full. Halts the replica when the state of the cluster does not
-   * fit in the heap.
-   */
+  /** Makes the replica refuse new keys while the heap is almost full, and halts it when the state does not fit. */
   guard(replica: Guarded, heldBytes: number): void {
     const { low } = this.look(heldBytes);
     if (low) this.#collect();
@@ -149,7 +137,6 @@ export class Heap {
     }
   }
 
-  /** Collects garbage if the last collection is old. It may show that there is room for keys again. */
   #collect(): void {
     const beganMs = this.#figures.nowMs();
     if (beganMs - this.#collectedAtMs < Math.max(COLLECTED_MS_MAX, PAUSE_TIMES * this.#collectionMs)) return;
@@ -168,15 +155,14 @@ export class Heap {
     throw new QuorateError("MEMORY_FULL", `${why}; ${todo}`, { heapBytes: this.#live, heapBytesMax: bytesMax });
   };
 
-  /** Ends the measurements. */
   close(): void {
     this.#close();
   }
 }
 
 /**
- * Returns the greatest size of the old generation, in bytes. The limit that V8 reports includes the young generation (48 MiB up to Node.js
- * 22, 192 MiB later), unless an option sets the size of the old generation.
+ * In bytes. V8's own limit includes the young generation (48 MiB up to Node.js 22, 192 MiB later), so an option that
+ * sets the old generation is preferred.
  */
 function oldGenerationMax(): number {
   const options = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`;
@@ -197,7 +183,7 @@ const V8: HeapFigures = {
   },
   collected(then) {
     const observer = new PerformanceObserver((list) => {
-      // The TypeScript types for Node.js 20 do not contain the field `detail`.
+      // The types for Node.js 20 lack `detail`.
       const entries: readonly object[] = list.getEntries();
       const full = ({ detail }: { readonly detail?: { readonly kind?: number } }): boolean =>
         detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;

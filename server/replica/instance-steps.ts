@@ -1,47 +1,37 @@
 /**
- * Records when one instance passed each step at this replica: PROPOSE, the WRITE and the ACCEPT of each member, decision, execution. The
- * record of the first instance in each second of the cluster's time is kept for a few seconds, for /status. All replicas decide batches
- * with the same timestamps, so they keep records of the same instances, and an operator can compare them.
+ * Records for /status when an instance passed each step here: PROPOSE, each member's WRITE and ACCEPT, decision,
+ * execution. Only the first instance of each second of agreed time is kept, so all replicas keep the same ones, and an
+ * operator can compare them.
  *
- * These records have no influence on the protocol. No message can make them grow: there are `SLOTS` running and `KEPT` kept records, with
- * at most one entry for each member and step.
+ * The records do not influence the protocol, and no message can make them grow: `SLOTS` running and `KEPT` decided
+ * ones, with at most one entry for each member and step.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Decision } from "../consensus/state/contract.ts";
 
-/**
- * `SLOTS` is how many instances can be recorded at the same time. It is above 1, because messages of the next instances can arrive before
- * this replica has decided the running one. `KEPT` is how many decided instances are kept.
- */
+/** Above 1, because messages of later instances can arrive before the running one is decided. */
 const SLOTS = 4;
 const KEPT = 4;
 
-/**
- * The steps of one instance at one replica. All times are in microseconds after this replica received the PROPOSE, or sent it as the
- * leader.
- */
+/** One instance at one replica. Times are microseconds after the PROPOSE was received, or sent by the leader. */
 export interface InstanceSteps {
   readonly instance: number;
-  /** The replica that proposed the batch. */
   readonly leader: ReplicaId;
-  /** The timestamp of the batch, in the cluster's time. */
+  /** Agreed time. */
   readonly timestampMs: number;
-  /** The history digest of the instance, in hexadecimal digits. It is equal at all correct replicas. */
+  /** The history digest in hexadecimal digits; equal at all correct replicas. */
   readonly digest: string;
   readonly requests: number;
-  /**
-   * When the WRITE of each member arrived, by the id of the member. For the WRITE of this replica, it is the time at which the WRITE was
-   * sent.
-   */
+  /** When each member's WRITE arrived, or the own one was sent. */
   readonly writes: Readonly<Record<ReplicaId, number>>;
-  /** When the ACCEPT of each member arrived. */
+  /** Likewise. */
   readonly accepts: Readonly<Record<ReplicaId, number>>;
-  /** Members that voted for another batch than the one that was decided. */
+  /** Members that voted for another batch than the decided one. */
   readonly otherVotes: readonly ReplicaId[];
   readonly decidedUs: number;
-  /** Null while the batch is not executed yet. */
+  /** Null until the batch is executed. */
   readonly executedUs: number | null;
 }
 
@@ -50,7 +40,6 @@ interface Vote {
   readonly digest: Digest;
 }
 
-/** The PROPOSE and the votes of one instance that this replica has recorded. `Kept` adds the decision and the execution. */
 interface Running {
   readonly instance: number;
   readonly regency: number;
@@ -73,15 +62,14 @@ export interface StepsOptions {
   readonly nowUs: () => number;
   /** The installed regency. Messages of other regencies are not recorded. */
   readonly regency: () => number;
-  /** Returns the leader that proposes the batch of this instance. */
   readonly leader: (regency: number, instance: number) => ReplicaId;
-  /** The last instance that was decided before this replica started. */
+  /** Before the replica started. */
   readonly lastDecided: number;
 }
 
 export class StepRecorder {
   readonly #options: StepsOptions;
-  /** The record of an instance is at the place `instance % SLOTS`. */
+  /** Indexed by `instance % SLOTS`. */
   readonly #running: (Running | undefined)[] = [];
   #kept: readonly Kept[] = [];
   #lastDecided: number;
@@ -92,12 +80,11 @@ export class StepRecorder {
     this.#lastDecided = options.lastDecided;
   }
 
-  /** The kept records, oldest first. */
+  /** Oldest first. */
   get kept(): readonly InstanceSteps[] {
     return this.#kept.map(stepsOf);
   }
 
-  /** Call this for each message that this replica sends to all others. */
   sent(message: Message): void {
     this.received(this.#options.self, message);
   }
@@ -105,7 +92,7 @@ export class StepRecorder {
   received(from: ReplicaId, message: Message): void {
     switch (message.type) {
       case "PROPOSE": {
-        // Any member can send a PROPOSE, but only that of the leader counts.
+        // Any member can send a PROPOSE, but only the leader's counts.
         if (from !== this.#options.leader(message.regency, message.instance)) return;
         const record = this.#recordOf(message);
         if (record) record.proposed ??= { atUs: this.#options.nowUs(), leader: from };
@@ -126,10 +113,9 @@ export class StepRecorder {
     if (votes && !votes.has(from)) votes.set(from, { atUs: this.#options.nowUs(), digest });
   }
 
-  /** Returns the record for a message, or undefined if the message belongs to no instance that is recorded. */
   #recordOf({ instance, regency }: { readonly instance: number; readonly regency: number }): Running | undefined {
     if (instance <= this.#lastDecided) {
-      // The votes of slow members arrive after the decision. They are added to the record if it was kept.
+      // Late votes are added if the record was kept.
       const last = this.#kept.at(-1);
       return last?.instance === instance && last.regency === regency ? last : undefined;
     }
@@ -142,10 +128,7 @@ export class StepRecorder {
     return record;
   }
 
-  /**
-   * Keeps the record if this batch is the first one in its second of the cluster's time. If this replica learned the batch from the log,
-   * there is no record.
-   */
+  /** Keeps the record if the batch is the first of its second. One that was learned from the log has no record. */
   decided({ instance, digest, batch: { timestampMs, requests } }: Decision): void {
     this.#lastDecided = instance;
     const second = Math.floor(timestampMs / 1_000);
@@ -154,8 +137,7 @@ export class StepRecorder {
     const record = this.#running[instance % SLOTS];
     if (record?.instance !== instance || !record.proposed) return;
     const votes = [...record.writes.values(), ...record.accepts.values()];
-    // None of the recorded votes is for the decided batch: this replica has learned that batch from the log. So the recorded times say
-    // nothing about it.
+    // The decided batch came from the log, so the recorded times say nothing about it.
     if (votes.length > 0 && !votes.some((vote) => vote.digest === digest)) return;
     const decision = { timestampMs, digest, requests: requests.length, atUs: this.#options.nowUs() };
     const kept = { ...record, proposed: record.proposed, decision, executedAtUs: null };

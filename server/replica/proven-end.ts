@@ -1,7 +1,6 @@
 /**
- * Handles the end of the view when another replica proves it first (protocol section 7). This replica gets the view link, catches
- * up to the instance below the last one of the view, and takes the last batch from the view link itself. membership/view-change.ts lists
- * all steps into the next view.
+ * The end of a view that another replica proves first (protocol section 7): catches up to the instance below the view
+ * link's, and takes the last batch from the link itself. membership/view-change.ts lists all steps.
  *
  * Invariant: a view link that waits here is verified, and its instance is not decided here yet.
  */
@@ -25,10 +24,7 @@ export class ProvenEnd {
     this.#catchUp = catchUp;
   }
 
-  /**
-   * Takes a view link, which proves with which instance this view ends. If this replica has not decided that instance yet, it fetches the
-   * missing batches from the other members first.
-   */
+  /** If the link's instance is not decided here yet, the missing batches are fetched first. */
   take(link: Link): void {
     const { crypto, cluster, view, self } = this.#context;
     const { instance } = link;
@@ -42,12 +38,12 @@ export class ProvenEnd {
     this.#catchUp.historyAt(instance + 1, others);
   }
 
-  /** Called when an instance was decided. If it is the last one of the view, the waiting view link is used. */
+  /** The waiting link takes effect once its instance is decided. */
   onDecided(): void {
     if (this.#link) this.#ordering.takeViewLink(this.#link);
   }
 
-  /** Takes the last batch of the view from the view link, once all instances below it are decided. */
+  /** Learns the last batch from the link, once all instances below it are decided. */
   learnLast(): void {
     const link = this.#link;
     const { chain } = this.#ordering;

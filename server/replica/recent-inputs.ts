@@ -1,11 +1,11 @@
-/** Keeps the names of the core's last inputs. They are logged when a replica halts. */
+/** The names of the core's last inputs, which are logged when a replica halts. */
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Input } from "../consensus/state/contract.ts";
 
 const KEPT = 32;
 
-/** The fields that name a message. The message itself is not kept, because it may be large. */
+/** The message itself is not kept, because it may be large. */
 interface Named extends Pick<Message, "type" | "view" | "regency"> {
   readonly from: ReplicaId;
   readonly instance: number | null;
@@ -20,7 +20,7 @@ export class RecentInputs {
     this.#inputs[this.#next++ % KEPT] = input.type === "message" ? named(input.from, input.message) : input.type;
   }
 
-  /** Returns the names of the last inputs, oldest first. */
+  /** Oldest first. */
   list(): string[] {
     const at = this.#next % KEPT;
     return [...this.#inputs.slice(at), ...this.#inputs.slice(0, at)].map(textOf);

@@ -1,6 +1,6 @@
 /**
- * Prepares a replica from an open data directory. This module loads the stored state, executes the batches in the journal that the state
- * store lacks, and applies the restart rules (protocol sections 4 and 6).
+ * Prepares a replica from an open data directory: loads the stored state, replays the journal above it, and applies the
+ * restart rules (protocol sections 4 and 6).
  */
 
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
@@ -26,17 +26,14 @@ export interface Recovered {
   readonly executor: Executor;
   readonly start: Start;
   readonly settledFrom: number;
-  /** How many instances this start has executed again, because their changes were not in the state store yet. */
+  /** Instances that were executed again, because the state store lacked them. */
   readonly replayed: number;
 }
 
-/**
- * Loads the stored state, and executes the decided batches of the journal that the state store lacks. @throws QuorateError STORAGE_DAMAGED,
- * STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL
- */
+/** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL */
 export async function recover(options: {
   crypto: Crypto;
-  /** The cluster as the cluster file describes it, with its first view. The executor finds the newest view in the stored state. */
+  /** With its first view. The executor finds the newest in the stored state. */
   cluster: Cluster;
   storage: Storage;
   service: ServiceFactory;
@@ -59,10 +56,10 @@ export async function recover(options: {
     cacheBytesMax: heap?.cacheBytesMax,
   });
   const strays: string[] = [];
-  // A snapshot reads the tables without LevelDB. This takes half of the CPU time, and leaves no unused memory behind.
+  // A snapshot reads the tables without LevelDB, in half the CPU time and without leaving memory behind.
   const snapshot = await state.snapshot();
   try {
-    // A deleted entry can reappear on the disk (decision 050). Such a *stray* entry is not loaded, and is deleted again.
+    // A deleted entry can reappear on the disk (decision 050). Such a *stray* is not loaded, but deleted again.
     for await (const chunk of snapshot.chunks({ from: "", to: "\u00ff" })) {
       for (const [key, value] of chunk) {
         if (executor.isStray(key)) strays.push(key);
@@ -100,7 +97,7 @@ export async function recover(options: {
   return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance };
 }
 
-/** Returns what this replica has accepted, according to the journal. Only valid certificates count. */
+/** What the journal shows as accepted. Only valid certificates count. */
 export async function acceptedIn(options: {
   crypto: Crypto;
   view: View;
@@ -112,10 +109,7 @@ export async function acceptedIn(options: {
   return { keptCertificate, newestAccepted: await newestValid(crypto, view, storage) };
 }
 
-/**
- * Returns the newest accept record whose certificate is valid. A replica journals a record while it still checks the record's certificate.
- * So the newest record may contain an invalid certificate.
- */
+/** A record is journaled while its certificate is still being verified, so the newest may be invalid. */
 async function newestValid(crypto: Crypto, view: View, { journal }: Storage): Promise<InstanceRecord | null> {
   let record = journal.summary.newestAccepted;
   while (record && !isValid(crypto, view, record)) {
@@ -136,7 +130,7 @@ function certified(crypto: Crypto, view: View, certificate: Certificate): boolea
   return checks?.every((check) => isVerified(crypto, check)) ?? false;
 }
 
-/** Executes the journal from the stored state up to `decided`. Meanwhile it writes the state in groups. */
+/** Executes the journal from the stored state up to `decided`, and writes the state in groups. */
 async function replay(crypto: Crypto, storage: Storage, executor: Executor, decided: number): Promise<void> {
   while (executor.applied.instance < decided) {
     const from = executor.applied.instance + 1;

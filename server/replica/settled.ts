@@ -1,7 +1,7 @@
 /**
- * A fetched state may still be wrong when a replica installs it (decision 021 says why). The note "settled" in the state store
- * (`StateStore.note`) contains the number of the instance after which the state is certainly right. Until the replica has executed this
- * instance, it answers no reads from the state, sends no results, and signs no roots of the state.
+ * A fetched state may still be wrong when it is installed (decision 021). The note "settled" in the state store names
+ * the instance after which it is certainly right. Until that is executed, the replica answers no reads, sends no
+ * results, and signs no roots.
  */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
@@ -13,12 +13,11 @@ export async function noteSettled(state: Pick<StateStore, "writeNote">, instance
   await state.writeNote(NOTE, new Writer(8).u53(instance).finish());
 }
 
-/** Returns the instance after which the state is certainly right, or 0 if it is right already. */
+/** 0 if the state is right already. */
 export function settledFrom(state: Pick<StateStore, "note">): number {
   const note = state.note(NOTE);
   if (!note) return 0;
   const instance = decoded(() => new Reader(note).u53());
-  // The store finds damaged notes with a checksum, so a note that cannot be decoded is a bug. In this case, this replica never treats the
-  // state as right.
+  // Checksums catch damaged notes, so this is a bug. The state then never counts as right.
   return isRejection(instance) ? Number.MAX_SAFE_INTEGER : instance;
 }

@@ -1,4 +1,4 @@
-/** One timer that wakes the replica when it has to act next. The timer can be set to an earlier time, but never to a later one. */
+/** The one timer that wakes the replica. It can be moved to an earlier time, never to a later one. */
 import type { Clock } from "../ports/clock.ts";
 
 export class WakeUp {
@@ -12,7 +12,6 @@ export class WakeUp {
     this.#run = run;
   }
 
-  /** Makes the timer fire at this time or earlier. */
   by(atUs: number): void {
     if (atUs >= this.#atUs) return;
     this.#cancel?.();

@@ -1,10 +1,9 @@
 /**
- * Writes the state to disk after execution (protocol section 6), at regular intervals, without delaying replies. Each write
- * contains one *group*: all changes of one or more whole instances. Only executed instances are written, and only journaled ones are
- * executed. So the state store is never ahead of the journal.
+ * Writes the state to disk at intervals, after execution and without delaying replies (protocol section 6). Each write
+ * is one *group*: all changes of whole instances. Only executed instances are written, and only journaled ones are
+ * executed, so the state store is never ahead of the journal.
  *
- * A *cut* ends a group early, at exactly the instance that was just executed. It provides a snapshot of the state on disk after that
- * instance. A checkpoint begins with a cut.
+ * A *cut* ends a group at the instance just executed, to take the snapshot with which a checkpoint begins.
  */
 import { assert } from "../../protocol/base/errors.ts";
 import type { StateSnapshot, StateStore } from "../../storage/base/contract.ts";
@@ -14,16 +13,14 @@ import type { Executor, Group } from "../service/executor.ts";
 import type { ReplicaParts } from "./contract.ts";
 import type { WakeUp } from "./wake-up.ts";
 
-/** The time from one write to the next while there is something to write. */
 const INTERVAL_US = 400_000;
-/** The limit for the bytes of batches that were executed but are not in the state store yet. Above this limit, execution waits. */
+/** Execution waits while more bytes of executed batches are not in the state store. */
 const UNWRITTEN_BYTES_MAX = 128 * 1024 * 1024;
-/** The heap memory that a change needs until it is written, in addition to its own bytes. */
+/** Heap memory of an unwritten change, besides its own bytes. */
 const CHANGE_BYTES = 256;
-/** The greatest number of cuts that may wait for the disk. */
+/** Cuts that may wait for the disk. */
 const CUTS_MAX = 4;
 
-/** The parts of the running replica (driver.ts) that `WriteBehind` uses. */
 export interface WritingReplica {
   readonly wakeUp: Pick<WakeUp, "by">;
   schedule(): void;
@@ -38,7 +35,7 @@ type Parts = Pick<ReplicaParts, "executor" | "unwrittenBytesMax"> & {
 
 interface Cut {
   readonly instance: number;
-  /** The changes since the previous group, up to the instance of this cut; null if there are none. */
+  /** The changes since the previous group; null if there are none. */
   readonly group: Group | null;
   readonly bytes: number;
   readonly then: (snapshot: StateSnapshot) => void;
@@ -49,15 +46,15 @@ export class WriteBehind {
   readonly #executor: Executor;
   readonly #store: StateStore;
   readonly #replica: WritingReplica;
-  /** The cuts whose groups were not given to the store yet, oldest first. */
+  /** Not handed to the store yet, oldest first. */
   readonly #cuts: Cut[] = [];
   readonly #unwrittenBytesMax: number;
   #active = false;
   #work: Promise<void> | null = null;
   #lastUs = 0;
-  /** The bytes of the executed batches whose changes are not in a group yet. */
+  /** Of the executed batches whose changes are not in a group yet. */
   #unwrittenBytes = 0;
-  /** The bytes of the batches whose changes are in `#cuts`. */
+  /** Of the batches whose changes are in `#cuts`. */
   #cutBytes = 0;
 
   constructor(parts: Parts, replica: WritingReplica) {
@@ -68,7 +65,7 @@ export class WriteBehind {
     this.#unwrittenBytesMax = Math.min(parts.unwrittenBytesMax ?? UNWRITTEN_BYTES_MAX, UNWRITTEN_BYTES_MAX);
   }
 
-  /** True while too many changes wait for the disk. Then no further batch may be executed. */
+  /** Backpressure: no further batch may be executed. */
   get full(): boolean {
     return this.#unwrittenBytes + this.#cutBytes > this.#unwrittenBytesMax;
   }
@@ -77,7 +74,6 @@ export class WriteBehind {
     this.#unwrittenBytes += bytes + commands * CHANGE_BYTES + 1;
   }
 
-  /** Writes all changes since the last write to the state store, if the next write is due and no other write runs. */
   write(): void {
     if (this.#active || this.#unwrittenBytes === 0) return;
     const dueUs = this.#lastUs + INTERVAL_US;
@@ -89,9 +85,8 @@ export class WriteBehind {
   }
 
   /**
-   * Takes a snapshot of the state exactly after the last executed instance. Call it before the next instance executes. When that state is
-   * on disk, `then` gets the snapshot, and must close it. Returns false if too many snapshots are already waiting for the disk. In this
-   * case, `then` is never called.
+   * Must run before the next instance executes. Once the present state is on disk, `then` gets its snapshot and must
+   * close it. Returns false, and never calls `then`, if too many cuts are waiting.
    */
   cut(then: (snapshot: StateSnapshot) => void): boolean {
     if (this.#cuts.length >= CUTS_MAX) return false;
@@ -103,7 +98,6 @@ export class WriteBehind {
     return true;
   }
 
-  /** Writes everything that was executed so far. Resolves when it is on disk. */
   async finish(): Promise<void> {
     await this.#work;
     await this.#group(this.#take());
@@ -119,10 +113,7 @@ export class WriteBehind {
     this.#work = this.#run(first).catch((error: unknown) => this.#replica.failed(error));
   }
 
-  /**
-   * Writes this group, if there is one. Then, for each waiting cut, writes its group and takes the snapshot. After a failure, `#active`
-   * stays true, so no further write begins.
-   */
+  /** After a failure `#active` stays true, so no further write begins. */
   async #run(first: Group | null): Promise<void> {
     if (first) await this.#group(first);
     for (let cut = this.#cuts.shift(); cut; cut = this.#cuts.shift()) {
