@@ -1,14 +1,12 @@
 /**
- * Checks which client a request comes from. This class has the public keys of clients, derives the MAC keys that it shares with each
- * client, and checks MACs and signatures (protocol section 2).
+ * Checks which client a request comes from, by MAC or signature (protocol section 2).
  *
- * A client id is a hash of the client's public keys, so the id itself proves which keys belong to the client. The replica learns the keys
- * from AUTH messages and from the envelopes of requests, and keeps them in memory outside of the replicated state. Only the keys of clients
- * with a grant are part of the state. If a replica does not have the keys of a client, it does not vote for a proposal with a request of
- * this client until enough other replicas vouch for the request.
+ * A client id is a hash of its public keys, so keys from AUTH messages and envelopes need no other proof. They stay
+ * outside the replicated state, except those of clients with a grant. A replica that lacks a client's keys votes for
+ * its request only when enough others vouch for it.
  *
- * The rights of a client are not checked here, but at execution. Otherwise a request that the client sent before its rights were revoked
- * would look forged to a replica that has already executed the revocation.
+ * Rights are checked at execution, not here. Otherwise a request sent before a revocation would look forged to a
+ * replica that has executed the revocation.
  */
 import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -30,9 +28,9 @@ import { ClientKeyring, type ClientKeys } from "./client-keyring.ts";
 
 /** The public keys of clients in the replicated state. */
 export interface KnownClients {
-  /** Returns the public keys of a client that has or had a grant, or null. */
+  /** Of a client that has or had a grant. */
   keysOf(client: Digest): Uint8Array | null;
-  /** Returns true if this replica may take the client's public keys from the client's own messages. */
+  /** Whether the client's keys may be taken from its own messages. */
   knows(client: Digest): boolean;
 }
 
@@ -52,22 +50,19 @@ export class Authenticity {
     this.#position = positionOf(options.cluster.view, options.self);
   }
 
-  /**
-   * Returns the keys of a client if they are known already, or if `given` contains them and they match the client's id. Otherwise returns
-   * null.
-   */
+  /** Known keys, or else `given` if they match the client's id. */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null {
     return this.keyring.keysOf(client, null) ?? this.keyring.keysOf(client, this.#known.keysOf(client) ?? given);
   }
 
-  /** A client sends one MAC for each replica. This is the position of this replica's MAC in that list. */
+  /** Of this replica's MAC among the one per replica that a client sends. */
   get position(): number {
     return this.#position;
   }
 
   /**
-   * Makes this replica accept only signed requests from this client, and no MACs. Call this if W members had no proof that a request of the
-   * client is authentic. At least one of these members is correct, and the client may have sent this member a wrong MAC.
+   * Accepts only signed requests from this client from now on. For when W members, and so a correct one, could not
+   * authenticate a request: the client may have sent a wrong MAC. The oldest such client is evicted.
    */
   demandSignatures(client: Digest): void {
     this.#mustSign.add(client);
@@ -78,10 +73,7 @@ export class Authenticity {
     return this.#cluster.signedRequests || this.#mustSign.has(client);
   }
 
-  /**
-   * Uses the decoded envelope of a request to check whether the request is authentic. If the request is signed, this function does not
-   * check the signature. It returns the data for that check, which runs outside of the event loop.
-   */
+  /** A signature is not verified here: the result is then the check for the verifier. */
   judge(request: Request, envelope: Envelope): Authentication {
     if (request.cluster !== this.#cluster.id) return "unproven";
     if (envelope.view !== this.#cluster.view.id) return "unproven";
@@ -98,14 +90,14 @@ export class Authenticity {
   }
 
   /**
-   * Returns true if the keys in this request's envelope may be used. For an `administer` request, this is always true. Its sender does not
-   * have to be a client, because the signatures in the statement are the proof.
+   * Whether the envelope's keys may be used. An `administer` request needs no client: its statement's signatures are
+   * the proof.
    */
   #learnable(request: Request): boolean {
     return request.kind === "administer" || this.#known.knows(request.client);
   }
 
-  /** Like `judge`, but takes the envelope as bytes. The consensus core uses this. */
+  /** Like `judge`, with an encoded envelope, for the core. */
   readonly authenticate = (request: Request, envelope: Uint8Array): Authentication => {
     const parsed = decoded(() => decodeEnvelope(envelope));
     return isRejection(parsed) ? "unproven" : this.judge(request, parsed);

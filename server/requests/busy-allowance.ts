@@ -1,7 +1,6 @@
 /**
- * Limits how often this replica answers BUSY (protocol section 8). To send a BUSY, the replica must compute a hash and a MAC, and
- * send a frame. If every rejected request got a BUSY, too little time would be left for the accepted requests. One BUSY is enough to make a
- * client pause.
+ * Limits how often BUSY is sent (protocol section 8). Each costs a hash, a MAC and a frame, so one for every rejected
+ * request would starve the accepted ones. One is enough to make a client pause.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { BUSY_MAX, BUSY_PER_CLIENT_MAX, BUSY_WINDOW_US } from "../../protocol/base/limits.ts";
@@ -11,7 +10,7 @@ export class BusyAllowance {
   #total = 0;
   #window = -1;
 
-  /** Returns true if this client may get a BUSY now, and counts it. */
+  /** Counts a BUSY for this client; false if it may not get one now. */
   takes(client: Digest, nowUs: number): boolean {
     const window = Math.floor(nowUs / BUSY_WINDOW_US);
     if (window !== this.#window) {

@@ -1,7 +1,6 @@
 /**
- * The keys of clients, and the MAC keys shared with each client (protocol section 2). MAC keys are derived once and then kept in
- * memory, for a limited number of clients. A client id is a hash of the client's public keys, so the id itself proves which keys belong to
- * the client.
+ * A bounded cache of clients' public keys and of the MAC keys derived from them (protocol section 2). A client id is a
+ * hash of the public keys, so it proves which keys belong to the client.
  */
 import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -17,14 +16,13 @@ import type { ClientConnection } from "../network/base/contract.ts";
 
 const CLIENTS_KEPT_MAX = 20_000;
 
-/** The keys of one client. */
 export interface ClientKeys {
   readonly publicKeys: PublicKeys;
-  /** The same public keys in the form in which they are sent: 64 bytes. */
+  /** As they are sent: 64 bytes. */
   readonly publicBytes: Uint8Array;
-  /** The key for checking the MACs of the client's requests. */
+  /** For the MACs of requests. */
   readonly incoming: MacKey;
-  /** The key for the MACs of replies to the client. */
+  /** For the MACs of replies. */
   readonly outgoing: MacKey;
 }
 
@@ -32,13 +30,10 @@ export class ClientKeyring {
   readonly #crypto: Crypto;
   readonly #cluster: Digest;
   readonly #mine: Pick<Identity, "boxSecret">;
-  /**
-   * The keys that were used recently are in two maps: the most recently used ones are in `#clients`, and the others in `#before`. Each map
-   * has the keys of at most half of `CLIENTS_KEPT_MAX` clients.
-   */
+  /** An approximate LRU in two generations, each at most half of `CLIENTS_KEPT_MAX`. A use promotes to `#clients`. */
   #clients = new Map<Digest, ClientKeys>();
   #before = new Map<Digest, ClientKeys>();
-  /** The keys of connected clients stay, however many others come and go: a watch gets answers without sending anything. */
+  /** Never evicted: a watch gets reports without sending anything. */
   readonly #connected = new Map<Digest, { readonly keys: ClientKeys; readonly connections: Set<number> }>();
 
   constructor(options: { crypto: Crypto; cluster: Digest; mine: Pick<Identity, "boxSecret"> }) {
@@ -47,10 +42,7 @@ export class ClientKeyring {
     this.#mine = options.mine;
   }
 
-  /**
-   * Returns the keys of a client if they are known already, or if `given` contains them and they match the client's id. Otherwise returns
-   * null.
-   */
+  /** Known keys, or else `given` if they match the client's id. */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null {
     const known = this.#clients.get(client) ?? this.#kept(client) ?? this.#connected.get(client)?.keys;
     if (known) return known;
@@ -85,17 +77,13 @@ export class ClientKeyring {
     if (connections?.delete(id) && connections.size === 0) this.#connected.delete(client);
   }
 
-  /** Returns the client's keys if they are in `#before`. It also stores them in `#clients`, because they are used again. */
   #kept(client: Digest): ClientKeys | undefined {
     const keys = this.#before.get(client);
     if (keys) this.#keep(client, keys);
     return keys;
   }
 
-  /**
-   * Stores the keys of a client. If there is no room, forgets the keys that were not used for the longest time. So even very many new
-   * clients cannot remove the keys of active clients.
-   */
+  /** Evicts the older generation, so a flood of new clients does not displace the keys of active ones. */
   #keep(client: Digest, keys: ClientKeys): void {
     if (this.#clients.size >= CLIENTS_KEPT_MAX / 2) {
       this.#before = this.#clients;

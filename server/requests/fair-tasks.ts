@@ -1,6 +1,6 @@
 /**
- * A queue of clients' tasks (protocol section 8). The number of tasks is limited, per client and in total. Clients take turns, and
- * each gets the same amount of work (cost) per round. So a client with many tasks delays other clients by at most one round.
+ * A queue of clients' tasks, bounded per client and in total (protocol section 8). Deficit round robin over one *lane*
+ * per client: each gets the same cost per round, so one with many tasks delays the others by at most a round.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import {
@@ -18,7 +18,7 @@ interface Waiting<T> {
   readonly lane: TaskLane<T>;
 }
 
-/** Returns the end of a client's pause, or null if its tasks may run. */
+/** The end of a client's pause, or null if its tasks may run. */
 type PauseEnd = (client: Digest) => number | null;
 
 class TaskLane<T> implements Lane<Waiting<T>> {
@@ -79,7 +79,6 @@ export class FairTasks<T> {
     return this.#size;
   }
 
-  /** Returns true if there is room for another task of this size from this client. */
   room(client: Digest, bytes: number): boolean {
     if (this.#size >= WAITING_MAX || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
     const lane = this.#lanes.get(client);
@@ -98,10 +97,7 @@ export class FairTasks<T> {
     lane.bytes += size.bytes;
   }
 
-  /**
-   * Runs waiting tasks while `more` returns true. The clients take turns. `serve` runs one task. It returns the additional cost of the
-   * task, which was not yet known when the task was added.
-   */
+  /** Runs tasks while `more` holds. `serve` returns the task's additional cost, which was unknown when it was added. */
   run(more: () => boolean, serve: (task: T) => number): void {
     if (this.#size === 0) return;
     const served = takeRoundRobin<Waiting<T>, TaskLane<T>>(

@@ -1,10 +1,10 @@
 /**
  * Takes in the requests of clients (protocol sections 2, 3 and 8):
- * 1. The intake checks whether there is room for the request. This happens before any hash or MAC is computed. If there is no room, the
- *    intake answers BUSY, but only as often as `BusyAllowance` permits.
- * 2. The intake stage (intake-stage/) checks whether the request is authentic.
- * 3. The intake checks in the state of this replica whether the client has rights, and whether the request was executed before.
- * 4. The consensus core gets the request together with its original bytes, so that nobody has to encode it again.
+ * 1. Is there room in the queues? Asked before any hash or MAC. If not, the answer is BUSY, as often as `BusyAllowance`
+ *    permits.
+ * 2. Is the request authentic? The intake stage (intake-stage/) checks that.
+ * 3. Does the client have rights, and was the request executed before? The state says that.
+ * 4. The core gets the request with its original bytes, so that nobody has to encode it again.
  */
 
 import { type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
@@ -43,16 +43,15 @@ import { ResultDigests } from "./result-digests.ts";
 import type { Space } from "./space.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
-/** If a client has lost its rights, its connection is closed after this many answers. */
+/** Answers to a client that has lost its rights, before its connection is closed. */
 const TURNED_AWAY_MAX = 64;
 
-/** The parts of the replica that the intake uses (replica/contract.ts). */
 export interface IntakeParts {
   readonly crypto: Crypto;
   readonly cluster: Cluster;
   readonly self: ReplicaId;
   readonly executor: Pick<Executor, "applied" | "lookup" | "query" | "queryCost" | "takes" | "history" | "rightsOf">;
-  /** Until this instance is executed, it is not certain that the state is right. So the intake does not take answers from the state. */
+  /** Until this instance is executed the state may be wrong, and no answer is taken from it. */
   readonly settledFrom: number;
   readonly hooks: Pick<RequestHooks, "leaves" | "refusal">;
   readonly clock: Pick<Clock, "nowUs" | "wallMs">;
@@ -61,31 +60,26 @@ export interface IntakeParts {
   readonly observer: Pick<DriverObserver, "clientFault">;
 }
 
-/** The members of the running replica (replica/driver.ts) that the intake uses. */
 export interface ServingReplica extends WatchedReplica {
   readonly authenticity: Authenticity;
   readonly space: Pick<Space, "diskFull" | "refusesGrowth">;
   readonly core: {
-    /**
-     * True if W other members are far ahead of this replica. If so, this replica gets the decided batches from the logs of those members.
-     */
+    /** W other members are far ahead. */
     readonly behind: boolean;
-    /** The queue in which requests wait until they are ordered. */
     readonly queue: Pick<RequestQueue, "room" | "askedAgain" | "askedHere" | "find">;
   };
-  /** True if this replica is about to stop. If so, it answers all new requests with BUSY. */
+  /** About to stop: new requests get BUSY. */
   readonly draining: boolean;
-  /** True if this replica may answer unordered requests now (section 3, "Unordered requests"). */
+  /** Protocol section 3, "Unordered requests". */
   readonly answersReads: boolean;
-  /** True if its state is good enough for local reads, which may be out of date. */
+  /** The state is good enough for local reads, which may be out of date. */
   readonly answersLocalReads?: boolean;
-  /** Returns true if this client may send requests now, according to the executed state and this replica's clock. */
+  /** Whether the client has rights now. */
   admits(client: Digest): boolean;
-  /** Passes a request to the consensus core. */
   input(input: InputOf<"request">): void;
-  /** Requests another turn of the event loop, in which the replica calls `Intake.turn`. */
+  /** Requests a turn of the event loop, in which `Intake.turn` runs. */
   schedule(): void;
-  /** Runs a callback of asynchronous work, but only if this replica is still running. */
+  /** Runs a callback of asynchronous work, unless the replica has halted. */
   guard(work: () => void): void;
   failed(error: unknown): void;
 }
@@ -95,12 +89,11 @@ export interface IntakeCounts {
   unordered: number;
   repeated: number;
   busy: number;
-  /** The number of requests that were dropped without an answer. */
+  /** Dropped without an answer. */
   shed: number;
   refused: number;
 }
 
-/** A request with its envelope, and the connection to which the answer is sent. */
 interface Received {
   readonly connection: ClientConnection;
   readonly request: Request;
@@ -108,15 +101,13 @@ interface Received {
   readonly envelopeBytes: Uint8Array;
 }
 
-/** How much room a request needs. */
 interface Size {
   readonly bytes: number;
   readonly cost: number;
 }
 
 /**
- * When there is little room, a lottery decides which requests are refused. The lottery is repeated after this time, so a request that is
- * sent again has another chance.
+ * When room is scarce, a lottery picks the requests to refuse. It is redrawn this often, so a retry has a new chance.
  */
 const LOTS_MS = 1_000;
 
@@ -130,11 +121,10 @@ export class Intake {
   readonly #stage: IntakeStage;
   readonly #emptyDigest: Digest;
   readonly #resultDigests: ResultDigests;
-  /** For each connection: how many requests were answered since its client lost its rights. */
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
   readonly #reads = new FairTasks<Received>((client) => this.pauses.endUs(client));
-  /** The total cost of the reads that this replica may still answer in this turn of the event loop. */
+  /** The cost of reads that may still be answered in this turn of the event loop. */
   #readsLeft = READS_TURN_COST;
 
   constructor(parts: IntakeParts, replica: ServingReplica) {
@@ -159,30 +149,25 @@ export class Intake {
     });
   }
 
-  /** The number of requests that the intake stage has not judged yet. */
+  /** Requests that the intake stage has not judged yet. */
   get waiting(): number {
     return this.#stage.waiting;
   }
 
-  /** The number of reads that wait for their client's turn. */
+  /** Reads that wait for their client's turn. */
   get readsWaiting(): number {
     return this.#reads.size;
   }
 
-  /** Ends the threads of the intake stage. */
   close(): Promise<void> {
     return this.#stage.close();
   }
 
-  /**
-   * Receives one REQUEST frame, which contains an envelope and a request. If there is room in the intake stage and in the queue after it,
-   * the intake stage copies the envelope and the request. Otherwise the request is refused or dropped.
-   */
+  /** Takes one REQUEST frame. The bytes are copied if the request is accepted. */
   receive(connection: ClientConnection, envelope: Uint8Array, bytes: Uint8Array): void {
     const { client } = connection;
     const seen = glance(bytes);
-    // This replica is far behind, so the request would only wait here. The other replicas order it, and this replica gets it from their
-    // logs.
+    // The request would only wait here. The others order it, and it arrives with their logs.
     if (seen?.kind === "ordered" && this.#replica.core.behind) {
       this.counts.shed++;
       return;
@@ -201,7 +186,7 @@ export class Intake {
     else if (!isRejection(request)) this.#withoutRoom(connection, request);
   }
 
-  /** Handles a request that the intake stage has judged. Returns false if the connection was closed because of this request. */
+  /** False if the request made the connection close. */
   #judged(connection: ClientConnection, outcome: Outcome): boolean {
     const rejection = isRejection(outcome) ? outcome : this.#take(connection, outcome);
     return rejection === null || this.#reject(connection, rejection);
@@ -214,7 +199,7 @@ export class Intake {
     return false;
   }
 
-  /** Returns a rejection if the request does not belong to this connection or to this cluster. Otherwise returns null. */
+  /** Rejects a request that belongs to another connection or cluster. */
   #foreign(connection: ClientConnection, request: Request): Rejection | null {
     if (request.client !== connection.client || request.session !== connection.session)
       return reject("punish", "REQUEST_OWNER");
@@ -277,8 +262,7 @@ export class Intake {
       return;
     }
     if (this.#replica.core.queue.askedAgain(request.key)) {
-      // Some clients must sign their requests. If the queue contains an unsigned copy of this request, this signed copy may replace it. The
-      // queue decides this.
+      // A signed copy may replace an unsigned one in the queue, for a client that must sign.
       if (envelope.authenticator.type === "signature") this.#submit(received);
       return;
     }
@@ -300,24 +284,17 @@ export class Intake {
     this.#submit(received);
   }
 
-  /** Passes an authentic request to the consensus core, which orders it. */
   #submit({ request, envelope, envelopeBytes }: Received): void {
     this.#replica.input({ type: "request", request, envelope: envelopeBytes, replier: envelope.replier });
   }
 
-  /**
-   * Returns the answer if the request was already executed or can no longer be executed. Otherwise returns null. While this replica's state
-   * may still be wrong, the result is always null.
-   */
+  /** The answer if the request was executed or can never be. Always null while the state may be wrong. */
   #lookup(request: Request): OrderedReply | null {
     const { executor, settledFrom } = this.#parts;
     return executor.applied.instance < settledFrom ? null : executor.lookup(request);
   }
 
-  /**
-   * Handles a request for which there is no room. If the request was executed before, the client gets the known answer again. If the
-   * request already waits in the queue, nothing is sent. Otherwise the answer is BUSY.
-   */
+  /** An executed request gets its answer again, one that is queued already gets none, and any other gets BUSY. */
   #withoutRoom(connection: ClientConnection, request: Request): null {
     if (!this.#hasRights(request)) return this.#turnAway(connection, request);
     const known = request.kind === "unordered" ? null : this.#lookup(request);
@@ -329,18 +306,14 @@ export class Intake {
     return this.#replica.core.queue.askedAgain(request.key) ? null : this.#busy(connection, request);
   }
 
-  /**
-   * Answers a read immediately if the reads of this turn of the event loop have not cost too much yet. Otherwise the read waits for its
-   * client's turn.
-   */
+  /** Answers at once while this turn's budget lasts. Otherwise the read waits for its client's turn. */
   #read(received: Received): void {
     const { request } = received;
     if (this.#reads.size === 0 && this.#readsLeft > 0 && this.pauses.endUs(request.client) === null) {
       this.#readsLeft -= costOf(request) + this.#answerUnordered(received);
       return;
     }
-    // While a read is in the intake stage, it does not count in this queue. So the queue may have become full in the meantime, and the room
-    // is checked again.
+    // Reads in the intake stage do not count in this queue, which may have filled meanwhile.
     if (!this.#reads.room(request.client, request.bytes.length)) {
       this.#busy(received.connection, request);
       return;
@@ -349,7 +322,7 @@ export class Intake {
     this.#replica.schedule();
   }
 
-  /** Answers watches and waiting reads. The clients take turns. Called once per turn of the event loop. */
+  /** Serves watches and waiting reads, once per turn of the event loop. */
   turn(): void {
     this.watches.turn();
     this.#readsLeft = READS_TURN_COST;
@@ -367,7 +340,7 @@ export class Intake {
     else this.#replica.wakeUp.by(dueUs);
   }
 
-  /** Answers an unordered request. Returns the cost of the answer, without the cost of the request. */
+  /** Returns the cost of the answer, without that of the request. */
   #answerUnordered({ connection, request, envelope }: Received): number {
     this.counts.unordered++;
     const watch = this.watches.receive(connection, request, envelope);
@@ -398,10 +371,7 @@ export class Intake {
     return cost;
   }
 
-  /**
-   * Answers a request of a client whose rights were revoked or have expired since it connected. If the request was executed before, the
-   * client gets that result, otherwise NOT_PERMITTED. After `TURNED_AWAY_MAX` answers the connection is closed.
-   */
+  /** For a client whose rights have ended since it connected. An executed request still gets its result. */
   #turnAway(connection: ClientConnection, request: Request): null {
     const known = this.#lookup(request);
     if (!known) this.#refuse(connection, request, "NOT_PERMITTED");
@@ -426,10 +396,7 @@ export class Intake {
     return null;
   }
 
-  /**
-   * Answers BUSY, because there is no room or this replica is shutting down. BUSY is only advice: the client then asks other replicas, or
-   * asks this replica again later.
-   */
+  /** BUSY is only advice: the client asks other replicas, or this one again later. */
   #busy(connection: ClientConnection, request: Request): null {
     this.counts.busy++;
     return this.#advise(connection, request, "BUSY");

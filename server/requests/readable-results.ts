@@ -6,7 +6,7 @@ import { decodeResults, encodeResults } from "../../protocol/store/commands.ts";
 import { hasLargeValue, isLarge, UNREADABLE_VALUE } from "../../protocol/store/large-values.ts";
 import { decodeStoreResult, encodeStoreResult } from "../../protocol/store/store-commands.ts";
 
-/** Returns null if the client can read all results of the request. All replicas return the same bytes, so they still form a quorum. */
+/** Null if the client can read all results. All replicas make the same bytes, so they still form a quorum. */
 export function readableResults(encoded: Uint8Array): Uint8Array | null {
   const results = decoded(() => decodeResults(encoded));
   if (isRejection(results)) return null;

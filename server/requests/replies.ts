@@ -1,7 +1,4 @@
-/**
- * Sends the answers to clients' requests (protocol section 3). Each answer contains the digest of its request, and a MAC for its
- * client.
- */
+/** Sends the answers to clients (protocol section 3), each with the digest of its request and a MAC for its client. */
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import { CACHED_REPLY_BYTES_MAX, LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -35,13 +32,12 @@ interface Parts {
   readonly executor: Pick<Executor, "applied" | "history">;
 }
 
-/** The members of the running replica (replica/driver.ts) that this module uses. */
 interface ReplyingReplica {
   readonly authenticity: Pick<Authenticity, "keysOf">;
   readonly core: { readonly queue: Pick<RequestQueue, "find" | "askedHere"> };
 }
 
-/** The replies to an executed batch, and the envelopes of its requests if they are known. */
+/** `envelopes` is empty if they are not known. */
 interface ExecutedReplies {
   readonly instance: number;
   readonly replies: readonly OrderedReply[];
@@ -49,7 +45,6 @@ interface ExecutedReplies {
   readonly leader: ReplicaId;
 }
 
-/** The fields of a request that its answer needs. */
 export type Asked = Pick<Request, "client" | "session" | "sequence" | "kind" | "digest">;
 
 type SentReply = ReplyFields & Pick<Reply, "body" | "result">;
@@ -65,7 +60,7 @@ export class Replies {
   readonly collector: ReplyCollector;
   readonly #parts: Parts;
   readonly #replica: ReplyingReplica;
-  /** For each connection: the highest sequence of its session that was executed while it was open, whoever answered. */
+  /** The highest sequence of its session that was executed while a connection was open, whoever answered. */
   readonly #executedUpTo = new WeakMap<ClientConnection, number>();
   #gateway: Pick<Gateway, "connectionOf"> | null = null;
 
@@ -76,7 +71,9 @@ export class Replies {
     this.collector = new ReplyCollector(cluster.view, executor.applied.instance, (replies) => this.#collected(replies));
   }
 
-  /** Notes the requests of an executed batch for the reports about expired sessions. No batch may be left out, even if it gets no replies. */
+  /**
+   * Keeps `#executedUpTo` for the reports about expired sessions. Must see every batch, even one that gets no replies.
+   */
   note(replies: readonly OrderedReply[], gateway: Pick<Gateway, "connectionOf"> | null): void {
     for (const { request, status } of replies) {
       const connection = status === "OK" && gateway?.connectionOf(request.client, request.session);
@@ -88,9 +85,8 @@ export class Replies {
   }
 
   /**
-   * Sends the replies to an executed batch. If a client sent its request only to the leader, the leader answers for all replicas, and the
-   * other replicas send the leader the MACs of their replies. This function returns these MACs, or null if there are none to send to the
-   * leader.
+   * Sends the replies to an executed batch. A request that went only to the leader is answered by it for all replicas:
+   * returns the MACs that the leader needs for those, or null if there are none.
    */
   executed(
     { instance, replies, envelopes, leader }: ExecutedReplies,
@@ -114,18 +110,15 @@ export class Replies {
   }
 
   /**
-   * Returns true if the leader answers this request for all replicas. Returns false if the client has also sent the request to this
-   * replica, or if the request has no result. The mark in the envelope is only the leader's word.
+   * Whether the leader answers for all. The mark in the envelope is only the leader's word, so it does not count if the
+   * client has asked here, too.
    */
   #isCollected({ status, request, result }: OrderedReply, envelope: Uint8Array | undefined): boolean {
     if (status !== "OK" || !envelope || !asksCollector(envelope) || isLostIfWithheld(result)) return false;
     return !this.#replica.core.queue.askedHere(request.key);
   }
 
-  /**
-   * Sends each reply to the newest connection of its session. Replies for the same connection are sent in one write, if the connection
-   * supports this.
-   */
+  /** To the newest connection of each session, in one write per connection if it supports that. */
   #sendAll<T extends Pick<OrderedReply, "request">>(
     replies: readonly T[],
     send: (connection: ClientConnection, reply: T) => void,
@@ -148,7 +141,6 @@ export class Replies {
     }
   }
 
-  /** Sends the replies for which this replica has the MACs of a quorum. */
   #collected(complete: readonly (readonly [OrderedReply, readonly CollectedMac[]])[]): void {
     const replies = complete.map(([reply, macs]) => ({ request: reply.request, reply, macs }));
     this.#sendAll(replies, (connection, { reply, macs }) => {
@@ -162,7 +154,6 @@ export class Replies {
     return this.#sent(request, { status, position: instance, resultDigest, result }, result ? "full" : "gone");
   }
 
-  /** Builds this replica's reply to a request. */
   #sent(request: Asked, { status, position, resultDigest, result }: Answer, body: ReplyBody): SentReply {
     const { cluster, self } = this.#parts;
     return {
@@ -180,7 +171,7 @@ export class Replies {
     };
   }
 
-  /** Returns the MAC of this replica's reply, or null if this replica does not know the client's keys. */
+  /** Null if the client's keys are unknown. */
   #macOf(reply: OrderedReply, fields: ReplyFields = this.#fieldsOf(reply)): string | null {
     const { client } = reply.request;
     const { crypto, cluster } = this.#parts;
@@ -194,7 +185,7 @@ export class Replies {
     this.#reply(connection, reply, replier);
   }
 
-  /** Returns the replica that the client has asked to send a large result in full. */
+  /** The replica that the client has asked to send a large result in full. */
   #replierOf({ request, result }: OrderedReply): number {
     const replier = this.#replica.core.queue.find(request.key)?.replier ?? EVERYBODY;
     return replier === COLLECTOR || isLostIfWithheld(result) ? EVERYBODY : replier;
@@ -216,8 +207,7 @@ export class Replies {
   }
 
   /**
-   * Sends an answer. `replier` is the replica that sends a large result in full. Returns false if nothing was sent, for example because the
-   * connection is closed.
+   * `replier` is the replica that sends a large result in full. False if nothing was sent, as on a closed connection.
    */
   send(connection: ClientConnection, request: Asked, answer: Answer & { readonly replier: number }): boolean {
     const { client } = request;
@@ -236,7 +226,7 @@ export class Replies {
     return result ? { ...answer, result, resultDigest: crypto.sha256(result) } : answer;
   }
 
-  /** Decides whether the reply contains the result or only its digest. Only one replica sends a large result in full. */
+  /** Only one replica sends a large result in full; the others send its digest. */
   #bodyOf(result: Uint8Array | null, replier: number): ReplyBody {
     if (!result) return "gone";
     const full = result.length <= LARGE_RESULT_BYTES || replier === this.#parts.self || replier === EVERYBODY;

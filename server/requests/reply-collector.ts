@@ -1,21 +1,19 @@
 /**
- * Lets the leader answer clients for all replicas (protocol section 3, "One answer for all"). The other replicas send the leader
- * the MACs of their replies, one message for each batch. The leader then sends each client one frame with the result and the MACs of a
- * quorum.
+ * Lets the leader answer for all replicas (protocol section 3, "One answer for all"). The others send it the MACs of
+ * their replies, one message per batch, and each client gets one frame with the result and the MACs of a quorum.
  *
- * - The leader sends a reply only after it has executed the request itself and has the MACs of a quorum, including its own.
- * - The leader does not check the MACs of the other replicas, because only the client has the keys for that.
- * - The memory for replies and MACs is limited. If a reply is dropped to free memory, the client must send its request again, to all
- *   replicas.
+ * - A reply leaves only after the leader has executed the request and has a quorum of MACs, including its own.
+ * - The leader cannot check the other MACs: only the client has their keys.
+ * - Memory is bounded. If a reply is evicted, the client must send its request again, to all replicas.
  */
 import { allocate, type Digest, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { AUTHENTICATOR_BYTES } from "../../protocol/ordering/request.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OrderedReply } from "../service/executor.ts";
 
-/** The leader collects replies and MACs for at most this many instances at the same time. */
+/** Collected at the same time. */
 const INSTANCES_MAX = 64;
-/** The greatest number of bytes of requests and results that are kept. The newest instance is kept even if it has more. */
+/** Of the kept requests and results. The newest instance stays even if it has more. */
 const BYTES_MAX = 16 * 1024 * 1024;
 
 export interface CollectedMac {
@@ -24,8 +22,8 @@ export interface CollectedMac {
 }
 
 /**
- * The replies and MACs that are collected for one instance. `replies` is null until the batch is executed. Then it has one element for each
- * request of the batch. An element is null if nothing is left to send for its request.
+ * One instance. `replies` is null until it is executed, then has an element per request: null if nothing is left to
+ * send.
  */
 interface Collection {
   replies: (OrderedReply | null)[] | null;
@@ -34,7 +32,6 @@ interface Collection {
   readonly macs: Map<ReplicaId, Uint8Array>;
 }
 
-/** Sends replies to clients. Each reply has the MACs of a quorum. */
 export type Deliver = (replies: readonly (readonly [OrderedReply, readonly CollectedMac[]])[]) => void;
 
 export class ReplyCollector {
@@ -51,9 +48,8 @@ export class ReplyCollector {
   }
 
   /**
-   * Call this after each executed instance, because MACs are accepted only for instances near the last executed one. `replies` has one
-   * element for each request of the batch. An element is null if all replicas answer that request themselves. `replies` is null if there is
-   * nothing to collect.
+   * Must see every executed instance, because MACs are accepted only near the last one. `replies` has an element per
+   * request, null where all replicas answer themselves; it is null if there is nothing to collect.
    */
   executed(instance: number, replies: (OrderedReply | null)[] | null): void {
     this.#executedUpTo = instance;
@@ -77,7 +73,7 @@ export class ReplyCollector {
     }
   }
 
-  /** Adds the MACs of another replica. They may arrive before this replica has executed the instance. */
+  /** The MACs may arrive before the instance is executed here. */
   add(from: ReplicaId, instance: number, macs: Uint8Array): void {
     const known = this.#collections.get(instance);
     if (!known && (instance <= this.#executedUpTo || instance > this.#executedUpTo + INSTANCES_MAX)) return;
@@ -125,10 +121,7 @@ export class ReplyCollector {
   }
 }
 
-/**
- * Returns one of the MACs that a replica has sent for a batch: the MAC for the request at this place. Returns null if it is missing. Zeros
- * stand for a missing MAC (`macsByPlace`).
- */
+/** The MAC for the request at this place of the batch; null if it is missing (`macsByPlace`). */
 function macAt(macs: Uint8Array, place: number): Uint8Array | null {
   const start = place * AUTHENTICATOR_BYTES;
   const end = start + AUTHENTICATOR_BYTES;
@@ -137,7 +130,7 @@ function macAt(macs: Uint8Array, place: number): Uint8Array | null {
   return null;
 }
 
-/** Joins the MACs of this replica's replies to the requests of a batch, in the order of the requests. Zeros stand for a missing MAC. */
+/** Joins the MACs in the order of the batch's requests. Zeros stand for a missing one. */
 export function macsByPlace(macs: readonly (Digest | string | null)[]): Uint8Array {
   const bytes = allocate(macs.length * AUTHENTICATOR_BYTES).fill(0);
   macs.forEach((mac, place) => {

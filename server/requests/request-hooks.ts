@@ -1,8 +1,7 @@
 /**
- * Two functions that an application can supply in addition to its service (docs/library.md). One function decides which requests this
- * replica accepts from clients. The other one decides which replies this replica sends. Both affect only this replica and cannot break
- * safety. If the other replicas order a request that this replica refuses, this replica executes it like any other request. A reply that is
- * not sent has the same effect as a lost reply (protocol section 4, rule 2).
+ * Two functions that an application can add to its service (docs/guides/own-service.md): which requests a replica
+ * accepts, and which replies it sends. Neither can break safety. A refused request is still executed if the others
+ * order it, and a withheld reply is like a lost one (protocol section 4, rule 2).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -13,7 +12,7 @@ import type { Authenticate } from "../consensus/state/contract.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { OrderedReply } from "../service/executor.ts";
 
-/** If the reason for a refusal is longer than this, it is cut to this length, because clients do not show more. */
+/** Longer reasons are cut, because clients show no more. */
 const REASON_CHARACTERS_MAX = 64;
 
 /** A request that a client wants to be ordered, with all its commands. */
@@ -25,10 +24,9 @@ export interface RequestToVerify {
 }
 
 /**
- * Decides whether this replica accepts a request. Returns null to accept it, or a short reason to refuse it with all its commands. If the
- * request is refused, the client gets REFUSED with that reason. The replica calls this function for requests from clients and for requests
- * that another replica forwarded. When a proposal arrives, the replica also calls the function for those requests in it that it has not
- * accepted before. If the function throws, the request is refused.
+ * Decides whether this replica accepts a request: null accepts it, and a short reason refuses it with all its commands,
+ * so that the client gets REFUSED. It is asked about requests from clients, forwarded ones, and those in a proposal
+ * that were not accepted before. If it throws, the request is refused.
  */
 export type RequestVerifier = (request: RequestToVerify) => string | null;
 
@@ -43,15 +41,14 @@ export interface ReplyToSend {
   readonly instance: number;
   /** One result per command, if the status is OK and the results are still stored. Otherwise null. */
   readonly results: readonly Uint8Array[] | null;
-  /** True if the request was executed before, and the client has sent it again. */
+  /** The request was executed before, and the client has sent it again. */
   readonly repeated: boolean;
 }
 
 /**
- * Decides whether this replica sends a reply: "withhold" means that it does not. The replica calls this function for every ordered request
- * that it executes, even if the client is connected to another replica. It also calls the function each time it repeats an answer. After a
- * restart, the replica executes some batches again. It does not call the function for these batches. If the function throws, the error is
- * logged and the reply is sent.
+ * Decides whether this replica sends a reply. It is asked for every ordered request that is executed, even if the
+ * client is connected elsewhere, and for every repeated answer, but not for batches that are replayed after a restart.
+ * If it throws, the error is logged and the reply is sent.
  */
 export type Replier = (reply: ReplyToSend) => "send" | "withhold";
 
@@ -70,7 +67,7 @@ export class RequestHooks {
     this.#logger = options.logger;
   }
 
-  /** Returns the reason if this replica refuses the request, otherwise null. */
+  /** The reason, or null if the request is accepted. */
   refusal(request: Request): string | null {
     if (this.#verifier === null || request.kind !== "ordered") return null;
     const { client, session, sequence, commands } = request;
@@ -82,10 +79,7 @@ export class RequestHooks {
     }
   }
 
-  /**
-   * Returns a version of `authenticate` for the consensus core. For a request that the application refuses, the returned function gives the
-   * result "unproven". The request can still be ordered if enough other replicas vouch for it.
-   */
+  /** Makes a refused request "unproven" for the core. It can still be ordered if enough other replicas vouch for it. */
   authenticating(authenticate: Authenticate): Authenticate {
     if (this.#verifier === null) return authenticate;
     return (request, envelope) => {
@@ -94,7 +88,7 @@ export class RequestHooks {
     };
   }
 
-  /** Returns true if the application allows this replica to send this reply. */
+  /** Whether the application lets this reply be sent. */
   leaves(reply: OrderedReply, { repeated }: { readonly repeated: boolean }): boolean {
     if (this.#replier === null || reply.request.kind !== "ordered") return true;
     const { client, session, sequence, commands } = reply.request;

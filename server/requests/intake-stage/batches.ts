@@ -1,30 +1,26 @@
 /**
- * Encodes and decodes the messages between the event loop and a worker. One message contains many requests, in a few ArrayBuffers. (In this
- * folder, the requests of one message are called a batch. They have nothing to do with the batches that the replicas order.) The buffers
- * are never copied: they are transferred to the worker, and transferred back with the answers. With one message per request, the messages
- * would cost more time than the worker saves. Only our own code writes these buffers, so a buffer that cannot be decoded is a bug.
+ * The messages between the event loop and a worker. One carries many requests (a *batch* in this folder, unrelated to
+ * the batches that replicas order), because a message per request would cost more than the worker saves. The buffers
+ * are transferred there and back, never copied. Only our own code writes them, so one that cannot be decoded is a bug.
  */
 import { type ByteBuffer, bufferOver, type Digest } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { CLIENT_FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 
-/** One request that is sent to a worker. `keys` has the 64 bytes of the client's public keys, or is empty if they are not known. */
+/** `keys` has the 64 bytes of the client's public keys, or is empty if they are unknown. */
 export interface Raw {
   readonly keys: Uint8Array;
   readonly envelope: Uint8Array;
   readonly request: Uint8Array;
 }
 
-/**
- * A worker's answer for one request. The answer contains the digest of the request, so that the event loop does not have to compute it. The
- * event loop reads all other data from the request itself.
- */
+/** With the digest, so that the event loop need not compute it. All else it reads from the request itself. */
 export type Answer =
   | { readonly type: "authentic" | "unproven" | "forged"; readonly digest: Digest }
   | { readonly type: "malformed"; readonly code: string };
 
-/** A worker's reply to one message: the answers to all its requests, in the same order, and the buffers of the message. */
+/** The answers to all requests of a message, in their order, and the message's buffers. */
 export interface Answered {
   readonly answers: ArrayBuffer;
   readonly buffers: ArrayBuffer[];
@@ -34,7 +30,7 @@ const ANSWERS = ["authentic", "unproven", "forged", "malformed"] as const;
 const HEADER_BYTES = 8;
 const LENGTHS_BYTES = 12;
 
-/** Encodes requests for a worker thread. The result has an ArrayBuffer of its own, so the worker can get it without a copy. */
+/** Into an ArrayBuffer of its own, which can be transferred; likewise `encodeAnswers`. */
 export function encodeRaw(position: number, requests: readonly Raw[]): ArrayBuffer {
   let length = HEADER_BYTES;
   for (const { keys, envelope, request } of requests) {
@@ -66,7 +62,7 @@ function writeU32(bytes: ByteBuffer, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
-/** Decodes the requests of a message. Their bytes are not copied: they are parts of `buffer`. */
+/** The requests are views into `buffer`. */
 export function decodeRaw(buffer: ArrayBuffer): { position: number; requests: Raw[] } {
   const reader = new Reader(new Uint8Array(buffer));
   const position = reader.u32();
@@ -82,7 +78,6 @@ export function decodeRaw(buffer: ArrayBuffer): { position: number; requests: Ra
 
 const writer = new Writer(4 * 1024);
 
-/** Encodes a worker's answers. The result has an ArrayBuffer of its own, so the event loop can get it without a copy. */
 export function encodeAnswers(answers: readonly Answer[]): ArrayBuffer {
   writer.reset();
   for (const answer of answers) {

@@ -1,12 +1,11 @@
 /**
- * The intake stage: the first step for each request of a client (protocol sections 2 and 8). It gets a request as bytes, decodes
- * it, and checks its MAC or signature. It does not use the replica's state, so it can run on the event loop or on worker threads. The same
- * tests check both variants (test/unit/requests/intake-stage-contract.ts).
+ * The intake stage decodes a client's request and checks its MAC or signature (protocol sections 2 and 8). It needs no
+ * state, so it runs on the event loop or on worker threads (test/unit/requests/intake-stage-contract.ts tests both).
  *
  * Invariants:
  * 1. The outcomes for one connection are reported in the order of its requests.
  * 2. Every accepted request has exactly one outcome, unless an earlier outcome has closed its connection.
- * 3. The number and the size of the waiting requests are limited, in total and per client.
+ * 3. The number and the size of the waiting requests are bounded, in total and per client.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Rejection } from "../../../protocol/base/errors.ts";
@@ -17,12 +16,12 @@ import type { Verifier } from "../../ports/verifier.ts";
 import type { ClientKeys } from "../client-keyring.ts";
 
 /**
- * The result of checking whether a request is authentic. "unproven": the client's keys are unknown, or there is no valid MAC for this
- * replica. "forged": the MAC is valid, but the signature is invalid.
+ * "unproven": the client's keys are unknown, or this replica's MAC is wrong. "forged": a valid MAC, but a false
+ * signature.
  */
 export type Proof = "authentic" | "unproven" | "forged";
 
-/** A well-formed request, its envelope, and whether the envelope proves that the request is authentic. */
+/** A well-formed request, and whether its envelope proves it authentic. */
 export interface Judged {
   readonly request: Request;
   readonly envelope: Envelope;
@@ -35,29 +34,23 @@ export type Outcome = Judged | Rejection;
 export interface StageOptions {
   readonly crypto: Crypto;
   readonly cluster: Digest;
-  /**
-   * Returns the position of this replica in its view. A client sends one MAC for each replica. The MAC at this position is for this
-   * replica.
-   */
+  /** Of this replica in its view, and so of its MAC among those that a client sends. */
   position(): number;
-  /** Returns the keys of a client if this thread knows them, or if `given` contains them. Otherwise returns null. */
+  /** The keys that this thread knows, or else `given` if they match the client's id. */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null;
   readonly verifier: Verifier;
-  /** Runs a callback of asynchronous work, unless the replica has stopped in the meantime. An error in the callback ends the replica. */
+  /** Runs a callback of asynchronous work, unless the replica has halted. An error in it ends the replica. */
   guard(work: () => void): void;
-  /**
-   * Called with the outcome for each request. Returns false if the connection is closed. In this case, the stage drops the other waiting
-   * requests of this connection.
-   */
+  /** Returns false if the connection is closed. The stage then drops its other waiting requests. */
   judged(connection: ClientConnection, outcome: Outcome): boolean;
-  /** Called if a worker thread has ended unexpectedly, which is a bug in our own code. */
+  /** A worker thread has ended unexpectedly, which is a bug. */
   failed(error: Error): void;
 }
 
 export interface IntakeStage {
-  /** The number of accepted requests that have no outcome yet. */
+  /** Accepted requests without an outcome yet. */
   readonly waiting: number;
-  /** Copies a request and begins to check it. Returns false if there is no room: then the request is not accepted. */
+  /** Copies the request and begins to check it. False if there is no room for it. */
   submit(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): boolean;
   /** Drops the waiting requests, and ends the threads. */
   close(): Promise<void>;

@@ -1,7 +1,6 @@
 /**
- * Decodes a request and its envelope, computes the digest, and checks the MAC for this replica (protocol section 2). This can run
- * on any thread. A signed request also has a MAC. The MAC is checked first, because this is much cheaper than to check the signature of a
- * forged request. The same bytes and keys always give the same answer.
+ * Decodes a request and its envelope, computes the digest, and checks this replica's MAC (protocol section 2). Pure, so
+ * it runs on any thread. A signed request has a MAC too, which rejects a forgery far more cheaply than the signature.
  */
 import { copyOf, type Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, type Rejection } from "../../../protocol/base/errors.ts";
@@ -18,7 +17,6 @@ import {
 import type { Authentication } from "../../consensus/state/contract.ts";
 import type { ClientKeys } from "../client-keyring.ts";
 
-/** The data of this replica that is needed to examine requests. */
 export interface Examiner {
   readonly crypto: Crypto;
   readonly cluster: Digest;
@@ -26,10 +24,7 @@ export interface Examiner {
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null;
 }
 
-/**
- * A decoded request. If the request has a signature, this signature is not checked yet, and `authentication` contains the data for the
- * check.
- */
+/** A signature is not verified yet: `authentication` is then the check. */
 export interface Examined {
   readonly request: Request;
   readonly envelope: Envelope;

@@ -1,7 +1,7 @@
 /**
- * The intake stage without worker threads (contract.ts), for `workers: 0`. It examines requests immediately, on the event loop. Signatures
- * are verified on the thread pool, only a few at the same time, and clients take turns. So even very many signed requests do not delay the
- * check of the signatures that consensus needs.
+ * The intake stage for `workers: 0` (contract.ts), which examines requests at once on the event loop. Only a few
+ * signatures are verified at a time, with clients taking turns, so a flood of signed requests does not delay the checks
+ * of consensus.
  */
 import { copyOf } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
@@ -25,10 +25,7 @@ export class InThreadStage implements IntakeStage {
   readonly #signed = new FairTasks<Signed>();
   #verifying = 0;
 
-  /**
-   * If several stages judge requests of the same connections, they must have the same `order`. Otherwise the outcomes for one connection
-   * could come in the wrong order.
-   */
+  /** Stages that judge requests of the same connections must share one `order` (invariant 1 of contract.ts). */
   constructor(options: StageOptions, order: ConnectionOrder) {
     this.#options = options;
     this.#order = order;
@@ -63,10 +60,6 @@ export class InThreadStage implements IntakeStage {
     return true;
   }
 
-  /**
-   * Verifies waiting signatures, a limited number at the same time, so that the thread pool has time for other work. The clients take
-   * turns.
-   */
   #verify(): void {
     this.#signed.run(
       () => this.#verifying < VERIFYING_MAX,
@@ -84,10 +77,7 @@ export class InThreadStage implements IntakeStage {
     );
   }
 
-  /**
-   * Reports an outcome that is already known. If an earlier request of the connection has no outcome yet, the new outcome is kept until all
-   * earlier ones are known.
-   */
+  /** Reports a known outcome, after those of the connection's earlier requests. */
   #settled(connection: ClientConnection, bytes: number, outcome: Outcome): void {
     if (this.#order.waits(connection)) this.#order.settle(this.#order.join(connection, bytes), outcome);
     else this.#options.judged(connection, outcome);

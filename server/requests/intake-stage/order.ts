@@ -1,6 +1,6 @@
 /**
- * Reports the outcomes for each connection in the order of its requests, even if they were computed in another order. It also counts the
- * waiting requests, to limit them in total and per client.
+ * A reorder buffer: reports each connection's outcomes in the order of its requests. It also bounds the waiting
+ * requests, in total and per client.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -13,7 +13,7 @@ import {
 import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Outcome } from "./contract.ts";
 
-/** The place of one request in the queue (line) of its connection. */
+/** A request in the *line* (queue) of its connection. */
 export interface Place {
   readonly connection: ClientConnection;
   readonly bytes: number;
@@ -37,10 +37,7 @@ export class ConnectionOrder {
   readonly #total: Load = { requests: 0, bytes: 0 };
   readonly #release: (connection: ClientConnection, outcome: Outcome) => boolean;
 
-  /**
-   * `release` is called with each outcome, in order. If `release` returns false, the connection is closed, and the rest of its queue is
-   * dropped.
-   */
+  /** If `release` returns false, the connection is closed, and the rest of its line is dropped. */
   constructor(release: (connection: ClientConnection, outcome: Outcome) => boolean) {
     this.#release = release;
   }
@@ -49,10 +46,6 @@ export class ConnectionOrder {
     return this.#total.requests;
   }
 
-  /**
-   * Returns true if another request of this client may wait here. The requests of one client, and those of all clients together, are
-   * limited.
-   */
   room(client: Digest, bytes: number): boolean {
     const total = this.#total;
     if (total.requests >= INTAKE_REQUESTS_MAX || total.bytes + bytes > INTAKE_BYTES_MAX) return false;
@@ -61,12 +54,11 @@ export class ConnectionOrder {
     return load.requests < INTAKE_REQUESTS_PER_CLIENT_MAX && load.bytes + bytes <= INTAKE_BYTES_PER_CLIENT_MAX;
   }
 
-  /** Returns true if a request of this connection has no outcome yet. */
+  /** A request of this connection has no outcome yet. */
   waits(connection: ClientConnection): boolean {
     return this.#lines.size > 0 && this.#lines.has(connection);
   }
 
-  /** Adds a request at the end of its connection's queue. Returns its place. */
   join(connection: ClientConnection, bytes: number): Place {
     const place: Place = { connection, bytes, outcome: null, next: null };
     const line = this.#lines.get(connection);
@@ -85,16 +77,13 @@ export class ConnectionOrder {
     return place;
   }
 
-  /**
-   * Sets the outcome for a request. The outcome is reported as soon as all earlier requests of the connection have an outcome. Then later
-   * outcomes that waited only for this outcome are reported, too.
-   */
+  /** Releases every outcome of the connection that waits for no earlier one. */
   settle(place: Place, outcome: Outcome): void {
     assert(place.outcome === null, "a request has one outcome");
     place.outcome = outcome;
     const { connection } = place;
     const line = this.#lines.get(connection);
-    // There is nothing to do if the queue of this connection was dropped before.
+    // The line was dropped.
     if (!line) return;
     let head: Place | null = line.head;
     while (head?.outcome) {

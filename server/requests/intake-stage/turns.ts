@@ -1,11 +1,8 @@
-/**
- * A queue of items that wait for a worker. The items of one client are taken in the order in which they came. Clients take turns, one item
- * each. So a client that sends too much delays only itself.
- */
+/** A round-robin queue: FIFO for each client, one item per turn. A client that sends too much delays only itself. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 
 export class Turns<T> {
-  /** The waiting items by client. The first client in this map is the next to be served. */
+  /** In the order of the clients' turns. */
   readonly #lines = new Map<Digest, T[]>();
   #size = 0;
 
@@ -20,10 +17,7 @@ export class Turns<T> {
     else this.#lines.set(client, [item]);
   }
 
-  /**
-   * Removes and returns the next item of the client whose turn it is. If `fits` returns false for this item, removes nothing and returns
-   * undefined.
-   */
+  /** Takes nothing if the next item does not fit. */
   take(fits: (item: T) => boolean): T | undefined {
     for (const [client, line] of this.#lines) {
       const item = line[0] as T;

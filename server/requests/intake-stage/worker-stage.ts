@@ -1,12 +1,10 @@
 /**
- * The intake stage with worker threads (contract.ts). The event loop copies requests and sends them to the workers, many small ones in one
- * message. From the workers' answers, the event loop builds the outcomes, without hashing or checking anything again. To send a request to
- * a worker costs the event loop about as much time as to hash 1 KiB and check a MAC. So small requests without a signature are judged on
- * the event loop itself (docs/evaluation.md).
+ * The intake stage with worker threads (contract.ts). The event loop copies requests to the workers, many small ones in
+ * one message (a *batch*), and builds the outcomes from their answers without hashing or checking again. A hand-over
+ * costs about as much as hashing 1 KiB and checking a MAC, so small unsigned requests are judged on the event loop.
  *
- * The queues to and from the workers are limited. order.ts limits the waiting requests. The requests of one message are called a *batch*
- * here. A worker has at most `BATCHES_AHEAD` batches at a time, so under high load the batches become larger. Clients take turns
- * (turns.ts), so a client that sends very many requests delays only itself.
+ * All queues are bounded: order.ts limits the waiting requests, and a worker has at most `BATCHES_AHEAD` batches, which
+ * therefore grow under load. Clients take turns (turns.ts).
  */
 import { Worker } from "node:worker_threads";
 import { copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
@@ -20,24 +18,18 @@ import { InThreadStage } from "./in-thread.ts";
 import { ConnectionOrder, type Place } from "./order.ts";
 import { Turns } from "./turns.ts";
 
-/** The data that a worker gets when it starts. The only secret in it is the one from which MAC keys are derived. */
+/** What a worker starts with. Its only secret is the one from which MAC keys are derived. */
 export interface WorkerData {
   readonly cluster: Digest;
   readonly boxSecret: Uint8Array;
 }
 
-/**
- * The greatest number of requests in one message to a worker. The size of a message is limited by `BATCH_BYTES`, but a single request may
- * be larger than that.
- */
+/** The limits of one batch. A single request may exceed `BATCH_BYTES`. */
 const BATCH_REQUESTS = 64;
 const BATCH_BYTES = 1024 * 1024;
-/**
- * A smaller request with only MACs is checked on the event loop, because to send it to a worker takes about as much time as to check it. A
- * larger one is always sent to a worker, in a buffer of its own. The worker sends this buffer back, so the bytes are not copied again.
- */
+/** From this size on a request always goes to a worker, in a buffer of its own that is transferred there and back. */
 const LARGE_BYTES = 16 * 1024;
-/** How many messages with requests a worker may have at the same time: one that it works on, and one that it can begin right after that. */
+/** One to work on, and one to begin right afterwards. */
 const BATCHES_AHEAD = 2;
 
 interface Small extends Raw {
@@ -48,7 +40,7 @@ interface Small extends Raw {
 interface Large {
   readonly type: "large";
   readonly place: Place;
-  /** The buffer of one large request. It contains nothing else, so the worker can get it without a copy. */
+  /** Holds only this request, so that it can be transferred. */
   readonly buffer: ArrayBuffer;
 }
 
@@ -61,7 +53,7 @@ interface Batch {
 
 interface Thread {
   readonly worker: Worker;
-  /** The batches that this worker has not answered yet, oldest first. */
+  /** Not answered yet, oldest first. */
   readonly batches: Batch[];
 }
 
@@ -135,7 +127,6 @@ class WorkerStage implements IntakeStage {
     if (!this.#closed) this.#options.guard(() => this.#feed());
   };
 
-  /** Sends waiting requests to every worker that has room for another batch. */
   #feed(): void {
     while (this.#turns.size > 0) {
       const thread = this.#threads.reduce((a, b) => (b.batches.length < a.batches.length ? b : a));
@@ -169,7 +160,7 @@ class WorkerStage implements IntakeStage {
     this.#options.guard(() => {
       const batch = thread.batches.shift();
       assert(batch, "a worker answers what it was given");
-      // Give the worker new work first, so that it is busy while this thread handles the answers.
+      // New work first, so that the worker is busy while this thread handles the answers.
       this.#feed();
       const answers = decodeAnswers(encoded);
       const { small, large } = batch;
@@ -194,13 +185,12 @@ class WorkerStage implements IntakeStage {
     const request = decoded(() => decodeRequest(crypto, requestBytes, answer.digest));
     const envelope = decoded(() => decodeEnvelope(envelopeBytes));
     assert(!isRejection(request) && !isRejection(envelope), "a worker has found these bytes well-formed");
-    // This thread must know the client's keys, too. It needs them to compute the MAC of the reply.
+    // This thread needs the client's keys too, for the MAC of the reply.
     const known = keysOf(request.client, envelope.keys) !== null;
     return { request, envelope, envelopeBytes, proof: known ? answer.type : "unproven" };
   }
 }
 
-/** Returns a function that opens an intake stage with this number of worker threads, at least one. */
 export function workerStage(settings: { workers: number; boxSecret: Uint8Array }): OpenIntakeStage {
   assert(settings.workers > 0, "a stage on worker threads has one");
   return (options) => new WorkerStage(options, settings);

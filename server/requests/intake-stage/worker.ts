@@ -1,7 +1,6 @@
 /**
- * A worker thread of the intake. The thread gets messages with many requests each (batches.ts), and examines these requests. It verifies
- * their signatures itself, so that the thread pool stays free for consensus. From one message to the next, it keeps only the keys of
- * clients. An error in this thread ends the replica.
+ * A worker thread of the intake (batches.ts). It verifies signatures itself, so that the thread pool stays free for
+ * consensus, and keeps nothing between messages but clients' keys. An error here ends the replica.
  */
 
 import { parentPort, workerData } from "node:worker_threads";

@@ -1,6 +1,5 @@
 /**
- * The filter of a watch says which changes its client gets (docs/internals/store.md, "Watches"). Equal filters have the same name, so watches with
- * equal filters can share answers.
+ * Which changes a watch wants (docs/internals/store.md, "Watches"). Equal filters have the same name, to share reports.
  */
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -10,9 +9,7 @@ import type { StoredChange } from "../../service/store/contract.ts";
 
 export interface Filter {
   readonly name: Digest;
-  /**
-   * The ranges in key order. No range is empty. The ranges do not overlap or touch: between two ranges there is at least one possible key.
-   */
+  /** In key order, none empty. They neither overlap nor touch. */
   readonly ranges: readonly KeyRange[];
   readonly puts: boolean;
   readonly deletes: boolean;
@@ -26,7 +23,7 @@ export function filterOf(crypto: Crypto, command: StoreCommandOf<"watch">): Filt
   return { name, ranges: joined(ranges), puts, deletes, keysOnly };
 }
 
-/** Joins ranges that overlap or touch, and sorts them. The result contains the same keys in as few ranges as possible. */
+/** The same keys in as few ranges as possible, sorted. */
 function joined(ranges: readonly KeyRange[]): KeyRange[] {
   const result: { from: string; to: string | null }[] = [];
   const filled = ranges.filter(({ from, to }) => to === null || to > from);

@@ -1,14 +1,14 @@
 /**
- * Finds the ranges that contain a key (docs/internals/store.md, "Watches"). A range that was found is removed from the index, until its owner adds it
- * again. So the work for a change does not depend on how many ranges are watched. It depends only on how many ranges are found and removed.
+ * Finds the ranges that contain a key (docs/internals/store.md, "Watches"). A range that is found leaves the index
+ * until its owner adds it again, so the work for a change depends on the ranges found, not on all that are watched.
  *
  * Invariants
- *  1. All ranges are sorted by their first key, and ranges with the same first key by their number.
- *  2. The sorted ranges are divided into chunks. No chunk is empty. The `end` of a chunk is the greatest end of its ranges.
+ * 1. All ranges are sorted by their first key, then by their number.
+ * 2. They are divided into chunks, none empty. The `end` of a chunk is the greatest end of its ranges.
  */
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 
-/** A range that is not empty, and its owner. Each range has a different `number`. */
+/** Never empty. `number` is unique. */
 export interface OwnedRange<T> extends KeyRange {
   readonly number: number;
   readonly owner: T;
@@ -21,7 +21,7 @@ interface Chunk<T> {
 
 const CHUNK_RANGES_MAX = 256;
 
-/** Returns true if the key is below this end of a range. Null means that the range has no end. */
+/** Whether the key is below `end`; null is no end. */
 function reaches(end: string | null, key: string): boolean {
   return end === null || end > key;
 }
@@ -36,7 +36,7 @@ function isBefore(a: OwnedRange<unknown>, b: OwnedRange<unknown>): boolean {
   return a.from === b.from ? a.number < b.number : a.from < b.from;
 }
 
-/** Returns how many items at the beginning of the list fulfil `before`. In the list, all items that fulfil `before` must come first. */
+/** Binary search: all items that fulfil `before` must come first. */
 function countWhere<T>(items: readonly T[], before: (item: T) => boolean): number {
   let low = 0;
   let high = items.length;
@@ -74,7 +74,7 @@ export class RangeIndex<T> {
     this.#chunks.splice(at, 1, chunkOf(ranges.slice(0, half)), chunkOf(ranges.slice(half)));
   }
 
-  /** Removes a range. Does nothing if it is not in the index. */
+  /** Does nothing if the range is not in the index. */
   delete(range: OwnedRange<T>): void {
     const at = this.#chunkAt(range);
     const ranges = this.#chunks[at]?.ranges ?? [];
@@ -83,15 +83,11 @@ export class RangeIndex<T> {
     this.#replace(at, ranges.toSpliced(place, 1));
   }
 
-  /**
-   * Removes all ranges that contain the key, and returns them in order. The owner of a removed range adds it again when it waits for the
-   * next change.
-   */
+  /** Removes and returns the ranges that contain the key, in order. */
   take(key: string): OwnedRange<T>[] {
     const taken: OwnedRange<T>[] = [];
     const before = countWhere(this.#chunks, ({ ranges }) => (ranges[0]?.from ?? "") <= key);
-    // Go from the last chunk to the first. An empty chunk is removed from the array, and this must not move chunks that still have to be
-    // searched.
+    // Backwards, so that removing an empty chunk moves none that is still to be searched.
     for (let at = before - 1; at >= 0; at--) {
       const chunk = this.#chunks[at] as Chunk<T>;
       if (!reaches(chunk.end, key)) continue;
@@ -106,7 +102,6 @@ export class RangeIndex<T> {
     return taken;
   }
 
-  /** Returns the index of the chunk to which this range belongs. */
   #chunkAt(range: OwnedRange<T>): number {
     return Math.max(
       0,

@@ -1,14 +1,13 @@
 /**
- * Makes the answers to watches (docs/internals/store.md, "Watches"). The class `Report` is such an answer. An answer contains all changes that
- * match a filter in an interval of revisions. These changes come from the history, which has the old changes of the store. The bytes of an
- * answer depend only on the filter, the interval and these changes. So all replicas send the same bytes for the same filter and interval.
- * Watches with equal filters and intervals share one answer.
+ * Makes the reports of watches from the history (docs/internals/store.md, "Watches"): all changes that match a filter
+ * in an interval of revisions. Their bytes depend on nothing else, so all replicas send the same, and watches with
+ * equal filters and intervals share one report.
  *
  * Invariants
- *  1. An answer contains whole revisions: it never ends in the middle of one.
- *  2. A revision is added to an answer only while the answer is smaller than `REPORT_BYTES` and `REPORT_CHANGES`. The size of one
- *     revision is limited, too, so each answer fits into one frame.
- *  3. An answer with more than `WATCH_CHANGES_MAX` changes has only one revision.
+ * 1. A report contains whole revisions.
+ * 2. A revision is added only while the report is below `REPORT_BYTES` and `REPORT_CHANGES`. A revision is bounded too,
+ *    so each report fits into one frame.
+ * 3. A report with more than `WATCH_CHANGES_MAX` changes has only one revision.
  */
 import { bytesOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { DELETED_KEYS_MAX, EARLIER_LIMITS, RANGE_BYTES_MAX, WATCH_CHANGES_MAX } from "../../../protocol/base/limits.ts";
@@ -19,20 +18,14 @@ import { encodeStoreResult, type WireChange } from "../../../protocol/store/stor
 import type { StoredChange, StoreHistory } from "../../service/store/contract.ts";
 import { type Filter, wants } from "./filter.ts";
 
-/** When an answer has this many bytes or changes, no other revision is added to it. */
 const REPORT_BYTES = RANGE_BYTES_MAX;
 const REPORT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
-/**
- * After this many changes were examined, no other revision is added to an answer. Changes that do not match the filter are also counted.
- */
+/** No revision is added after this many changes were examined, matching or not. */
 const LOOKED_AT_MAX = 1_000;
-/** The greatest number of bytes of the answers that are kept, to send them to other watches, too. */
+/** Of the reports that are cached for other watches. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
-/**
- * The progress of a watch. The client of the watch has got all changes up to the revision `told`. The revisions after `told` and up to
- * `clean` contain no change that matches the watch.
- */
+/** A watch's progress: its client has all changes up to `told`, and none matches from there up to `clean`. */
 export interface Cursor {
   readonly told: number;
   readonly clean: number;
@@ -41,12 +34,12 @@ export interface Cursor {
 export class Report {
   readonly after: number;
   readonly upTo: number;
-  /** The number of changes in the answer. */
+  /** In changes. */
   readonly size: number;
-  /** True if clients of the released packages cannot decode one of the values. */
+  /** Clients of the released packages cannot decode one of the values. */
   readonly hasLargeValue: boolean;
   readonly #crypto: Crypto;
-  /** The changes, until they are encoded. As objects they take several times as much memory as in the encoded answer. */
+  /** Dropped once they are encoded, because objects take several times the memory. */
   #changes: readonly WireChange[];
   #answer: { readonly result: Uint8Array; readonly resultDigest: Digest } | null = null;
 
@@ -62,7 +55,7 @@ export class Report {
     this.#changes = changes;
   }
 
-  /** The encoded answer and its digest. The answer is encoded only when it is needed, because an answer without changes is rarely sent. */
+  /** Encoded lazily, because a report without changes is rarely sent. */
   get answer(): { readonly result: Uint8Array; readonly resultDigest: Digest } {
     if (this.#answer === null) {
       const { after, upTo } = this;
@@ -75,7 +68,7 @@ export class Report {
 }
 
 export class Reports {
-  /** How many changes were examined so far, for all answers together. */
+  /** Changes examined so far, for all reports. */
   lookedAt = 0;
   readonly #crypto: Crypto;
   readonly #kept = new Map<string, Report>();
@@ -86,7 +79,7 @@ export class Reports {
     this.#crypto = crypto;
   }
 
-  /** Forgets all kept answers if the store has a new revision, because they do not contain the newest changes. */
+  /** A new revision empties the cache, whose reports lack the newest changes. */
   keepFor(revision: number): void {
     if (revision !== this.#revision) this.#forget();
     this.#revision = revision;
@@ -98,8 +91,8 @@ export class Reports {
   }
 
   /**
-   * Returns the next answer for a watch. The answer contains the changes after the revision `told`, as many as are allowed in one answer.
-   * Up to the revision `clean` no change matches the watch, so reading begins there. The store must still have the changes after `clean`.
+   * The report after `told`, as long as is allowed. Reading begins at `clean`, whose later changes the store must still
+   * have.
    */
   next(history: StoreHistory, filter: Filter, { told, clean }: Cursor): Report {
     const name = `${filter.name}${told}.${clean}`;
@@ -118,7 +111,7 @@ export class Reports {
     let bytes = 0;
     let lookedAt = 0;
     let revision = after;
-    /** How many changes the answer has from the revisions before `revision`. */
+    /** The report's changes from the revisions before `revision`. */
     let earlier = 0;
     for (const change of history.changes(after)) {
       if (change.revision !== revision) {
@@ -131,7 +124,7 @@ export class Reports {
       this.lookedAt++;
       if (!wants(filter, change)) continue;
       const wire = wireOf(change, filter.keysOnly);
-      // `bytes` includes the value even with `keysOnly`, because the store has to read the value.
+      // The value counts even with `keysOnly`, because the store has to read it.
       bytes += wire.key.length + (change.version?.value().length ?? 0);
       changes.push(wire);
       if (changes.length <= WATCH_CHANGES_MAX || earlier === 0) continue;

@@ -1,18 +1,15 @@
 /**
- * Limits the watches at this replica (docs/internals/store.md, "Watches"). The limit counts ranges of keys. A client may use at most as many ranges
- * as are still free after its request. So one client can use at most half of all ranges.
+ * Limits the watched ranges at a replica (docs/internals/store.md, "Watches"). A client may use at most as many as
+ * remain free afterwards, so one client gets at most half of all.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
 import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 
-/**
- * A range with long keys counts more than once. It counts as one more range for each `KEY_BYTES_PER_RANGE` bytes that its ends `from` and
- * `to` have together. So the memory for all watches is limited.
- */
+/** A range counts once more for each this many bytes of its two ends, which bounds the memory of all watches. */
 const KEY_BYTES_PER_RANGE = 1_024;
 
-/** Returns how many ranges of the limit a watch uses. The result is at least 1, because a watch without ranges needs memory, too. */
+/** In ranges of the limit. At least 1, because a watch without ranges needs memory, too. */
 export function sizeOf({ ranges }: Pick<StoreCommandOf<"watch">, "ranges">): number {
   let size = 0;
   for (const { from, to } of ranges) size += 1 + Math.floor((from.length + (to?.length ?? 0)) / KEY_BYTES_PER_RANGE);

@@ -1,16 +1,16 @@
 /**
- * The watches of the clients that are connected to this replica (docs/internals/store.md, "Watches"). A watch is an unordered request that gets many
- * answers. Each answer contains the matching changes of the revisions that follow the previous answer.
+ * The watches of the connected clients (docs/internals/store.md, "Watches"). A watch is an unordered request with many
+ * answers, its *reports*. Each has the matching changes of the revisions after the previous one.
  *
  * Invariants
- *  1. The answers of a watch begin after the revision `after` of its request. There is no gap and no overlap between them.
- *  2. This replica compares each new change with an index of the ranges of all watches. `#seen` is the newest revision that was compared. A
- *     watch is in one of three states:
- *     - *Ahead:* the first answer of the watch begins after a revision above `#seen`.
- *     - *Due:* changes after the revision `clean` (`Cursor` in reports.ts) may match the watch.
- *     - *Waiting:* no change after `clean` and up to `#seen` matches the watch, and all of its ranges are in the index.
- *  3. For each watch, only its progress is in memory, not its changes. This replica reads the changes from the store's history when it
- *     sends them. So a client that reads slowly uses no more memory than the bytes that are queued for its connection.
+ * 1. The reports of a watch begin after the revision `after` of its request, without gap or overlap.
+ * 2. Each new change is compared with an index of the ranges of all watches, up to the revision `#seen`. A watch is in
+ *    one of three states:
+ *    - *Ahead:* its first report begins after a revision above `#seen`.
+ *    - *Due:* changes after its revision `clean` (`Cursor` in reports.ts) may match.
+ *    - *Waiting:* no change after `clean` and up to `#seen` matches, and all its ranges are in the index.
+ * 3. Only the progress of a watch is in memory; its changes are read from the history when they are sent. So a slow
+ *    reader takes no more memory than the bytes queued for its connection.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
@@ -40,37 +40,28 @@ import { type Cursor, Reports } from "./reports.ts";
 import { sizeOf, WatchLimit } from "./watch-limit.ts";
 
 /**
- * Answers are sent in rounds. In each round a connection gets at most `ANSWERS_MAX` answers, usually in one write. Agreed time is divided
- * into periods, and a round begins after the first batch of a period. So the answers of different replicas usually end at the same
- * revisions, and a client that compares them needs to compute only one digest.
+ * Reports go out in rounds, at most `ANSWERS_MAX` per connection, usually in one write. A round begins after the first
+ * batch of each period of agreed time. So the reports of different replicas usually end at the same revisions, and a
+ * client that compares them computes only one digest.
  */
 const PERIOD_MS = 20;
 const ANSWERS_MAX = 128;
-/**
- * If no batch begins a new period, the next round begins after this time. If a watch has not got all changes so far, the next round begins
- * earlier.
- */
+/** The time to the next round if no batch begins a new period; shorter while a watch is behind. */
 const ROUND_US = 30_000;
 const BEHIND_ROUND_US = 10_000;
-/**
- * After this time without an answer, a watch gets one even if there are no new changes. So the client learns up to which revision it knows
- * all changes.
- */
+/** After this long a watch gets a report even without changes, so that its client learns how far it is up to date. */
 const QUIET_US = 10_000_000;
-/** A connection gets no further answers while this many bytes are queued for it. */
+/** Backpressure: no more reports while this many bytes are queued for the connection. */
 const UNREAD_BYTES_MAX = 256 * 1024;
-/**
- * How much work is done in one turn of the event loop. Each watch and each change that is examined counts 1. Each answer counts
- * `ANSWER_WORK`, and 1 more for each KiB.
- */
+/** Work per turn of the event loop. An examined watch or change counts 1, a report `ANSWER_WORK` plus 1 per KiB. */
 const TURN_WORK = 2_000;
 const ANSWER_WORK = 4;
 /**
- * The greatest number of new revisions whose changes are compared with the index of watched ranges. If there are more, because this replica
- * could not answer reads for some time, each watch reads the history itself.
+ * New revisions that are compared with the index. With more, as after a time without reads, each watch reads the
+ * history.
  */
 const LOOK_MAX = 20_000;
-/** How many watches may begin after a revision that this replica has not reached yet. */
+/** Watches that may be ahead (invariant 2). */
 const AHEAD_MAX = 256;
 
 const NOT_PERMITTED: StoreResult = {
@@ -91,7 +82,6 @@ export interface WatchParts {
   readonly clock: Pick<Clock, "nowUs">;
 }
 
-/** The members of the running replica (replica/driver.ts) that watches use. */
 export interface WatchedReplica {
   readonly answersReads: boolean;
   readonly wakeUp: { by(atUs: number): void };
@@ -102,10 +92,10 @@ export interface WatchedReplica {
 /** A connection that has watches. */
 interface Feed {
   readonly connection: ClientConnection;
-  /** The watches by the sequences of their requests. */
+  /** By the sequences of their requests. */
   readonly watches: Map<number, Watch>;
   readonly due: Set<Watch>;
-  /** How many answers this connection may still get in this round. */
+  /** Reports left in this round. */
   left: number;
   size: number;
 }
@@ -117,18 +107,17 @@ interface Watch extends Cursor {
   readonly filter: Filter;
   readonly size: number;
   readonly ranges: readonly OwnedRange<Watch>[];
-  /** The ranges of this watch that are not in the index of all watched ranges (range-index.ts) at the moment. */
+  /** Its ranges that are out of the index at the moment. */
   missing: OwnedRange<Watch>[];
   told: number;
   clean: number;
-  /** True if the watch must get an answer even if there are no new changes. */
+  /** A report must go out even without changes. */
   owed: boolean;
   answeredUs: number;
-  /** The client's rights at the last successful check, or null if there was no such check. */
+  /** The client's rights at the last successful check, if there was one. */
   rights: Rights | null;
 }
 
-/** Values that stay the same during one turn of the event loop. */
 interface Turn {
   readonly history: StoreHistory;
   readonly nowUs: number;
@@ -143,22 +132,19 @@ export class Watches {
   readonly #index = new RangeIndex<Watch>();
   readonly #reports: Reports;
   readonly #pauses: ReadPauses;
-  /** The connections that were left out of a round because their client pauses. */
+  /** Left out of a round because their client pauses. */
   readonly #paused = new Set<Feed>();
   #ranges = 0;
-  /** This replica has compared all changes up to this revision with the ranges in `#index`. */
+  /** All changes up to this revision were compared with `#index`. */
   #seen = 0;
   readonly #ahead = new Set<Watch>();
-  /**
-   * The watches that have got at least one answer, sorted by the time of the last answer. From this list the replica finds those that have
-   * had no answer for `QUIET_US`.
-   */
+  /** The watches that have had a report, the longest silent first (`QUIET_US`). */
   readonly #quiet = new Set<Watch>();
-  /** The connections that have at least one watch that is due. */
+  /** The connections with a due watch. */
   readonly #due = new Set<Feed>();
-  /** The connections that still have to get their answers in this round. The last connection in the array is the next one. */
+  /** The connections still to be served in this round, the last one next. */
   #round: Feed[] = [];
-  /** Agreed time is divided into periods of `PERIOD_MS`. This is the number of the period in which the last round began. */
+  /** The period (`PERIOD_MS`) in which the last round began. */
   #period = 0;
   #nextRoundUs = 0;
 
@@ -178,10 +164,7 @@ export class Watches {
 
   // ---- the beginning and the end of a watch
 
-  /**
-   * Handles a request that begins or ends a watch. Returns "BUSY" or "NOT_READY" if the request cannot be handled now. Returns null if this
-   * is another kind of request, or if the service keeps no history of old changes.
-   */
+  /** Begins or ends a watch. Null for any other request, or if the service keeps no history. */
   receive(connection: ClientConnection, request: Request, envelope: Envelope): "taken" | "BUSY" | "NOT_READY" | null {
     const command = watchCommandIn(request);
     const history = command && this.#parts.executor.history;
@@ -255,14 +238,13 @@ export class Watches {
     if (feed.watches.size === 0) this.#feeds.delete(feed.connection);
   }
 
-  /** Removes all watches of a connection that has ended. */
   closed(connection: ClientConnection): void {
     for (const watch of [...(this.#feeds.get(connection)?.watches.values() ?? [])]) this.#remove(watch);
   }
 
-  // ---- finding the watches that must get an answer
+  // ---- finding the watches that are due
 
-  /** Sends answers to the watches that are due. Called once in each turn of the event loop, after the execution of a batch. */
+  /** Once per turn of the event loop, after the execution of a batch. */
   turn(): void {
     if (this.#feeds.size === 0 || !this.#replica.answersReads) return;
     const { history } = this.#parts.executor;
@@ -283,7 +265,6 @@ export class Watches {
     this.#askForTurn();
   }
 
-  /** Begins the next round if it is time for it. */
   #beginRound({ nowUs }: Turn): void {
     const period = Math.floor(this.#parts.executor.applied.timestampMs / PERIOD_MS);
     if (period === this.#period && nowUs < this.#nextRoundUs) return;
@@ -301,13 +282,12 @@ export class Watches {
     else if (quiet) this.#replica.wakeUp.by(quiet.answeredUs + QUIET_US);
   }
 
-  /** Finds the watches that match the changes since the last call, and makes them due. */
+  /** Makes due the watches that match the changes since the last call. */
   #look(history: StoreHistory): void {
     const { revision, compacted } = history;
     if (revision === this.#seen) return;
     if (this.#seen < compacted || revision - this.#seen > LOOK_MAX) {
-      // There are too many changes for the index, or the history does not contain all of them any more. So every watch becomes due, and
-      // reads the history itself, one part at a time.
+      // Too many changes for the index, or some are compacted. So every watch reads the history itself, piece by piece.
       for (const { watches } of this.#feeds.values())
         for (const watch of watches.values()) this.#wake(watch, this.#seen);
     } else {
@@ -335,10 +315,7 @@ export class Watches {
     }
   }
 
-  /**
-   * Makes a waiting watch due, so that it gets an answer soon. The caller knows that no new change up to the revision `clean` matches the
-   * watch.
-   */
+  /** Makes a waiting watch due. The caller knows that no new change up to `clean` matches it. */
   #wake(watch: Watch, clean: number): void {
     const { feed } = watch;
     if (feed.due.has(watch) || this.#ahead.has(watch)) return;
@@ -347,12 +324,9 @@ export class Watches {
     this.#due.add(feed);
   }
 
-  // ---- sending answers
+  // ---- sending reports
 
-  /**
-   * Sends answers to this connection, if possible in one write. Sends nothing if too many bytes are already queued for the connection.
-   * Returns the amount of work that was done.
-   */
+  /** Sends a connection its reports, if possible in one write. Returns the work done. */
   #serve(feed: Feed, turn: Turn, workMax: number): number {
     const { connection, due } = feed;
     const pauseEndUs = this.#pauses.endUs(connection.client);
@@ -377,13 +351,12 @@ export class Watches {
     if (connection.together && due.size > 1) connection.together(answer);
     else answer();
     this.#pauses.read(connection.client, { cost: work * ENTRY_COST, sinceUs });
-    // The work that is allowed in this turn was not enough for all answers. The connection gets the remaining answers later in this round,
-    // after the other connections.
+    // This turn's work is used up. The connection gets the rest later in this round, after the others.
     if (work >= workMax && feed.left > 0 && due.size > 0) this.#round.unshift(feed);
     return work;
   }
 
-  /** Sends the next changes to a watch. Returns the size of the answer, or 0 if there was nothing to send. */
+  /** Returns the bytes sent; 0 if there was nothing to send. */
   #answer(watch: Watch, { history, nowUs }: Turn): number {
     const { feed, filter } = watch;
     const end = this.#endOf(watch, history);
@@ -393,7 +366,7 @@ export class Watches {
     }
     const report = this.#reports.next(history, filter, watch);
     if (report.size > WATCH_CHANGES_MAX && !feed.connection.acceptsLargeAnswers) {
-      // This client could not read the answer. With `compacted`, its program reads the keys again and then continues.
+      // This client could not read the report. On `compacted` its program reads the keys again and continues.
       this.#remove(watch);
       const result: StoreResult = { type: "compacted", oldest: report.upTo };
       return this.#say(feed.connection, watch, { position: history.revision, result });
@@ -403,7 +376,7 @@ export class Watches {
       return this.#say(feed.connection, watch, { position: history.revision, result: UNREADABLE_VALUE });
     }
     watch.clean = report.upTo;
-    // If the watch has not reached the newest revision, it goes to the end of the queue.
+    // A watch that has not reached the newest revision goes to the end of the queue.
     feed.due.delete(watch);
     if (report.upTo < this.#seen) feed.due.add(watch);
     else this.#wait(watch);
@@ -417,23 +390,19 @@ export class Watches {
     return this.#send(feed.connection, watch, { position: report.upTo, ...report.answer });
   }
 
-  /** Makes a watch wait for new changes, after it was compared with all changes so far. */
   #wait(watch: Watch): void {
     for (const range of watch.missing) this.#index.add(range);
     watch.missing = [];
     if (watch.feed.due.size === 0) this.#due.delete(watch.feed);
   }
 
-  /** Returns the reason if this watch must end, otherwise null. */
+  /** Why the watch must end, or null. */
   #endOf(watch: Watch, { compacted }: StoreHistory): StoreResult | null {
     if (!this.#mayRead(watch)) return NOT_PERMITTED;
     return watch.clean < compacted ? { type: "compacted", oldest: compacted } : null;
   }
 
-  /**
-   * Returns true if the client may read all keys of the watch. The ranges are checked only if the client's rights have changed since the
-   * last check.
-   */
+  /** The ranges are checked only if the client's rights have changed. */
   #mayRead(watch: Watch): boolean {
     const { client } = watch.request;
     const rights = this.#replica.admits(client) ? this.#parts.executor.rightsOf(client) : null;
@@ -465,10 +434,7 @@ export class Watches {
 
 const { watch: WATCH, unwatch: UNWATCH } = storeCommandSchema.tags;
 
-/**
- * Returns the command of a request that begins or ends a watch. Returns null for any other request. For most requests, one byte shows that
- * they are not such a command.
- */
+/** Null unless the request begins or ends a watch, which for most requests one byte shows. */
 function watchCommandIn({ commands }: Request): StoreCommandOf<"watch" | "unwatch"> | null {
   const [bytes] = commands;
   if (!bytes || commands.length !== 1 || (bytes[1] !== WATCH && bytes[1] !== UNWATCH)) return null;
