@@ -1,10 +1,10 @@
 /**
- * The configuration of one replica: `node.yaml`, its key file and its cluster file. The server checks all three files before it starts
- * anything. protocol section 2 describes the keys.
+ * Reads and checks the configuration of one replica before anything starts: `node.yaml`, its key file (protocol section
+ * 2) and its cluster file.
  *
- * Every problem is reported as one `QuorateError`, and its text of one line says what to do. Unknown settings are errors. A key file that
- * other users can read is refused. A setting is taken from the first of these that has it: command line, environment (`QUORATE_LOG_LEVEL`,
- * `QUORATE_DATA_DIR`), file, default.
+ * Every problem is one `QuorateError`, whose one line says what to do. Unknown settings are errors, and so is a key
+ * file that other users can read. Precedence: command line, environment (`QUORATE_LOG_LEVEL`, `QUORATE_DATA_DIR`),
+ * file, default.
  */
 
 import { existsSync, readFileSync, statSync } from "node:fs";
@@ -44,88 +44,76 @@ export type LogLevel = (typeof LOG_LEVELS)[number];
 const WORKERS_MAX = 64;
 
 const path = z.string().min(1);
-/** A host name or an address at which to listen. */
 const host = z
   .string()
   .min(1)
   .max(255)
   .refine((text) => typingFault(text) === null, { error: ({ input }) => typingFault(String(input)) ?? "" });
 
-/** The fields that `node.yaml` may have. Paths in it are relative to the folder of this file. */
+/** The fields of `node.yaml`. Paths are relative to its folder. */
 export const nodeFileSchema = z.strictObject({
   format: z.literal(1),
   /** The id of this replica among the members of the cluster file. */
   replica: z.int().min(0).max(65_535),
   cluster: path,
-  /** The join.json of a replica that is not in the cluster file yet. It describes the member that this replica is to become. */
+  /** The join.json of a replica that is not in the cluster file: the member that it is to become. */
   join: path.optional(),
   keyFile: path,
   dataDir: path,
   /**
-   * The hosts at which to listen, if they are not the host in the cluster file. This is necessary, for example, if the machine has several
-   * network interfaces, or if its network translates addresses.
+   * Where to listen, if not at the host in the cluster file: with several interfaces, or behind address translation.
    */
   listen: z
     .strictObject({
-      /** The host for the ports of clients and replicas. */
+      /** For the ports of clients and replicas. */
       host: host.optional(),
-      /**
-       * The host for the admin HTTP port. Without the setting `admin`, this port answers every caller, so keep it on a private interface.
-       */
+      /** For the admin port. Without the setting `admin` it answers everybody, so keep it on a private interface. */
       adminHost: host.optional(),
     })
     .default({}),
-  /** Who may read the admin port. Without this setting, everybody may, as in the first release. */
+  /** Who may read the admin port. Without this setting, everybody. */
   admin: z
     .strictObject({
       /**
-       * Who may read /status and /metrics without a key: only programs on this machine ("local"), or everybody who reaches the port
-       * ("all").
+       * Who may read /status and /metrics without a key: programs on this machine, or everybody who reaches the port.
        */
       access: z.enum(["local", "all"]).default("local"),
-      /** A file with a token. Programs that send it may read /status and /metrics from other machines. */
+      /** A token with which programs on other machines may read /status and /metrics. */
       tokenFile: path.optional(),
     })
     .optional(),
-  /** The certificate for clients that connect with `wss:`, such as pages that were loaded over https. Both files are in PEM form. */
+  /** For clients that connect with `wss:`, such as pages loaded over https. Both files are PEM. */
   tls: z
     .strictObject({
-      /** The certificate of this replica, followed by the intermediate certificates, if there are any. */
+      /** The replica's certificate, followed by any intermediate ones. */
       certFile: path,
-      /** The private key of the certificate. */
       keyFile: path,
     })
     .optional(),
   logLevel: z.enum(LOG_LEVELS).default("info"),
   /**
-   * The number of worker threads that check signed and large requests of clients. With 0, signatures are checked on the thread pool of
-   * Node.js. Above 0, one more thread serves the sockets of clients.
+   * Threads that check signed and large requests; with 0, Node.js's thread pool does. Above 0, one more thread serves
+   * the sockets of clients.
    */
   workers: z.int().min(0).max(WORKERS_MAX).default(0),
-  /**
-   * The time T, in milliseconds. When a request has waited for T, this replica forwards it to all replicas. After 2 T, it asks for another
-   * leader.
-   */
+  /** T. A request that has waited for T is forwarded to all replicas. After 2 T the replica asks for another leader. */
   requestTimeoutMs: z.int().min(50).max(600_000).default(1_000),
-  /**
-   * When fewer bytes than this are free on the disk, commands that add to the state are refused with STORAGE_FULL. 0 disables the check.
-   */
+  /** With less free disk, commands that add to the state are refused with STORAGE_FULL. 0 disables the check. */
   diskReserveBytes: z.int().min(0).max(Number.MAX_SAFE_INTEGER).default(DISK_RESERVE_BYTES),
-  /** P, the number of instances between two checkpoints of this replica. It is at least 128. All replicas must have the same value. */
+  /** P, the instances between two checkpoints. All replicas must have the same value. */
   checkpointPeriod: z.int().min(128).max(100_000_000).default(CHECKPOINT_PERIOD),
   batch: z
     .strictObject({
-      /** The most requests in one batch that this replica proposes. */
+      /** In a batch that this replica proposes. */
       requestsMax: z.int().min(1).max(BATCH_REQUESTS_MAX).default(BATCH_REQUESTS_MAX),
-      /** The most bytes in one batch that this replica proposes. A single request that is larger gets a batch of its own. */
+      /** Likewise. A single larger request gets a batch of its own. */
       bytesMax: z.int().min(1_024).max(BATCH_BYTES_MAX).default(BATCH_BYTES_MAX),
     })
     .prefault({}),
 });
-/** The settings as `node.yaml` may contain them. Settings with a default value may be missing. */
 export type NodeFile = z.input<typeof nodeFileSchema>;
 
-/** The hosts and the ports at which one replica listens. The view contains the ports. */
+/** The ports come from the view. */
 export interface ListenAddresses {
   readonly host: string;
   readonly adminHost: string;
@@ -134,7 +122,7 @@ export interface ListenAddresses {
   readonly adminPort: number;
 }
 
-/** The configuration of a replica, checked and with all defaults (docs/operations.md explains the settings). All paths are absolute. */
+/** The configuration of a replica, checked, with all defaults and absolute paths (docs/reference/configuration.md). */
 export interface ServerConfig {
   readonly file: string;
   readonly replica: ReplicaId;
@@ -143,20 +131,20 @@ export interface ServerConfig {
   readonly clusterFile: ClusterFile;
   readonly cluster: Cluster;
   /**
-   * The content of the address file beside the cluster file: the list of addresses and the chain of views. Null if there is no such file.
+   * The address file beside the cluster file, with the list of addresses and the chain of views; null if there is none.
    */
   readonly addresses: KnownAddresses | null;
   readonly keyPath: string;
   readonly identity: Identity;
   readonly dataDir: string;
   readonly listen: ListenAddresses;
-  /** `listen.host` of node.yaml. If it is set, the replica listens at this host, and not at the host that the view names for it. */
+  /** `listen.host` of node.yaml, which overrides the host that the view names. */
   readonly listenHost: string | null;
-  /** `listen.adminHost` of node.yaml. If it is set, the admin port listens there, not at the host of the other ports. */
+  /** `listen.adminHost` of node.yaml, which overrides the host for the admin port. */
   readonly listenAdminHost: string | null;
-  /** Who may read the admin port. Null if node.yaml does not say it: then everybody may. */
+  /** Who may read the admin port; null means everybody. */
   readonly admin: { readonly access: "local" | "all"; readonly token: string | null } | null;
-  /** The files of the certificate for clients; null if clients connect only without TLS. */
+  /** The certificate for clients; null without TLS. */
   readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
   readonly logLevel: LogLevel;
   readonly workers: number;
@@ -166,10 +154,10 @@ export interface ServerConfig {
   readonly batch: { readonly requestsMax: number; readonly bytesMax: number };
 }
 
-/** Settings that replace those in `node.yaml`. `flags` come from the command line, and replace those in `env`. */
+/** Settings that override `node.yaml`. `flags`, from the command line, override `env`. */
 export interface ConfigOverrides {
   readonly flags?: { readonly logLevel?: string; readonly dataDir?: string };
-  /** The environment variables; `process.env` by default. */
+  /** Default: `process.env`. */
   readonly env?: Readonly<Record<string, string | undefined>>;
 }
 
@@ -215,8 +203,8 @@ export function loadServerConfig(file: string, overrides: ConfigOverrides = {}):
 }
 
 /**
- * Reads the token for monitoring. Its file may contain nothing else.
- * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_PERMISSIONS
+ * The token for monitoring, alone in its file. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID,
+ * KEY_FILE_PERMISSIONS
  */
 function tokenOf(name: string | undefined, beside: (other: string) => string): string | null {
   if (name === undefined) return null;
@@ -230,7 +218,6 @@ function tokenOf(name: string | undefined, beside: (other: string) => string): s
   );
 }
 
-/** Returns the hosts and ports at which a replica listens. The first argument is the entry of this replica in the view. */
 export function listenOf(
   { host: announced, clientPort, peerPort, adminPort }: Member,
   { listenHost, listenAdminHost }: Pick<ServerConfig, "listenHost" | "listenAdminHost">,
@@ -240,8 +227,8 @@ export function listenOf(
 }
 
 /**
- * Reads the list of addresses. If the file exists, but administrators of this cluster did not sign it, the start fails. Without the list,
- * the replica might listen at an old address, where no other replica looks for it.
+ * A list that the administrators did not sign fails the start: without it the replica might listen at an old address,
+ * where nobody looks for it.
  * @throws QuorateError CONFIG_INVALID
  */
 function readAddresses(file: string, genesis: View): KnownAddresses | null {
@@ -264,7 +251,7 @@ export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConf
   return isRejection(chain) || chain.newest.id < listed.id ? listed : chain.newest;
 }
 
-/** Returns the member that this replica is to become, from its join.json. Only a replica that is not in the cluster file needs this. */
+/** The member that a replica outside the cluster file is to become, from its join.json. */
 function joining(
   node: z.output<typeof nodeFileSchema>,
   at: { cluster: Cluster; clusterPath: string; name: string; beside: (other: string) => string },
@@ -284,12 +271,9 @@ function joining(
   return joins.member;
 }
 
-/**
- * Parses the text of a `node.yaml`.
- * @throws QuorateError CONFIG_INVALID naming the line or the setting.
- */
+/** @throws QuorateError CONFIG_INVALID, naming the line or the setting */
 export function parseNodeFile(text: string, name: string): z.output<typeof nodeFileSchema> {
-  // YAML treats a non-breaking space as a part of the name or the value beside it. In a path, nobody would notice it.
+  // YAML takes a non-breaking space as part of the name or value beside it, where nobody would notice it.
   const space = text.split("\n").findIndex((line) => /^[^#]*\u00a0/.test(line));
   if (space >= 0) throw invalid(name, `line ${space + 1} has a non-breaking space; type a plain one`);
   let value: unknown;
@@ -318,7 +302,7 @@ export function readClusterFile(file: string): ClusterFile {
 }
 
 /**
- * Reads a key file of the given role. Refuses a file that other users can read.
+ * Refuses a file that other users can read.
  * @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID
  */
 export function readKeyFile(file: string, role: Role): Identity {
@@ -342,8 +326,8 @@ export function readKeyFile(file: string, role: Role): Identity {
 }
 
 /**
- * The suffix of a marker file beside a key file. The marker says that the keys do not belong to the view in the cluster file, but to a
- * later view. When this replica knows that later view, it compares the keys in the key file with the keys in that view.
+ * Of a marker beside a key file: the keys belong to a later view than the cluster file's, and are compared with that
+ * view once it is known.
  */
 export const ROTATED_SUFFIX = ".rotated";
 

@@ -1,7 +1,7 @@
 /**
- * The public interface of the server (docs/library.md). `Replica` runs one replica of a replicated service in this process. `serve` does
- * this in a process that has no other task: it also handles signals, writes logs, and returns the exit code. `kv-server` is `serve` with
- * the key-value service.
+ * The public interface of the server (docs/guides/own-service.md). `Replica` runs one replica in this process. `serve`
+ * does so in a process without another task, with signals, logs and an exit code. `kv-server` is `serve` with the
+ * key-value service.
  */
 import { QuorateError } from "../protocol/base/errors.ts";
 import { isLevelUnknown } from "../protocol/base/levels.ts";
@@ -18,15 +18,15 @@ import { type Replier, RequestHooks, type RequestVerifier } from "./requests/req
 import type { ServiceFactory } from "./service/contract.ts";
 
 const READY_POLL_MS = 50;
-/** Before the process ends, it waits at most this long until its last log lines are written. */
+/** How long the end of the process waits for its last log lines. */
 const LAST_LINES_MS = 1_000;
 const EXIT_FAILED = 1;
-/** The exit code if another start would fail in the same way. */
+/** Another start would fail in the same way. */
 const EXIT_NEEDS_OPERATOR = 2;
 
 /** Options of `Replica.start` and `serve`. */
 export interface ReplicaOptions {
-  /** The replica's node.yaml as `kv init` writes it: its path, or the configuration that `loadServerConfig` has loaded and checked. */
+  /** The path of the replica's node.yaml, or what `loadServerConfig` has made of it. */
   readonly config: string | ServerConfig;
   /** The service that is replicated. It must be the same on every replica, and so must everything else that influences a result. */
   readonly service: ServiceFactory;
@@ -34,7 +34,7 @@ export interface ReplicaOptions {
   readonly verifier?: RequestVerifier | undefined;
   /** Decides for each reply whether this replica sends it. By default every reply is sent. */
   readonly replier?: Replier | undefined;
-  /** The logger of this replica. By default, it writes JSON lines to stderr, with the `logLevel` of node.yaml. */
+  /** By default JSON lines on stderr, with the `logLevel` of node.yaml. */
   readonly logger?: DriverLogger | undefined;
   /** Aborts a start that waits for an address or a name that this machine does not have yet. */
   readonly signal?: AbortSignal | undefined;
@@ -66,9 +66,10 @@ export class Replica implements AsyncDisposable {
   }
 
   /**
-   * Opens the data directory and listens; resolves when both are done. `ready` and `status` tell whether the replica votes yet. If this
-   * machine does not have an address yet, the start waits for it, without a time limit.
-   * @throws QuorateError CONFIG_*, KEY_FILE_*, REPLICA_RETIRED, STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE, SNAPSHOT_INVALID, ABORTED
+   * Opens the data directory and listens. `ready` and `status` tell whether the replica votes yet. If this machine does
+   * not have the address yet, the start waits for it without a time limit.
+   * @throws QuorateError CONFIG_*, KEY_FILE_*, REPLICA_RETIRED, STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE,
+   * SNAPSHOT_INVALID, ABORTED
    */
   static async start(options: ReplicaOptions): Promise<Replica> {
     const { service, verifier, replier, signal } = options;
@@ -84,7 +85,7 @@ export class Replica implements AsyncDisposable {
     return this.#config.replica;
   }
 
-  /** The addresses at which this replica listens, as `host:port`: `clients`, `peers` (other replicas) and `http` (admin). */
+  /** Where this replica listens: the URLs `clients` (ws:) and `http` (admin), and `peers` as `host:port`. */
   get addresses(): RunningServer["addresses"] {
     return this.#server.addresses;
   }
@@ -109,28 +110,28 @@ export class Replica implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the cluster has removed this replica, and no other replica needs data from it any more. The value is the number of a view
-   * in which this replica is not a member. The caller should then stop the replica, and call `eraseKeys`.
+   * Resolves with the number of a view that lacks this replica, once it is removed and nobody needs its data. The
+   * caller should then stop it and call `eraseKeys`.
    */
   get retired(): Promise<number> {
     return this.#server.retired;
   }
 
   /**
-   * Erases the secret keys of this replica from the disk, and leaves a text file that says so. After that, nobody can sign for this
-   * replica.
+   * Erases this replica's secret keys from the disk, so that nobody can sign for it, and leaves a text file that says
+   * so.
    */
   eraseKeys(): void {
     eraseKeys(this.#config.keyPath);
   }
 
-  /** Returns what this replica reports about itself. */
+  /** What this replica reports about itself. */
   status(): Promise<ReplicaStatus> {
     return this.#server.health.status();
   }
 
   /**
-   * Stops cleanly: waits a moment for pending requests, writes to the journal the messages that the next start must send again, and closes
+   * Stops cleanly: waits a moment for pending requests, journals what the next start must send again, and closes
    * everything.
    */
   async stop(): Promise<void> {
@@ -158,7 +159,7 @@ export class Replica implements AsyncDisposable {
  * ```
  */
 export async function serve(options: ReplicaOptions): Promise<number> {
-  // The program that reads stdout may end after the ready line. A later write to stdout must not end this process.
+  // The reader of stdout may end after the ready line. A later write must not end this process.
   process.stdout.on("error", () => undefined);
   const code = await run(options);
   await standardError().drained(LAST_LINES_MS);
@@ -196,10 +197,7 @@ async function run(options: ReplicaOptions): Promise<number> {
   return 0;
 }
 
-/**
- * Erases the keys of a replica that was removed from the cluster. Returns a sentence that says whether that worked. `view`: the view in
- * which the replica is not a member.
- */
+/** Returns a sentence that says whether it worked. `view` is one that lacks the replica. */
 function keysErased(
   replica: Replica,
   { keyPath }: ServerConfig,

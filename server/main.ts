@@ -1,11 +1,11 @@
 /**
- * `kv-server`: runs one replica in the foreground. `kv-server` writes JSON logs to stderr (readable lines on a terminal), and one ready
- * line to stdout. The installed program begins with server/launch.sh (build/bundle.ts).
+ * `kv-server`: runs one replica in the foreground, with logs on stderr and one ready line on stdout. The installed
+ * program begins with server/launch.sh (build/bundle.ts).
  *
- * Exit codes (exit-code.ts):
+ * Exit codes (process/exit-code.ts):
  * - 0 after SIGTERM or SIGINT, or when the replica was removed from the cluster.
  * - 1 when another start may succeed.
- * - 2 when an operator must change something before a start can succeed.
+ * - 2 when an operator must change something first.
  */
 
 import { Command, CommanderError } from "commander";
@@ -66,7 +66,6 @@ Examples:
   return command;
 }
 
-/** `config validate` reports the problems that a start would find in the files, and changes nothing. */
 function configProgram(): Command {
   const validate = new Command("validate")
     .description("Says what a start would say about the files, and changes nothing.")
@@ -101,10 +100,7 @@ async function main(argv: readonly string[]): Promise<number> {
 
 void main(process.argv.slice(2)).then((code) => process.exit(code));
 
-/**
- * Returns whether a replica has run in this process. If so, build/start-program.ts stores the compiled code of the program for later
- * starts.
- */
+/** Whether a replica has run in this process. Only then does build/start-program.ts cache the compiled code. */
 export function isTypical(): boolean {
   return served;
 }
