@@ -22,11 +22,6 @@ export class Slices {
     this.#sinceUs = clock.nowUs();
   }
 
-  /** Yields if the slice is used up. Cheap enough to call between small steps. */
-  async pause(): Promise<void> {
-    if (this.due) await this.turn();
-  }
-
   get due(): boolean {
     return this.#clock.nowUs() - this.#sinceUs >= SLICE_US;
   }

@@ -19,7 +19,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import type { StagedChunk, StagedState, StateSnapshot, StateStore, Storage } from "../../storage/base/contract.ts";
-import { ImageBuilder } from "../archive/image-builder.ts";
+import { ImageBuilder, KEYS_END } from "../archive/image-builder.ts";
 import { Slices } from "../archive/pause.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -121,7 +121,7 @@ export class Staging {
     } catch (error) {
       return isLevelUnknown(error) ? { type: "levelUnknown", error } : { type: "unusable", error };
     }
-    for await (const chunk of state.chunks({ from: "", to: "\u00ff" })) {
+    for await (const chunk of state.chunks({ from: "", to: KEYS_END })) {
       try {
         for (const [key, value] of chunk) executor.load(key, value);
       } catch (error) {
