@@ -42,9 +42,7 @@ export interface Kept {
   readonly cautiousUntilUs: number;
 }
 
-export type StageEnding =
-  | Exclude<Ending, { readonly type: "view" }>
-  | { readonly type: "view"; readonly kept: Kept };
+export type StageEnding = Exclude<Ending, { readonly type: "view" }> | { readonly type: "view"; readonly kept: Kept };
 
 export interface HostParts {
   readonly cluster: Cluster;
