@@ -10,12 +10,18 @@ import { isBuiltin } from "node:module";
 import { join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Plugin, transform } from "esbuild";
+import { commitOf } from "./commit.ts";
 import { declare, packageAt, packagesOf } from "./contents.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { withConstants, withPlainMembers } from "./faster-code.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const DIST = join(ROOT, "dist");
+const { version, dependencies } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as {
+  version: string;
+  dependencies: object;
+};
+const QUORATE_BUILD = JSON.stringify({ version, commit: commitOf(ROOT) });
 /** Packages with native code. They are not bundled, but installed as packages. */
 const NATIVE = ["classic-level", "sodium-native", "uWebSockets.js"];
 const PROGRAMS = ["cli/main.js", "server/main.js"];
@@ -78,6 +84,7 @@ async function bundle(entryPoints: string[], options: BuildOptions): Promise<Bun
     bundle: true,
     format: "esm",
     logLevel: "warning",
+    define: { QUORATE_BUILD },
     ...options,
     metafile: true,
   });
@@ -162,7 +169,6 @@ function removeOthers(written: ReadonlySet<string>): void {
   }
 }
 
-const { dependencies } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { dependencies: object };
 writeDeclarations({
   root: ROOT,
   entries: ["client/index.ts", "client/browser.ts", "server/index.ts"],

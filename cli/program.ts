@@ -5,10 +5,10 @@
  * - If there was no quorum, stderr also gets one line for each alarm that the replicas report.
  */
 
-import { readFileSync } from "node:fs";
 import { Command } from "commander";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
 import { setSecure } from "./cluster/network.ts";
+import { BUILD, versionText } from "../files/version.ts";
 import { benchCommand } from "./commands/bench.ts";
 import { clientCommand } from "./commands/client.ts";
 import { completionCommand } from "./commands/completion.ts";
@@ -51,7 +51,7 @@ Global options may stand before or after the verb.`;
 export function buildProgram(io: Io, end: (code: number) => void): Command {
   const program = new Command("kv")
     .description("Quorate: a replicated key-value store that tolerates lying replicas")
-    .version(packageVersion(), "--version", "print the version")
+    .version(versionText(BUILD), "--version", "print the version and, after a +, the commit")
     .helpCommand("help [verb]", "show the help of a verb")
     .configureHelp({ showGlobalOptions: true })
     .exitOverride()
@@ -133,23 +133,4 @@ function verbIn({ commands }: Command, argv: readonly string[]): string | null {
   if (!verb) return null;
   const below = verbIn(verb, argv.slice(at + 1));
   return below === null ? verb.name() : `${verb.name()} ${below}`;
-}
-
-/**
- * Returns the version from the package's own package.json. This file is one directory above the sources, and two directories above the
- * compiled program.
- */
-function packageVersion(): string {
-  for (const up of ["../package.json", "../../package.json"]) {
-    try {
-      const { name, version } = JSON.parse(readFileSync(new URL(up, import.meta.url), "utf8")) as Record<
-        string,
-        unknown
-      >;
-      if (name === "quorate") return String(version);
-    } catch {
-      // The file is not here, so the next path is tried.
-    }
-  }
-  return "unknown";
 }

@@ -11,11 +11,11 @@
 import { Command, CommanderError } from "commander";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { memberOf } from "../protocol/ordering/view.ts";
+import { BUILD, versionText } from "../files/version.ts";
 import { loadServerConfig, newestViewBeside } from "./config.ts";
 import { serve } from "./library.ts";
 import { checkCertificate } from "./network/gateway/certificate.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
-import { VERSION } from "./process/server.ts";
 import { collectLessOften } from "./replica/garbage-limit.ts";
 import { kvService } from "./service/kv-service.ts";
 
@@ -39,7 +39,7 @@ async function run(options: { config: string; logLevel?: string }): Promise<numb
 function program(done: (code: number) => void): Command {
   const command = new Command("kv-server")
     .description("Runs one replica of a Quorate cluster in the foreground.")
-    .version(VERSION)
+    .version(versionText(BUILD))
     .exitOverride()
     .requiredOption("--config <file>", "the replica's node.yaml")
     .option("--log-level <level>", "trace, debug, info, warn, error, fatal or silent")

@@ -21,6 +21,9 @@ const stepTimes = z.record(z.string().regex(/^\d{1,9}$/), z.number());
 /** The fields of `/status` that the command line uses. A replica may send more fields, and a replica of an earlier version sends fewer. */
 const statusSchema = z.object({
   replica: count,
+  /** Every build before 0.2.0 says "0.1.0", and names no commit. */
+  version: z.string().max(64).optional(),
+  commit: z.string().max(64).nullish(),
   cluster: keySchema,
   /** The digest of the cluster file with which the replica runs. */
   genesis: z.optional(keySchema),

@@ -5,6 +5,7 @@
 import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
+import { versionText } from "../../files/version.ts";
 import {
   levelInForce,
   levelsIn,
@@ -76,6 +77,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   });
   const sizes = `n=${n} f=${f} quorum=${quorum} reachable=${reachable} ${modeText(cluster)} level=${levelOf(cluster) ?? "-"}`;
   const below = [
+    ...versionLines(cluster),
     ...turnLines(cluster),
     ...historyLines(cluster),
     ...diskLines(cluster),
@@ -109,6 +111,21 @@ function bytesOnDisk({
   asideBytes = 0,
 }: NonNullable<ReplicaStatus["disk"]>): number {
   return journalBytes + stateBytes + stagingBytes + asideBytes;
+}
+
+/** One line if all replicas that answer run the same build; during an upgrade, one for each build with its replicas. */
+function versionLines({ replicas }: ClusterStatus): string[] {
+  const builds = new Map<string, number[]>();
+  for (const { replica, status } of replicas) {
+    if (!status) continue;
+    const text = printableText(versionText({ version: status.version ?? "unknown", commit: status.commit ?? null }));
+    builds.set(text, [...(builds.get(text) ?? []), replica]);
+  }
+  return [...builds].map(([text, ids]) =>
+    builds.size === 1
+      ? `version ${text}`
+      : `version ${text}: ${ids.length === 1 ? "replica" : "replicas"} ${ids.join(",")}`,
+  );
 }
 
 /**
@@ -208,7 +225,8 @@ export function statusJson(cluster: ClusterStatus): string {
     const { level, newest: levelNewest } = levelsIn(status);
     const where = { view, regency, leader, onProbation, decided, executed, revision, lag, level, levelNewest };
     const more = { recovery, alarms, checkpoints, log, disk, history, watches };
-    return { replica, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...more };
+    const build = { version: status.version ?? null, commit: status.commit ?? null };
+    return { replica, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });
   return `${JSON.stringify({ ...cluster, replicas })}\n`;
 }

@@ -51,13 +51,14 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         notes:
           "Exit code 3 if the cluster cannot order writes (with --watch: at the last report; 0 after Ctrl-C). If the reports show no quorum\n" +
           "that votes, the command checks this with a request that changes nothing. Exit code 4 if the replicas refuse to report. LAG\n" +
-          "shows how many instances a replica is behind the furthest one. Lines below the table show each alarm, and the progress of\n" +
-          "each replica that recovers. -o table adds CHECKPOINT (the newest one; + while another one is being taken), LOG (instances\n" +
-          "kept), DISK (size of the data directory) and WATCHES (of clients). From level 2 on, a line below the table shows how much history\n" +
-          "the cluster keeps. --timeout limits the wait for each replica (default: 2s).",
+          "shows how many instances a replica is behind the furthest one. Lines below the table show the version and commit of the\n" +
+          "replicas, each alarm, and the progress of each replica that recovers. -o table adds CHECKPOINT (the newest one; + while\n" +
+          "another one is being taken), LOG (instances kept), DISK (size of the data directory) and WATCHES (of clients). From level 2 on,\n" +
+          "a line below the table shows how much history the cluster keeps. --timeout limits the wait for each replica (default: 2s).",
         json:
           '{"mode":"bft","n":4,"f":1,"quorum":3,"rotation":0,"reachable":4,"replicas":[{"replica":0,"reachable":true,"view":0,"regency":0,' +
           '"leader":0,"decided":12,"executed":12,"revision":"40","lag":0,"level":2,"levelNewest":2,"state":"voting","historyDigest":"…",' +
+          '"version":"0.2.0","commit":"1a2b3c4d",' +
           '"recovery":null,"alarms":[],"checkpoints":{},"log":{},"disk":{},"history":null,"watches":0}]}, the last seven as in /status where the replica\n' +
           'has them; for a replica that does not answer {"replica":1,"reachable":false,"state":"not running"}. With --watch a\n' +
           "line each time",

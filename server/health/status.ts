@@ -3,6 +3,7 @@ import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { readyText } from "../../protocol/config/member-file.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
+import { BUILD } from "../../files/version.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { readyStatement } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
@@ -37,7 +38,6 @@ export interface HealthParts {
   readonly config: ServerConfig;
   readonly host: HostView;
   readonly metrics: Metrics;
-  readonly version: string;
   readonly access: SnapshotAccess;
   /** `next`: the keys that will replace the current ones, after `kv init --rotate-key`. */
   readonly keys: { readonly current: Identity; readonly next: Identity | null };
@@ -72,6 +72,8 @@ export interface PeerStatus {
 export interface ReplicaStatus {
   readonly replica: number;
   readonly version: string;
+  /** The commit from which the replica was built, or null if the build does not know it. */
+  readonly commit: string | null;
   /**
    * "voting" in normal operation. Otherwise "recovering", "transferring", "catching up", "following", "recalling",
    * "forgotten", "synchronizing", "abstaining", "draining", "disk full" or "halted".
@@ -285,12 +287,13 @@ export class Health implements AdminRoutes {
   }
 
   async status(): Promise<ReplicaStatus> {
-    const { config, host, version, heap } = this.#parts;
+    const { config, host, heap } = this.#parts;
     const { n, f, quorum, mode, faultModel, rotation, id: view } = this.#view;
     const running = this.#running;
     const status = {
       replica: config.replica,
-      version,
+      version: BUILD.version,
+      commit: BUILD.commit,
       pid: process.pid,
       cluster: hex(bytesOf(config.cluster.id)),
       genesis: hex(bytesOf(config.cluster.genesis)),

@@ -1,6 +1,5 @@
 /** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
-import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
@@ -55,15 +54,6 @@ const OPEN_TO_ALL =
   "or `admin: { access: all }` to allow it";
 /** Free bytes that a full disk needs before anything is written again. */
 const SPACE_BYTES_MIN = 64 * 1024 * 1024;
-
-export const VERSION: string = (
-  JSON.parse(readFileSync(new URL("../../package.json", packageBase()), "utf8")) as { version: string }
-).version;
-
-/** package.json lies two folders above the sources, and three above the compiled files. */
-function packageBase(): string {
-  return import.meta.url.includes("/dist/") ? new URL("../", import.meta.url).href : import.meta.url;
-}
 
 export interface RunningServer {
   readonly host: Host;
@@ -202,7 +192,7 @@ export async function startServer(
     });
     const alarming = [connections, voters, ...(certificate ? [certificate] : [])];
     const watched = { host, metrics, monitor, voters, heap, alarming, plainClients };
-    const health = new Health({ ...watched, config, version: VERSION, access, keys });
+    const health = new Health({ ...watched, config, access, keys });
     const adminAt = adminOf(listenIn(host.views.chain.newest));
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);
     const endpoint = await AdminEndpoint.open(

@@ -1,4 +1,5 @@
 /** The package as its users get it: what package.json exports is built, packed, runs and has types (docs/library.md). */
+
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
@@ -6,6 +7,7 @@ import { isBuiltin } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { beforeAll, expect, test } from "vitest";
+import { commitOf } from "../../build/commit.ts";
 import { temporaryFolder } from "./cluster.ts";
 import { compiled, type Ended, run } from "./programs.ts";
 
@@ -112,6 +114,14 @@ test("the types refuse a service that is none: the check above can fail", async 
   expect(code).not.toBe(0);
   expect(stdout).toContain("Echo");
 }, 300_000);
+
+test("both programs name the package's version, and in a checkout the commit of their build", async () => {
+  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  const commit = commitOf(root) === null ? "" : "\\+[0-9a-f]{8,}(\\.dirty)?";
+  for (const program of ["cli/main", "server/main"] as const) {
+    expect((await run(compiled(program), ["--version"])).stdout).toMatch(new RegExp(`^${version}${commit}\n$`));
+  }
+});
 
 test("every file that package.json exports is in the package", async () => {
   const { exports } = manifest();

@@ -110,10 +110,25 @@ describe("kv status", () => {
     answer = (replica) => good(replica, replica === 3 ? {} : { history, watches: 5 + replica });
     const lines = (await status("-o", "table")).out.trimEnd().split("\n");
     expect(lines.slice(2, 6).map((line) => line.split(/ +/).at(-2))).toEqual(["5", "6", "7", "-"]);
-    expect(lines[6]).toBe(
+    expect(lines[7]).toBe(
       "history from revision 12 on: 300 changes, 2.0 MiB (limits: 3600 seconds, 1000000 changes, 1.0 GiB)",
     );
     expect(JSON.parse((await status("-o", "json")).out).replicas[1]).toMatchObject({ history, watches: 6 });
+  });
+
+  test("version and commit: one line, or one for each build while the replicas differ", async () => {
+    const today = { version: "0.2.0", commit: "1a2b3c4d" };
+    answer = (replica) => good(replica, today);
+    expect((await status()).out).toMatch(/voting\nversion 0\.2\.0\+1a2b3c4d\n$/);
+    const builds = [today, { version: "0.1.0" }, { version: "0.2.0\n", commit: null }, today];
+    answer = (replica) => good(replica, builds[replica]);
+    expect((await status()).out.trimEnd().split("\n").slice(6)).toEqual([
+      "version 0.2.0+1a2b3c4d: replicas 0,3",
+      "version 0.1.0: replica 1",
+      expect.stringMatching(/^version 0\.2\.0.+: replica 2$/),
+    ]);
+    const { replicas } = JSON.parse((await status("-o", "json")).out);
+    expect(replicas.slice(0, 2)).toMatchObject([today, { version: "0.1.0", commit: null }]);
   });
 
   test("json keeps its shape", async () => {
