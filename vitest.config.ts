@@ -1,6 +1,5 @@
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
-import { longTestFiles } from "./test/long-files.ts";
 
 /** The package by its own name, as examples import it, from its sources. */
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
@@ -8,12 +7,12 @@ const source = (path: string): string => fileURLToPath(new URL(path, import.meta
 /** Set by CI: where the JSON report of the run goes. */
 const report = process.env.QUORATE_TEST_REPORT;
 
-export default defineConfig(({ mode }) => ({
+export default defineConfig({
   resolve: {
     alias: { "quorate/client": source("client/index.ts"), "quorate/server": source("server/index.ts") },
   },
   test: {
-    include: mode === "long" ? longTestFiles(source(".")) : ["test/**/*.test.ts"],
+    include: ["test/**/*.test.ts"],
     exclude: process.env.QUORATE_LONG === "1" ? [] : ["test/**/*.long.test.ts"],
     testTimeout: 120_000,
     hookTimeout: 120_000,
@@ -23,4 +22,4 @@ export default defineConfig(({ mode }) => ({
     isolate: false,
     reporters: report ? ["default", ["json", { outputFile: report }]] : ["default"],
   },
-}));
+});

@@ -1,20 +1,22 @@
-// Prints "N passed, N failed[, N skipped]" from the JSON reports of the test runs; fails when one is missing.
+// Prints "N passed, N failed[, N skipped]" from the JSON report of the test run; fails if there is none.
 import { readFileSync } from "node:fs";
 
-const sum = { passed: 0, failed: 0, skipped: 0 };
-for (const file of process.argv.slice(2)) {
+function counted(file) {
   let report;
   try {
     report = JSON.parse(readFileSync(file, "utf8"));
   } catch {
-    console.log("a test run left no report: it ended before any test ran");
-    sum.failed++;
-    continue;
+    console.log("the test run left no report: it ended before any test ran");
+    return { passed: 0, failed: 1, skipped: 0 };
   }
   const brokenSuites = report.testResults.filter((one) => one.status === "failed" && one.assertionResults.length === 0);
-  sum.passed += report.numPassedTests;
-  sum.failed += report.numFailedTests + brokenSuites.length;
-  sum.skipped += report.numPendingTests + report.numTodoTests;
+  return {
+    passed: report.numPassedTests,
+    failed: report.numFailedTests + brokenSuites.length,
+    skipped: report.numPendingTests + report.numTodoTests,
+  };
 }
-console.log(`${sum.passed} passed, ${sum.failed} failed${sum.skipped > 0 ? `, ${sum.skipped} skipped` : ""}`);
-process.exit(sum.failed > 0 || sum.passed === 0 ? 1 : 0);
+
+const { passed, failed, skipped } = counted(process.argv[2]);
+console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`);
+process.exit(failed > 0 || passed === 0 ? 1 : 0);

@@ -1,7 +1,4 @@
-/**
- * What takes long has a command of its own: `npm test` runs a part of each random search and leaves out `*.long.test.ts`; `npm run test:long`
- * runs both in full, and so does CI (CONTRIBUTING.md).
- */
+/** `npm test` runs a fifth of each random search and leaves out `*.long.test.ts`. `npm run test:long` and CI run everything. */
 export const LONG: boolean = process.env.QUORATE_LONG === "1";
 
 /** How many of so many cases of a search to run. */

@@ -1,7 +1,7 @@
 /**
  * Checks a recorded history of the key-value store for linearizability.
  *
- *   npx tsx test/evaluation/check-history.ts FILE [STEPS]
+ *   npm run bench -- check-history FILE [STEPS]
  *
  * FILE holds lines of JSON (`test/simulation/checkers/history.ts`), STEPS bounds the search. Exit status: 0 linearizable,
  * 1 not linearizable (and why), 2 not a history, 3 undecided within the steps.
@@ -15,7 +15,7 @@ const [file, steps = "8000000"] = process.argv.slice(2);
 process.exitCode = file === undefined || !/^[1-9]\d*$/.test(steps) ? usage() : check(file, Number(steps));
 
 function usage(): number {
-  console.error("usage: npx tsx test/evaluation/check-history.ts FILE [STEPS]");
+  console.error("usage: npm run bench -- check-history FILE [STEPS]");
   return 2;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Real input through a real cluster: records imported with `kv import` into four kv-server processes, one that does not lead
  * killed with SIGKILL half-way, everything exported with `kv export` and compared record by record.
- * `npm run demo:debian` does it with Debian's package index; `npm test` with generated records.
+ * `npm run bench -- debian` does it with Debian's package index; `npm test` with generated records.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +23,9 @@ import {
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { readClusterFile } from "../../server/config.ts";
 import { debianRecords } from "./debian-index.ts";
+import { evaluate } from "./findings.ts";
 
+const MINUTES_MAX = 60;
 /** The compiled programs where there are any: they are what users run. */
 const DIST = new URL("../../dist/", import.meta.url);
 const SOURCES = new URL("../../", import.meta.url);
@@ -230,8 +232,5 @@ async function main(): Promise<void> {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  await main().catch((error: unknown) => {
-    process.stderr.write(`demo: ${error instanceof Error ? error.message : String(error)}\n`);
-    process.exitCode = 1;
-  });
+  await evaluate("debian", MINUTES_MAX, main);
 }

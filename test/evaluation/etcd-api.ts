@@ -3,9 +3,9 @@
  * clusters run all the time, and only one of them has load; the order changes from round to round; each figure is the median over the
  * rounds.
  *
- *   npm run bench:etcd-api -- --etcd FILE
+ *   npm run bench -- etcd-api --etcd FILE
  *
- * The table is Markdown, for docs/evaluation/peers.md.
+ * The table is Markdown, for docs/performance.md.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";

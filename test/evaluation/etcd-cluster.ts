@@ -45,7 +45,7 @@ export const HOW_TO_BUILD = `With Go, etcd and its benchmark tool can be built i
   go build -o etcd go.etcd.io/etcd/server/v3
   go build -o benchmark go.etcd.io/etcd/v3/tools/benchmark
 
-Then run: npm run bench:peers -- --etcd FOLDER/etcd`;
+Then run: npm run bench -- peers --etcd FOLDER/etcd`;
 
 export interface EtcdPrograms {
   readonly etcd: string;

@@ -3,9 +3,9 @@
  * again. Then one of them loses its disk, large values arrive in a burst, and deletes make room. Shows how many keys fit, what a
  * replica takes, how long starts take, and that every key is still there.
  *
- *   npm run bench:full-heap -- --heap-mib 512
- *   npm run bench:full-heap -- --heap-mib 512 --key-bytes 1000
- *   npm run bench:full-heap -- --heap-mib 2048 --keys 1000000
+ *   npm run bench -- full-heap --heap-mib 512
+ *   npm run bench -- full-heap --heap-mib 512 --key-bytes 1000
+ *   npm run bench -- full-heap --heap-mib 2048 --keys 1000000
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

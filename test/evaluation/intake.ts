@@ -4,7 +4,7 @@
  * of the main thread per request, because that thread orders; how long a check of two consensus signatures takes meanwhile; and that
  * the process needs no more CPU than before. (Requests per second depend on what else runs: the thread pool has four threads.)
  *
- *   npm run bench:intake -- --signed 6000 --maced 40000 --large 2000 --rounds 5
+ *   npm run bench -- intake --signed 6000 --maced 40000 --large 2000 --rounds 5
  */
 import { readFileSync } from "node:fs";
 import { tableText } from "../../cli/terminal/text.ts";

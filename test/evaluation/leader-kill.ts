@@ -4,7 +4,7 @@
  * no write was acknowledged, in request timeouts T. Then holds the cluster to its promises: every acknowledged write is
  * there, and what recording clients saw is linearizable.
  *
- *   npm run bench:leader-kill -- --rounds 2 --clients 100 --request-timeout 1000
+ *   npm run bench -- leader-kill --rounds 2 --clients 100 --request-timeout 1000
  */
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
@@ -16,9 +16,11 @@ import { connect } from "../../client/index.ts";
 import { RecordedLoad } from "../integration/recorded-load.ts";
 import { BenchRun } from "./bench-run.ts";
 import { programsIn } from "./demo-debian.ts";
+import { evaluate } from "./findings.ts";
 import { KeptWrites } from "./kept-writes.ts";
 import { LocalCluster } from "./local-cluster.ts";
 
+const MINUTES_MAX = 60;
 /** Service is to be back within so many T. */
 export const OUTAGE_TIMEOUTS_MAX = 3;
 const REPLICAS = 4;
@@ -139,7 +141,6 @@ function resultText(result: LeaderKillResult, requestTimeoutMs: number): string 
     inTimeouts(writersGapMs, requestTimeoutMs),
   ]);
   return [
-    timelineText(result.intervals),
     tableText(["SIGNAL", "REGENCY", "LEADER", "WITHOUT AN ANSWER", "WITHOUT AN ACKNOWLEDGED WRITE"], rows),
     `${result.acknowledged} acknowledged writes, none lost; ${result.recorded} recorded operations, linearizable\n`,
   ].join("\n");
@@ -163,6 +164,7 @@ async function main(): Promise<void> {
     requestTimeoutMs,
     say,
   });
+  process.stderr.write(`\n${timelineText(result.intervals)}`);
   say(`\n${resultText(result, requestTimeoutMs)}`);
   const longest = Math.max(...result.outages.map((outage) => Math.max(outage.benchGapMs, outage.writersGapMs)));
   say(`longest outage ${inTimeouts(longest, requestTimeoutMs)}; at most ${OUTAGE_TIMEOUTS_MAX} T are allowed\n`);
@@ -170,8 +172,5 @@ async function main(): Promise<void> {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  await main().catch((error: unknown) => {
-    process.stderr.write(`leader-kill: ${error instanceof Error ? error.message : String(error)}\n`);
-    process.exitCode = 1;
-  });
+  await evaluate("leader-kill", MINUTES_MAX, main);
 }

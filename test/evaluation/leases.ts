@@ -4,7 +4,7 @@
  * would do it; with 0 all of them end together. The second time all replicas are frozen for `frozen` seconds before the leases end. This may
  * cost each lease at most 1 s of its time. The third time, the SDK of one client renews all leases, and then this client stops.
  *
- *   npm run bench:leases -- --leases 100000 --seconds 60 --spread 20 --frozen 20
+ *   npm run bench -- leases --leases 100000 --seconds 60 --spread 20 --frozen 20
  */
 import { readFileSync } from "node:fs";
 import { CpuMeter, type CpuSnapshot } from "../../cli/bench/cpu.ts";

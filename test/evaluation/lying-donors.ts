@@ -7,7 +7,7 @@
  * and its offer sent is chance. So the replicas that answer at first are as few as a choice of a donor needs, the liars among
  * them; which one is chosen follows from their newest checkpoints then. The others are frozen meanwhile.
  *
- *   npm run bench:lying-donors -- --records 3000
+ *   npm run bench -- lying-donors --records 3000
  */
 import { existsSync } from "node:fs";
 import { bytes, connect, type Kv } from "../../client/index.ts";

@@ -4,17 +4,18 @@
  * for: one member of four delays each of its proposals by a share of T, in the plain model as the leader, in the malicious one
  * in its turns; throughput with it beside throughput before.
  *
- *   npm run bench:malicious -- --rounds 3 --seconds 5 --clients 100 --rotation 1000 --slow 0.24,0.9
+ *   npm run bench -- malicious --rounds 3 --seconds 5 --clients 100 --rotation 1000 --slow 0.24,0.9
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { pathToFileURL } from "node:url";
 import { parseArgs, promisify } from "node:util";
 import { programCommand } from "../../cli/local/replica-process.ts";
 import { tableText } from "../../cli/terminal/text.ts";
 import { programsIn } from "./demo-debian.ts";
+import { evaluate } from "./findings.ts";
 import { LocalCluster, type LocalClusterOptions } from "./local-cluster.ts";
 
+const MINUTES_MAX = 60;
 const REPLICAS = 4;
 const REQUEST_TIMEOUT_MS = 1_000;
 const WARMUP_SECONDS = 2;
@@ -164,9 +165,4 @@ async function main(): Promise<void> {
   say(`\n${tableText(header, rows)}`);
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  await main().catch((error: unknown) => {
-    process.stderr.write(`malicious: ${error instanceof Error ? error.message : String(error)}\n`);
-    process.exitCode = 1;
-  });
-}
+await evaluate("malicious", MINUTES_MAX, main);

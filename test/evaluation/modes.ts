@@ -3,7 +3,7 @@
  * (2f+1), under the same closed loop of ordered no-operations, in turn, so that whatever else the machine does hits both. Guarantees:
  * the order of the two modes changes from round to round; each figure, the ratio included, is the median over the rounds.
  *
- *   npm run bench:modes -- --seconds 5 --rounds 3
+ *   npm run bench -- modes --seconds 5 --rounds 3 --faults-to 2 --sizes 0/0,1024/1024
  */
 import { existsSync } from "node:fs";
 import { median } from "../../cli/bench/report.ts";
@@ -17,15 +17,14 @@ import { LocalCluster } from "./local-cluster.ts";
 const MINUTES_MAX = 60;
 const REQUEST_TIMEOUT_MS = 2_000;
 const MODES: readonly Mode[] = ["bft", "cft"];
-/** Payload bytes of a request and of its reply. */
-const SIZES = [
-  { request: 0, reply: 0 },
-  { request: 0, reply: 1_024 },
-  { request: 1_024, reply: 0 },
-  { request: 1_024, reply: 1_024 },
-] as const;
+const SIZES = "0/0,0/1024,1024/0,1024/1024";
 
-type Sizes = (typeof SIZES)[number];
+/** Payload bytes. */
+interface Sizes {
+  readonly request: number;
+  readonly reply: number;
+}
+
 type Figures = Readonly<Record<Mode, number>>;
 
 interface Cell {
@@ -43,20 +42,24 @@ interface Cell {
 const COLUMNS = ["F", "REPLICAS", "REQUEST/REPLY", "BFT OPS/S", "CFT OPS/S", "RATIO", "P50 MS", "CPU US/OP", ""];
 
 async function main(): Promise<void> {
-  const options = numbersFrom({
-    seconds: 5,
-    warmup: 1,
-    rounds: 3,
-    clients: 200,
-    connections: 4,
-    "faults-from": 1,
-    "faults-to": 3,
-  });
+  const options = numbersFrom(
+    {
+      seconds: 5,
+      warmup: 1,
+      rounds: 3,
+      clients: 200,
+      connections: 4,
+      "faults-from": 1,
+      "faults-to": 3,
+    },
+    ["sizes"],
+  );
+  const allSizes = (options.sizes ?? SIZES).split(",").map(sizesOf);
   const { server } = programsIn("dist");
   if (!existsSync(server)) throw new Error("the compiled programs are missing; run: npm run build");
   const cells: Cell[] = [];
   for (let f = options["faults-from"]; f <= options["faults-to"]; f++) {
-    for (const cell of await cellsOf(f, server, options)) {
+    for (const cell of await cellsOf(f, server, { ...options, allSizes })) {
       cells.push(cell);
       process.stderr.write(`${rowOf(cell).join("  ")}\n`);
     }
@@ -67,8 +70,18 @@ async function main(): Promise<void> {
   if (!cells.every(passes)) process.exitCode = 1;
 }
 
+function sizesOf(text: string): Sizes {
+  const [, request, reply] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
+  if (reply === undefined) throw new Error(`--sizes takes bytes of request and reply, such as 0/1024, not "${text}"`);
+  return { request: Number(request), reply: Number(reply) };
+}
+
 /** Both clusters for one f are up for all sizes. */
-async function cellsOf(f: number, server: URL, options: Load & { readonly rounds: number }): Promise<Cell[]> {
+async function cellsOf(
+  f: number,
+  server: URL,
+  options: Load & { readonly rounds: number; readonly allSizes: readonly Sizes[] },
+): Promise<Cell[]> {
   const clusters = new Map<Mode, LocalCluster>();
   try {
     for (const mode of MODES) {
@@ -76,7 +89,7 @@ async function cellsOf(f: number, server: URL, options: Load & { readonly rounds
       clusters.set(mode, await LocalCluster.start({ replicas, mode, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }));
     }
     const cells: Cell[] = [];
-    for (const sizes of SIZES) {
+    for (const sizes of options.allSizes) {
       const measured: Record<Mode, Measured[]> = { bft: [], cft: [] };
       for (let round = 0; round < options.rounds; round++) {
         for (const mode of round % 2 === 0 ? MODES : [...MODES].reverse()) {

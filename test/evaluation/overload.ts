@@ -3,20 +3,20 @@
  * and shows goodput, latency of what is let in, and memory; then ten clients alone and beside one that floods, with small
  * requests and with large ones. Says PASS or FAIL for each promise.
  *
- *   npm run bench:overload -- --seconds 60
+ *   npm run bench -- overload --seconds 60 --rounds 5
  */
 import { existsSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { pathToFileURL } from "node:url";
-import { parseArgs } from "node:util";
 import { tableText } from "../../cli/terminal/text.ts";
 import { bytes, connect, type Kv, newIdentity, QuorateError } from "../../client/index.ts";
 import { programsIn } from "./demo-debian.ts";
+import { evaluate, numbersFrom } from "./findings.ts";
 import { LocalCluster } from "./local-cluster.ts";
 import type { WireResult } from "./wire-load.ts";
 import type { WireTask } from "./wire-load-main.ts";
 import { wireLoad } from "./wire-load-process.ts";
 
+const MINUTES_MAX = 60;
 const REPLICAS = 4;
 const OFFERED_TIMES = 2;
 const GOODPUT_MIN = 0.9;
@@ -35,7 +35,6 @@ const MADE_FOR = 1.2;
 /** Of larger values there is no memory for all: they are made as they go. */
 const MADE_BYTES_MAX = 4 * 1024;
 const KEYS = 10_000;
-const FAIRNESS_ROUNDS = 5;
 const LARGE_BYTES = 256 * 1024;
 const LARGE_PER_SECOND = 200;
 
@@ -47,16 +46,18 @@ interface Verdict {
   readonly kept: boolean;
 }
 
-export interface OverloadOptions {
+interface OverloadOptions {
   readonly seconds: number;
   readonly valueBytes: number;
   /** Loops of each of the ten clients. */
   readonly loops: number;
+  /** How often they are measured beside each flood. */
+  readonly rounds: number;
   readonly say: Say;
 }
 
 /** Runs everything; nothing is left behind. */
-export async function runOverload(options: OverloadOptions): Promise<Verdict[]> {
+async function runOverload(options: OverloadOptions): Promise<Verdict[]> {
   const programs = programsIn("dist");
   if (!existsSync(programs.kv)) throw new Error("the compiled programs are missing; run: npm run build");
   const settings = { replicas: REPLICAS, requestTimeoutMs: 1_000, clients: "open" } as const;
@@ -228,7 +229,7 @@ class MemoryWatch {
 /** Ten clients of the SDK, alone and beside a flood, several times each; which comes first changes from round to round. */
 async function fairness(
   cluster: LocalCluster,
-  { seconds, valueBytes, loops, say }: OverloadOptions,
+  { seconds, valueBytes, loops, rounds, say }: OverloadOptions,
   flood: { readonly perSecond: number; readonly valueBytes: number },
 ): Promise<Verdict[]> {
   const measureMs = Math.min(15_000, seconds * 500);
@@ -265,7 +266,7 @@ async function fairness(
       beside.push(await polite());
       floods.push(await flooding);
     };
-    for (let round = 0; round < FAIRNESS_ROUNDS; round++) {
+    for (let round = 0; round < rounds; round++) {
       const [first, second] = round % 2 === 0 ? [undisturbed, disturbed] : [disturbed, undisturbed];
       await first();
       await second();
@@ -336,24 +337,12 @@ async function politeLoad(
 }
 
 async function main(): Promise<void> {
-  const { values } = parseArgs({
-    options: {
-      seconds: { type: "string", default: "60" },
-      value: { type: "string", default: "100" },
-      loops: { type: "string", default: "8" },
-    },
-  });
+  const { value, ...options } = numbersFrom({ seconds: 60, value: 100, loops: 8, rounds: 5 });
   const say: Say = (text) => void process.stdout.write(text);
-  const [seconds, valueBytes, loops] = [Number(values.seconds), Number(values.value), Number(values.loops)];
-  const verdicts = await runOverload({ seconds, valueBytes, loops, say });
+  const verdicts = await runOverload({ ...options, valueBytes: value, say });
   const rows = verdicts.map(({ promise, measured, kept }) => [kept ? "PASS" : "FAIL", promise, measured]);
   say(tableText(["", "PROMISE", "MEASURED"], rows));
   if (verdicts.some(({ kept }) => !kept)) process.exitCode = 1;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  await main().catch((error: unknown) => {
-    process.stderr.write(`overload: ${error instanceof Error ? error.message : String(error)}\n`);
-    process.exitCode = 1;
-  });
-}
+await evaluate("overload", MINUTES_MAX, main);

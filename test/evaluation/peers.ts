@@ -3,10 +3,10 @@
  * Guarantees: the order of the systems changes from round to round; each figure is the median over the rounds; every kind of client and
  * size of value has clusters of its own, which are new.
  *
- *   npm run bench:peers -- --etcd FILE
- *   npm run bench:peers -- --etcd FILE --clients 1,100 --value-bytes 100 --operations put
+ *   npm run bench -- peers --etcd FILE
+ *   npm run bench -- peers --etcd FILE --clients 1,100 --value-bytes 100 --operations put
  *
- * The three lists select workloads. The table is Markdown, for docs/evaluation/peers.md.
+ * The three lists select workloads. The table is Markdown, for docs/performance.md.
  */
 import { existsSync } from "node:fs";
 import { median } from "../../cli/bench/report.ts";

@@ -3,7 +3,7 @@
  * same moment and started again with nobody's help. Each time writes must be accepted again soon; in the end every acknowledged
  * write must be there, and what recording clients saw must be linearizable.
  *
- *   npm run bench:power-cuts -- --rounds 50
+ *   npm run bench -- power-cuts --rounds 50
  */
 import { existsSync } from "node:fs";
 import { connect, type Kv } from "../../client/index.ts";

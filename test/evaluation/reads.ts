@@ -3,7 +3,7 @@
  * kv-server processes. Guarantees: the order of the two changes from round to round; figures are medians over the rounds, the
  * ratio that of the rounds.
  *
- *   npm run bench:reads -- --seconds 8 --rounds 3
+ *   npm run bench -- reads --seconds 8 --rounds 3
  */
 import { existsSync } from "node:fs";
 import { median } from "../../cli/bench/report.ts";

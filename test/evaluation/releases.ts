@@ -3,10 +3,10 @@
  * closed loop of puts, one after the other (in-turn.ts). Each release is measured with its own clients and a new cluster: the operating system
  * distributes the processes of a cluster among the processors, and one cluster can stay 20 % faster than another one of the same release.
  *
- *   npm run bench:releases -- --seconds 5 --rounds 7
- *   npm run bench:against -- COMMIT --clients 100 --connections 100 --seconds 30 --rounds 5
- *   npm run bench:against -- COMMIT --value-bytes 65536 --keys 1000
- *   npm run bench:against -- COMMIT --mode cft --keys 1000000
+ *   npm run bench -- against --seconds 5 --rounds 7
+ *   npm run bench -- against COMMIT --clients 100 --connections 100 --seconds 30 --rounds 5
+ *   npm run bench -- against COMMIT --value-bytes 65536 --keys 1000
+ *   npm run bench -- against COMMIT --mode cft --keys 1000000
  *
  * Instead of a commit, the folder of a built checkout can be named. Each put chooses one of the keys at random, and the store is empty at
  * first. So with 10,000 keys nearly all measured puts overwrite a key, and with 1,000,000 keys most of them create one.
@@ -46,4 +46,4 @@ async function main(): Promise<void> {
   if (ratioOf(THROUGHPUT, now, before) < RATIO_MIN) process.exitCode = 1;
 }
 
-await evaluate("releases", MINUTES_MAX, main);
+await evaluate("against", MINUTES_MAX, main);

@@ -2,7 +2,7 @@
  * Measures how long the start of a replica takes, and how much memory it needs, with many keys: first with one version of each key, then
  * with more of them. The cluster has only one replica, because the others would do the same.
  *
- *   npm run bench:start -- --keys 1000000 --versions 10 --value-bytes 100
+ *   npm run bench -- start --keys 1000000 --versions 10 --value-bytes 100
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

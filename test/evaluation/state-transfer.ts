@@ -3,7 +3,7 @@
  * killed, its data directory deleted, and started again. Shows how long it takes until it votes, how fast it fetches, what
  * clients notice, and how much memory it takes; then the same with an idle cluster, beside a bulk load of plain LevelDB.
  *
- *   npm run bench:transfer -- --records 200000 --value-bytes 1024 --load-share 0.5
+ *   npm run bench -- transfer --records 200000 --value-bytes 1024 --load-share 0.5
  */
 import { existsSync } from "node:fs";
 import { bytes, connect, type Kv } from "../../client/index.ts";

@@ -1,7 +1,7 @@
 /**
- * The plot of a timeline. `npm run bench:timeline` writes it with its data; to draw it again from those:
+ * The plot of a timeline. `npm run bench -- timeline` writes it with its data; to draw it again from those:
  *
- *   npx tsx test/evaluation/timeline-plot.ts docs/evaluation
+ *   npm run bench -- timeline-plot docs/evaluation
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

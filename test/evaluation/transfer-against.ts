@@ -2,7 +2,7 @@
  * Compares the speed of a state transfer in this release with that in another commit, in turn (in-turn.ts). For each measurement a new
  * cluster gets the same records. Then a follower loses its data directory and fetches a checkpoint, while nobody writes.
  *
- *   npm run bench:transfer-against -- COMMIT --records 60000 --rounds 5
+ *   npm run bench -- transfer-against COMMIT --records 60000 --rounds 5
  *
  * Instead of a commit, the folder of a built checkout can be named. Without either, the rival is the released package.
  */

@@ -1,9 +1,9 @@
 /**
  * Shows what one difference does to the speed of puts. The variants get a closed loop of puts in turn (in-turn.ts), each time on a new cluster.
  *
- *   npm run bench:replicas      7 replicas beside 4 (in crash mode 5 beside 3)
- *   npm run bench:connections   1,000 clients beside 100, each with its own connections
- *   npm run bench:collector     a leader that is slow with its collected answers (`--delay-ms`) or lies in them, beside a correct one
+ *   npm run bench -- replicas      7 replicas beside 4 (in crash mode 5 beside 3)
+ *   npm run bench -- connections   1,000 clients beside 100, each with its own connections
+ *   npm run bench -- collector     a leader that is slow with its collected answers (`--delay-ms`) or lies in them, beside a correct one
  *
  * All of them take --seconds, --warmup, --rounds, --clients, --connections, --value-bytes, --keys and --mode.
  */

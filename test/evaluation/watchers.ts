@@ -3,7 +3,7 @@
  * must arrive once at every watcher, and the time is counted from the moment when the put was sent. Then one watcher of all keys, beside as
  * many puts as the cluster can execute: these puts are compared with puts without the watcher, in turn.
  *
- *   npm run bench:watchers -- --watchers 1000 --prefixes 100 --connections 10 --puts 2000 --seconds 10 --rounds 3
+ *   npm run bench -- watchers --watchers 1000 --prefixes 100 --connections 10 --puts 2000 --seconds 10 --rounds 3
  */
 import { CpuMeter, CpuTotal } from "../../cli/bench/cpu.ts";
 import { median } from "../../cli/bench/report.ts";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:workers` compares a replica with `workers: 1` and one with `workers: 0`, for several kinds of puts. The cluster has one
+ * `npm run bench -- workers` compares a replica with `workers: 1` and one with `workers: 0`, for several kinds of puts. The cluster has one
  * replica, so that cores are left for its threads even on a small machine. The most important figure is the CPU time of the event loop per
  * put: if a machine has free cores, this time limits the throughput. It is read from /proc, so the command needs Linux.
  *

@@ -1,4 +1,4 @@
-/** Import of many records with a replica killed half-way, exported and compared: as `npm run demo:debian`, with generated records. */
+/** Import of many records with a replica killed half-way, exported and compared: as `npm run bench -- debian`, with generated records. */
 import { expect, test } from "vitest";
 import { utf8 } from "../../protocol/base/bytes.ts";
 import { runImportDemo } from "../evaluation/demo-debian.ts";

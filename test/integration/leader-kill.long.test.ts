@@ -1,4 +1,4 @@
-/** The evaluation behind `npm run bench:leader-kill`, once per signal: `kv bench` runs on while leaders are killed and frozen. */
+/** The evaluation behind `npm run bench -- leader-kill`, once per signal: `kv bench` runs on while leaders are killed and frozen. */
 import { expect, test } from "vitest";
 import { runLeaderKill } from "../evaluation/leader-kill.ts";
 

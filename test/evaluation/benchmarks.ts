@@ -1,0 +1,60 @@
+/** The names that `npm run bench` knows. The first comment of each program says what it measures, and with which options. */
+import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+
+/** By name: the program, with its first argument if it has one, and a line for the list. */
+export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: string]> = new Map([
+  ["all", ["all.ts", "every figure of docs/performance.md, in about 25 minutes"]],
+  ["peers", ["peers.ts", "throughput, latency, CPU time and memory of both modes beside etcd"]],
+  ["etcd-api", ["etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],
+  ["against", ["releases.ts", "puts beside those of another commit, or of the released package"]],
+  ["transfer-against", ["transfer-against.ts", "the rate of a state transfer beside that of another commit"]],
+  ["modes", ["modes.ts", "crash mode beside the normal mode, for f = 1 to 3"]],
+  ["reads", ["reads.ts", "unordered gets beside ordered ones"]],
+  ["replicas", ["variants.ts replicas", "7 replicas beside 4"]],
+  ["connections", ["variants.ts connections", "1,000 clients beside 100, each with its own connections"]],
+  ["collector", ["variants.ts collector", "a leader that delays or falsifies the answers that it collects"]],
+  ["malicious", ["malicious.ts", "what the malicious fault model costs, and what it does about a slow leader"]],
+  ["workers", ["workers.ts", "the event loop's CPU time per put, with and without a worker thread"]],
+  ["intake", ["intake.ts", "the check of requests alone, with 0, 1 and 2 worker threads"]],
+  ["levels", ["levels.ts", "puts at level 2, which keeps a history, beside level 1"]],
+  ["overload", ["overload.ts", "twice the load that saturates, and ten clients beside a flood"]],
+  ["watchers", ["watchers.ts", "how fast changes reach 1,000 watchers, and what a watcher costs the writers"]],
+  ["leases", ["leases.ts", "what 100,000 leases cost, and how exactly they end"]],
+  ["start", ["start-up.ts", "the start and the memory of a replica with 1,000,000 keys"]],
+  ["full-heap", ["full-heap.ts", "how many keys fit into a heap, and life with a full one"]],
+  ["leader-kill", ["leader-kill.ts", "how long writes stop when the leader is killed or frozen"]],
+  ["power-cuts", ["power-cuts.ts", "how long writes stop when all replicas are killed at once"]],
+  ["transfer", ["state-transfer.ts", "the recovery of a replica that lost its disk, with and without load"]],
+  ["stopped", ["stopped-replica.ts", "how fast a replica catches up after it was frozen for a minute"]],
+  ["lying-donors", ["lying-donors.ts", "the recovery of a replica whose donors lie"]],
+  ["debian", ["demo-debian.ts", "imports Debian's package index while a replica is killed, and compares the export"]],
+  ["timeline", ["timeline.ts", "a plot of the throughput while replicas are added, killed and removed"]],
+  ["timeline-plot", ["timeline-plot.ts", "draws that plot again from its data"]],
+  ["check-history", ["check-history.ts", "checks a recorded history for linearizability"]],
+]);
+
+/** The path of the program, and its own arguments. @throws Error if the name is unknown */
+export function commandOf(name: string): [file: string, ...args: string[]] {
+  const [file, ...args] = BENCHMARKS.get(name)?.[0].split(" ") ?? [];
+  if (file === undefined) throw new Error(`there is no benchmark "${name}"; npm run bench lists the names`);
+  return [fileURLToPath(new URL(file, import.meta.url)), ...args];
+}
+
+export function helpOf(name: string): string {
+  const [comment = ""] = readFileSync(commandOf(name)[0], "utf8").split("*/");
+  return comment.replace(/^(?:\/\*\*| \*) ?/gm, "").trim();
+}
+
+/** Starts Node.js, with tsx for a TypeScript file. A signal that ends this process goes to the child, which ends its clusters. */
+export function startProgram([file, ...args]: readonly [string, ...string[]], stdio: StdioOptions): ChildProcess {
+  const loader = file.endsWith(".ts") ? ["--import", import.meta.resolve("tsx")] : [];
+  const child = spawn(process.execPath, [...loader, file, ...args], { stdio });
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    const forward = (): void => void child.kill(signal);
+    process.on(signal, forward);
+    child.once("exit", () => process.off(signal, forward));
+  }
+  return child;
+}
