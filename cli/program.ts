@@ -6,9 +6,9 @@
  */
 
 import { Command } from "commander";
+import { BUILD, versionText } from "../files/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
 import { setSecure } from "./cluster/network.ts";
-import { BUILD, versionText } from "../files/version.ts";
 import { benchCommand } from "./commands/bench.ts";
 import { clientCommand } from "./commands/client.ts";
 import { completionCommand } from "./commands/completion.ts";

@@ -9,9 +9,9 @@
  */
 
 import { Command, CommanderError } from "commander";
+import { BUILD, versionText } from "../files/version.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { memberOf } from "../protocol/ordering/view.ts";
-import { BUILD, versionText } from "../files/version.ts";
 import { loadServerConfig, newestViewBeside } from "./config.ts";
 import { serve } from "./library.ts";
 import { checkCertificate } from "./network/gateway/certificate.ts";

@@ -2,10 +2,11 @@
  * Formats the status of a cluster, for users and for scripts. The status shows what replicas report about themselves. These reports are not
  * proven.
  */
+
+import { versionText } from "../../files/version.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
-import { versionText } from "../../files/version.ts";
 import {
   levelInForce,
   levelsIn,

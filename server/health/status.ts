@@ -1,9 +1,10 @@
 /** What a replica reports over admin HTTP: health checks, metrics, and the /status document. */
+
+import { BUILD } from "../../files/version.ts";
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { readyText } from "../../protocol/config/member-file.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { BUILD } from "../../files/version.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { readyStatement } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";

@@ -3,7 +3,7 @@
  * are left out. The test needs the program `etcd`.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { EtcdCluster, type EtcdPrograms, findEtcd } from "../evaluation/etcd-cluster.ts";
+import { EtcdCluster, type EtcdPrograms, findEtcd } from "../evaluation/etcd/etcd-cluster.ts";
 import { TestCluster } from "./cluster.ts";
 import { startApiServer } from "./etcd-api-server.ts";
 

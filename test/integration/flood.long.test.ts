@@ -10,7 +10,7 @@ import {
   QUEUE_COST_START,
   WAITING_MAX,
 } from "../../protocol/base/limits.ts";
-import { wireLoad } from "../evaluation/wire-load-process.ts";
+import { wireLoad } from "../evaluation/load/wire-load-process.ts";
 import { type Status, TestCluster } from "./cluster.ts";
 import { Load } from "./load.ts";
 

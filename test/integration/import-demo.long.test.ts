@@ -1,7 +1,7 @@
 /** Import of many records with a replica killed half-way, exported and compared: as `npm run bench -- debian`, with generated records. */
 import { expect, test } from "vitest";
 import { utf8 } from "../../protocol/base/bytes.ts";
-import { runImportDemo } from "../evaluation/demo-debian.ts";
+import { runImportDemo } from "../evaluation/faults/debian.ts";
 import { compiled } from "./programs.ts";
 
 const RECORDS = 5_000;

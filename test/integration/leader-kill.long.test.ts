@@ -1,6 +1,6 @@
 /** The evaluation behind `npm run bench -- leader-kill`, once per signal: `kv bench` runs on while leaders are killed and frozen. */
 import { expect, test } from "vitest";
-import { runLeaderKill } from "../evaluation/leader-kill.ts";
+import { runLeaderKill } from "../evaluation/faults/leader-kill.ts";
 
 test("leaders killed and frozen under kv bench: the timeline shows outage and recovery, nothing is lost", async () => {
   const result = await runLeaderKill({ rounds: 1, clients: 20, connections: 2, requestTimeoutMs: 1_000 });

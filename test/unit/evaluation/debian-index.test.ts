@@ -1,7 +1,7 @@
 /** The package index as records: every stanza once, byte for byte, wherever the input is cut. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { recordsOf, stanzas } from "../../evaluation/debian-index.ts";
+import { recordsOf, stanzas } from "../../evaluation/faults/debian-index.ts";
 
 async function* pieces(parts: readonly string[]): AsyncGenerator<string> {
   yield* parts;

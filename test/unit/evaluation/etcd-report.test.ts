@@ -1,6 +1,6 @@
 /** What is read from the report of etcd's benchmark tool. */
 import { expect, test } from "vitest";
-import { figuresOf } from "../../evaluation/etcd-cluster.ts";
+import { figuresOf } from "../../evaluation/etcd/etcd-cluster.ts";
 
 const REPORT = `
 Summary:

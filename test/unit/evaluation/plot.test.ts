@@ -1,7 +1,7 @@
 /** The plot: where things stand on the axes, labels that do not meet, text that is really drawn. */
 import { describe, expect, test } from "vitest";
-import { type Plot, plotSvg, ticks } from "../../evaluation/plot.ts";
-import { pngOf } from "../../evaluation/plot-png.ts";
+import { type Plot, plotSvg, ticks } from "../../evaluation/timeline/plot.ts";
+import { pngOf } from "../../evaluation/timeline/plot-png.ts";
 
 const PLOT: Plot = {
   title: "a < b & c",

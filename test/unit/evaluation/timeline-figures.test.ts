@@ -9,7 +9,7 @@ import {
   medianOf,
   parseTimelineCsv,
   timelineCsv,
-} from "../../evaluation/timeline-figures.ts";
+} from "../../evaluation/timeline/timeline-figures.ts";
 
 describe("buckets", () => {
   test("hold operations per second, the empty ones too, and end with the last whole one", () => {

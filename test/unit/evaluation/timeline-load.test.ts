@@ -1,7 +1,7 @@
 /** The load of the timeline: its pace, and that its checks find what a store may do wrong. */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";
-import { nextDueMs, TimelineLoad } from "../../evaluation/timeline-load.ts";
+import { nextDueMs, TimelineLoad } from "../../evaluation/timeline/timeline-load.ts";
 
 interface Stored {
   readonly value: string;

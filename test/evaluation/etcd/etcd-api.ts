@@ -1,0 +1,169 @@
+/**
+ * Compares programs for etcd on `kv etcd` and on etcd itself: the same load from the same Node.js program over gRPC. Guarantees: both
+ * clusters run all the time, and only one of them has load; the order changes from round to round; each figure is the median over the
+ * rounds.
+ *
+ *   npm run bench -- etcd-api --etcd FILE
+ *
+ * The table is Markdown, for docs/performance.md.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
+import { median } from "../../../cli/bench/report.ts";
+import { programCommand } from "../../../cli/local/replica-process.ts";
+import { evaluate, numbersFrom } from "../harness/findings.ts";
+import { LocalCluster } from "../harness/local-cluster.ts";
+import { programsIn } from "../harness/programs.ts";
+import { EtcdCluster, findEtcd } from "./etcd-cluster.ts";
+import { type EtcdLoad, loadFromNode } from "./etcd-load.ts";
+
+const MINUTES_MAX = 10;
+const REQUEST_TIMEOUT_MS = 2_000;
+const REPLICAS = 4;
+const WATCHES = 10;
+const KEYS = Array.from({ length: 10_000 }, (_, at) => `bench/${String(at).padStart(8, "0")}`);
+const WORKLOADS = [
+  { operation: "put", clients: 200, connections: 10, watches: 0, text: "200 clients, puts" },
+  { operation: "get", clients: 200, connections: 10, watches: 0, text: "200 clients, linearizable reads" },
+  {
+    operation: "put",
+    clients: 200,
+    connections: 10,
+    watches: WATCHES,
+    text: `200 clients, puts, ${WATCHES} watches of all keys`,
+  },
+  { operation: "put", clients: 1, connections: 1, watches: 0, text: "1 client, puts" },
+  { operation: "get", clients: 1, connections: 1, watches: 0, text: "1 client, linearizable reads" },
+] as const;
+
+interface System {
+  readonly name: string;
+  readonly urls: readonly string[];
+  /** The processes of the system, without the one that makes the load. */
+  readonly pids: readonly number[];
+  close(): Promise<void>;
+}
+
+interface Figures {
+  readonly opsPerSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly cpuMicrosPerOp: number;
+  /** Events that all watches together have got. */
+  readonly eventsPerSecond: number;
+}
+
+async function main(): Promise<void> {
+  const options = numbersFrom({ seconds: 1.5, warmup: 0.5, rounds: 2 }, ["etcd"]);
+  const programs = findEtcd(options);
+  const systems: System[] = [];
+  try {
+    systems.push(await startEtcd(programs));
+    systems.push(await startApiServer());
+    const rows: string[][] = [];
+    for (const { text, watches, ...workload } of WORKLOADS) {
+      const load = { ...options, ...workload, valueBytes: 100 };
+      const measured = new Map<System, Figures[]>(systems.map((system) => [system, []]));
+      for (let round = 0; round < options.rounds; round++) {
+        for (const system of round % 2 === 0 ? systems : [...systems].reverse()) {
+          measured.get(system)?.push(await figuresOf(system, load, watches));
+        }
+      }
+      for (const [{ name }, all] of measured) {
+        const of = (figure: keyof Figures): number => median(all.map((one) => one[figure]));
+        const times = `${of("p50Ms").toFixed(1)} / ${of("p99Ms").toFixed(1)}`;
+        const events = watches === 0 ? "" : whole(of("eventsPerSecond"));
+        rows.push([text, name, whole(of("opsPerSecond")), times, whole(of("cpuMicrosPerOp")), events]);
+        process.stderr.write(`${rows.at(-1)?.join("  ")}\n`);
+      }
+    }
+    const head = ["workload", "system", "ops/s", "p50 / p99 ms", "CPU us/op", "events/s"];
+    const line = (row: readonly string[]): string => `| ${row.join(" | ")} |`;
+    process.stdout.write(`\n${[line(head), line(head.map(() => "---")), ...rows.map(line)].join("\n")}\n`);
+  } finally {
+    await Promise.all(systems.map((system) => system.close()));
+  }
+}
+
+/** Measures one round. The CPU time is that of all processes, with those that make the load. */
+async function figuresOf({ urls, pids }: System, load: EtcdLoad, watches: number): Promise<Figures> {
+  const watching = watches === 0 ? null : await startWatches(urls, watches);
+  try {
+    const all = [...pids, ...(watching ? [watching.pid] : [])];
+    const cpuUs = (): number => {
+      const { user, system } = process.cpuUsage();
+      return all.reduce((sum, pid) => sum + cpuOf(pid), user + system);
+    };
+    const begunAt = performance.now();
+    const figures = await loadFromNode(load, { urls, keys: KEYS, cpuUs });
+    const events = (await watching?.events()) ?? 0;
+    return { ...figures, eventsPerSecond: (events * 1_000) / (performance.now() - begunAt) };
+  } finally {
+    watching?.close();
+  }
+}
+
+/** Starts the process with the watches (etcd-watches.ts). */
+async function startWatches(urls: readonly string[], count: number) {
+  const [file, ...args] = programCommand(new URL("./etcd-watches.ts", import.meta.url));
+  const child = spawn(file, [...args, String(count), ...urls], { stdio: ["pipe", "pipe", "inherit"] });
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  const next = async (): Promise<number> => Number((await lines.next()).value);
+  await next();
+  return {
+    pid: child.pid ?? 0,
+    async events(): Promise<number> {
+      child.stdin.write("\n");
+      return await next();
+    },
+    close: () => child.stdin.end(),
+  };
+}
+
+function cpuOf(pid: number): number {
+  return cpuUsOfStat(readFileSync(`/proc/${pid}/stat`, "latin1")) ?? Number.NaN;
+}
+
+function whole(value: number): string {
+  return Math.round(value).toLocaleString("en-US");
+}
+
+async function startEtcd(programs: ReturnType<typeof findEtcd>): Promise<System> {
+  const cluster = await EtcdCluster.start(programs);
+  const { urls, pids } = cluster;
+  return { name: `etcd ${programs.version}, 3 members`, urls, pids, close: () => cluster.close() };
+}
+
+async function startApiServer(): Promise<System> {
+  const { server, kv } = programsIn("dist");
+  const cluster = await LocalCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
+  const args = [fileURLToPath(kv), "--cluster", cluster.path, "etcd", "--listen", "127.0.0.1:0"];
+  const apiServer = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "inherit"] });
+  const atExit = (): void => void apiServer.kill("SIGKILL");
+  process.once("exit", atExit);
+  const url = await readyUrl(apiServer);
+  return {
+    name: `kv etcd, ${REPLICAS} replicas`,
+    urls: [url],
+    pids: [apiServer.pid ?? 0, ...cluster.ids.map((id) => cluster.pid(id))],
+    async close() {
+      process.off("exit", atExit);
+      apiServer.kill("SIGKILL");
+      await cluster.close();
+    },
+  };
+}
+
+async function readyUrl({ stdout }: ChildProcess): Promise<string> {
+  if (stdout) {
+    for await (const line of createInterface({ input: stdout })) {
+      if (line.startsWith("ready ")) return line.slice("ready ".length);
+    }
+  }
+  throw new Error("kv etcd did not start");
+}
+
+await evaluate("etcd-api", MINUTES_MAX, main);

@@ -1,0 +1,106 @@
+/**
+ * The load of `kv bench` for etcd, where etcd's own benchmark tool is missing: the same closed loop, in the same language, over etcd's
+ * gRPC interface. It needs more CPU time than etcd's tool. Like etcd's client, each set of connections has one to every member and takes turns. Guarantees: an operation counts
+ * only with the status 0.
+ */
+import { once } from "node:events";
+import { type ClientHttp2Session, connect } from "node:http2";
+import { latencyHistogram, runPhase } from "../../../cli/bench/closed-loop.ts";
+
+const WINDOW_BYTES = 8 * 1_024 * 1_024;
+const FRAME_HEAD_BYTES = 5;
+
+export interface EtcdLoad {
+  readonly operation: "put" | "get";
+  readonly valueBytes: number;
+  readonly clients: number;
+  /** Sets of connections that the clients share. */
+  readonly connections: number;
+  readonly seconds: number;
+  readonly warmup: number;
+}
+
+export interface EtcdFigures {
+  readonly opsPerSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+}
+
+/** `cpuUs`: the CPU time until now of all processes. @throws Error when an operation fails */
+export async function loadFromNode(
+  load: EtcdLoad,
+  { urls, keys, cpuUs }: { urls: readonly string[]; keys: readonly string[]; cpuUs: () => number },
+): Promise<EtcdFigures & { readonly cpuMicrosPerOp: number }> {
+  const sets = await Promise.all(Array.from({ length: load.connections }, () => Promise.all(urls.map(opened))));
+  try {
+    const path = load.operation === "put" ? "/etcdserverpb.KV/Put" : "/etcdserverpb.KV/Range";
+    const value = load.operation === "put" ? [Buffer.alloc(load.valueBytes, "v")] : [];
+    const operations = Array.from({ length: load.clients }, (_, client) => {
+      const set = sets[client % sets.length] as ClientHttp2Session[];
+      let turn = client;
+      return (): Promise<void> => {
+        const key = keys[Math.floor(Math.random() * keys.length)] as string;
+        turn += 1;
+        return call(set[turn % set.length] as ClientHttp2Session, path, messageOf([Buffer.from(key), ...value]));
+      };
+    });
+    const cpu = { begin: 0, end: 0 };
+    const onMeasure = {
+      begin: () => {
+        cpu.begin = cpuUs();
+      },
+      end: () => {
+        cpu.end = cpuUs();
+      },
+    };
+    const histogram = latencyHistogram();
+    const times = { warmupMs: load.warmup * 1_000, measureMs: load.seconds * 1_000 };
+    const { operations: count, errors, elapsedMs } = await runPhase({ operations, ...times, histogram, onMeasure });
+    if (errors > 0) throw new Error(`${errors} operations of etcd failed`);
+    return {
+      opsPerSecond: (count * 1_000) / elapsedMs,
+      p50Ms: histogram.percentile(50) / 1_000,
+      p99Ms: histogram.percentile(99) / 1_000,
+      cpuMicrosPerOp: (cpu.end - cpu.begin) / count,
+    };
+  } finally {
+    for (const session of sets.flat()) session.destroy();
+  }
+}
+
+async function opened(url: string): Promise<ClientHttp2Session> {
+  const session = connect(url, { settings: { initialWindowSize: WINDOW_BYTES } });
+  await once(session, "connect");
+  session.setLocalWindowSize(WINDOW_BYTES);
+  return session;
+}
+
+/** Fields 1, 2 and so on of a protobuf message, as PutRequest and RangeRequest have them, in a gRPC frame. */
+function messageOf(fields: readonly Buffer[]): Buffer {
+  const parts = fields.flatMap((bytes, at) => [Buffer.from([((at + 1) << 3) | 2, ...varint(bytes.length)]), bytes]);
+  const head = Buffer.alloc(FRAME_HEAD_BYTES);
+  head.writeUInt32BE(
+    parts.reduce((sum, { length }) => sum + length, 0),
+    1,
+  );
+  return Buffer.concat([head, ...parts]);
+}
+
+function varint(value: number): number[] {
+  return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...varint(value >>> 7)];
+}
+
+function call(session: ClientHttp2Session, path: string, frame: Buffer): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc", te: "trailers" };
+    const stream = session.request(headers);
+    let status: unknown;
+    const look = (answer: Record<string, unknown>): void => {
+      status = answer["grpc-status"] ?? status;
+    };
+    stream.on("response", look).on("trailers", look).on("error", reject);
+    stream.on("end", () => (status === "0" ? resolve() : reject(new Error(`gRPC status ${String(status)}`))));
+    stream.resume();
+    stream.end(frame);
+  });
+}
