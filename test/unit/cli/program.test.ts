@@ -195,7 +195,7 @@ describe("which cluster and which key", () => {
     expect(err).toMatch(/key file .*no\.key does not exist; .*client-key/);
   });
 
-  test("a key too long or empty costs no connection", async () => {
+  test("an empty or too long key is refused without a connection", async () => {
     await kv(["init", "--dir", folder.in("c"), "--replicas", "1"]);
     const cluster = ["--cluster", folder.in("c/cluster.json")];
     expect(await kv(["get", "", ...cluster])).toMatchObject({ code: 2, err: expect.stringContaining("empty") });
@@ -214,7 +214,7 @@ describe("VALUE", () => {
     expect(Buffer.from(await readValue(undefined, piped))).toEqual(Buffer.from("piped\n"));
   });
 
-  test("is not taken from an input that others may need", async () => {
+  test("is not read from a shared stdin without -", async () => {
     const list = testIo({ stdin: "c 3\nd 4\n", sharesStdin: true });
     await expect(readValue(undefined, list)).rejects.toThrow(/VALUE is missing.* or - to read standard input/);
     expect(Buffer.from(await readValue("-", list)).toString()).toBe("c 3\nd 4\n");
@@ -265,7 +265,7 @@ describe("exit codes", () => {
     expect(line).toBe("kv: the cluster answered SESSION_EXPIRED");
   });
 
-  test("a write whose outcome is unknown: what somebody with a terminal can do about it", () => {
+  test("an unknown outcome comes with advice for users of kv", () => {
     const error = new UnknownOutcomeError("UNKNOWN_OUTCOME", `timed out; ${ASK_OUTCOME}`, {
       requestId: { session: 1, sequence: 2 },
     });
@@ -275,7 +275,7 @@ describe("exit codes", () => {
     });
   });
 
-  test("errors of the system are input errors, anything unforeseen is a defect, neither with a stack", () => {
+  test("system errors are usage errors, all others are defects, and neither prints a stack", () => {
     const system = Object.assign(new Error("EACCES: permission denied, open 'x'"), { code: "EACCES", syscall: "open" });
     expect(endingOf(system, null)).toEqual({ exitCode: 2, line: "kv: EACCES: permission denied, open 'x'" });
     expect(endingOf(new TypeError("boom"), null)).toMatchObject({

@@ -34,7 +34,7 @@ describe("a closed loop", () => {
     expect(result.elapsedMs).toBeGreaterThan(0);
   });
 
-  test("warm-up never counts", async () => {
+  test("operations of the warm-up do not count", async () => {
     let measuring = false;
     let during = 0;
     const operation = async (): Promise<void> => {
@@ -142,7 +142,7 @@ describe("the report", () => {
 });
 
 describe("the workload", () => {
-  test("a no-operation carries and asks for the bytes it should", async () => {
+  test("a noop has the given sizes of request and reply", async () => {
     const workload = { type: "noop", requestBytes: 17, replyBytes: 4_096 } as const;
     const command = sampleCommand(workload);
     expect(command).toMatchObject({ type: "noop", replyBytes: 4_096 });

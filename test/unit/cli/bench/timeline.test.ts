@@ -99,7 +99,7 @@ describe("a timeline", () => {
     );
   });
 
-  test("a measured phase tells it exactly what it counts", async () => {
+  test("gets exactly the operations that the phase counts", async () => {
     let calls = 0;
     const operation = async (): Promise<void> => {
       await new Promise((resolve) => setImmediate(resolve));
@@ -187,14 +187,14 @@ describe("news of the cluster", () => {
     return { replica, host: "127.0.0.1", adminPort: 1, problem: "not running", status: null };
   };
 
-  test("a replica that answers no more, and again, once each", () => {
+  test("a replica that stops answering, and answers again, is reported once each", () => {
     const news = new ClusterNews(2);
     const told = [answer(0, 0), answer(0, 0), silent(0), silent(0), answer(0, 0)].map((one) => news.changes(one));
     expect(told).toEqual([[], [], ["replica 0: not running"], [], ["replica 0 answers again"]]);
     expect(new ClusterNews(2).changes(silent(3))).toEqual(["replica 3: not running"]);
   });
 
-  test("another leader counts once f+1 replicas name it: one liar names none", () => {
+  test("a new leader is reported when f+1 replicas name it, not when one liar does", () => {
     const news = new ClusterNews(2);
     for (const replica of [0, 1, 2, 3]) news.changes(answer(replica, 0));
     expect(news.changes(answer(3, 1_000_000))).toEqual([]);

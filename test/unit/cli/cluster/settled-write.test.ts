@@ -19,23 +19,23 @@ function settled(error: QuorateError, outcome: Outcome | QuorateError) {
   return settledWrite(kv, Promise.reject(error), writtenOf);
 }
 
-test("it was executed: its result, as if nobody had refused", async () => {
+test("a refused write that was executed returns its result", async () => {
   const result = { type: "written", createRevision: 3, modRevision: 7, version: 2 } as const;
   const outcome = { type: "replied", status: "OK", result, bytes: new Uint8Array() } as const;
   expect(await settled(REFUSED, outcome)).toEqual({ revision: 7n, createRevision: 3n, version: 2n });
 });
 
-test("it was not executed, and never will be: refused", async () => {
+test("a refused write that was cancelled fails with the refusal", async () => {
   await expect(settled(REFUSED, { type: "cancelled" })).rejects.toBe(REFUSED);
 });
 
-test("nobody can tell: the outcome is unknown", async () => {
+test("a refused write that cannot be resolved has an unknown outcome", async () => {
   for (const answer of [{ type: "unknown" } as const, new QuorateError("TIMEOUT", "timed out")]) {
     await expect(settled(REFUSED, answer)).rejects.toMatchObject({ code: "UNKNOWN_OUTCOME", cause: REFUSED });
   }
 });
 
-test("what was never sent is not asked about", async () => {
+test("a write that was never sent is not resolved", async () => {
   const unsent = new QuorateError("REFUSED", "not sent", { outcome: "not-sent" });
   await expect(settled(unsent, REFUSED)).rejects.toBe(unsent);
 });

@@ -92,7 +92,7 @@ test("kv client encryption shows whom it concerns, asks, and changes the rule", 
   expect((await kv("client", "encryption", "maybe")).code).toBe(2);
 });
 
-test("several administrators can sign it, and it needs level 3", async () => {
+test("several administrators can sign the rule, which needs level 3", async () => {
   const order = folder.in("order.json");
   expect((await kv("client", "encryption", "required", "--sign-only", order)).code).toBe(0);
   expect((await kv("sign", order, "--dry-run")).out).toBe("clients must encrypt their connections\n");

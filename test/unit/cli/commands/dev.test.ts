@@ -11,7 +11,7 @@ beforeEach(() => {
 });
 afterEach(() => folder.remove());
 
-test("a port that is taken leaves no cluster behind that could not run", async () => {
+test("kv dev creates no cluster if one of its ports is taken", async () => {
   const server = createServer();
   const port = await listening(server, { listen: { host: "127.0.0.1", port: 0 }, setting: "port" });
   try {

@@ -110,7 +110,7 @@ describe("kv init", () => {
     [["--fault-model", "malicious"], { faultModel: "malicious", rotation: ROTATION_DEFAULT, signedRequests: true }],
     [["--fault-model", "malicious", "--rotation", "5"], { faultModel: "malicious", rotation: 5, signedRequests: true }],
     [["--fault-model", "plain"], { signedRequests: false }],
-  ])("%j goes to the cluster file, with the signed requests it takes", async (flags, expected) => {
+  ])("%j goes to the cluster file, and turns signed requests on if it needs them", async (flags, expected) => {
     const dir = folder.in("c");
     expect((await kv(["init", "--dir", dir, ...flags])).code).toBe(0);
     const file = parseClusterFile(readFileSync(join(dir, "cluster.json"), "utf8"), "cluster.json");
@@ -137,7 +137,7 @@ describe("kv init", () => {
     expect(err).toMatch(/^kv: warning: 3 replicas tolerate no fault \(f=0\).*\n$/);
   });
 
-  test("a directory that holds anything is refused and stays as it was; an empty one, as a volume is, is filled", async () => {
+  test("a directory with files is refused and left alone; an empty one, such as a volume, is filled", async () => {
     const dir = folder.in("taken");
     mkdirSync(join(dir, "lost+found"), { recursive: true });
     writeFileSync(join(dir, "precious"), "x");

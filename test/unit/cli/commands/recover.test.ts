@@ -71,7 +71,7 @@ test("moves the stores aside, every time to a new place, and says how to go on",
   expect((await recover("--yes")).err).toMatch(/contains no data; start the replica, and it fetches everything: /);
 });
 
-test("the next open says that it was kv recover, and where the journal lies; a later loss is one of its own", async () => {
+test("the next start reports kv recover and the journal's new place once, and not for a later loss", async () => {
   for (const store of ["journal", "state"]) rmSync(data(store), { recursive: true });
   const { cluster, dataDir } = loadServerConfig(folder.in("c/replica-1/node.yaml"), { env: {} });
   const founding = { cluster: cluster.id, replica: 1, genesis: cluster.genesis };
@@ -105,7 +105,7 @@ test("asks on a terminal only, and needs --yes elsewhere", async () => {
   expect(existsSync(data("journal"))).toBe(true);
 });
 
-test("its help says that --wait has no end of its own", async () => {
+test("the help says that --wait has no time limit by default", async () => {
   expect((await kv(["recover", "--help"])).out).toContain("--wait has no time limit unless --timeout is given");
 });
 
@@ -127,11 +127,11 @@ test("refuses while the replica answers, and with --wait waits until it votes", 
   expect(waited).toMatchObject({ code: 3, err: expect.stringContaining("replica 1 does not vote yet: waiting") });
 });
 
-describe("the others must be a quorum without it", () => {
+describe("the other replicas must be a quorum", () => {
   const short =
     "the other replicas are not a quorum without replica 1: 2 of 3 vote, 3 are needed (replica 3: forgotten)";
 
-  test("with --yes it is refused while they say that they are none, unless --force is given", async () => {
+  test("--yes is refused without --force while they report no quorum", async () => {
     await answering({ 0: "voting", 2: "voting", 3: "forgotten" });
     const refused = await recover("--yes");
     expect(refused).toEqual({ code: 3, out: "", err: `kv: ${short}; start them first, or add --force\n` });
@@ -139,7 +139,7 @@ describe("the others must be a quorum without it", () => {
     expect(await recover("--yes", "--force")).toMatchObject({ code: 0, err: `kv: warning: ${short}\n` });
   });
 
-  test("in a view that is not known here nobody can tell: with --yes it is refused, unless --force is given", async () => {
+  test("--yes is refused without --force if they are in an unknown view", async () => {
     await answering({ 0: "voting", 2: "voting", 3: "voting" }, 2);
     const unknown =
       "the other replicas are in view 2, but only view 0 is known here, so it is not known whether they are a quorum without replica 1";
@@ -150,7 +150,7 @@ describe("the others must be a quorum without it", () => {
     expect(await recover("--yes", "--force")).toMatchObject({ code: 0, err: `kv: warning: ${unknown}\n` });
   });
 
-  test("on a terminal it is said before the question", async () => {
+  test("on a terminal the warning comes before the question", async () => {
     await answering({ 0: "voting", 2: "voting", 3: "forgotten" });
     const asked = (stdin: string) =>
       kv(["recover", "--replica", "1", "--cluster", folder.in("c/cluster.json")], { stdin, terminal: true });
@@ -161,7 +161,7 @@ describe("the others must be a quorum without it", () => {
     expect((await asked("y\n")).code).toBe(0);
   });
 
-  test("admin ports that cannot be reached prove nothing: a warning", async () => {
+  test("unreachable admin ports cause only a warning", async () => {
     await answering({ 2: "voting", 3: "voting" });
     const { code, err } = await recover("--yes");
     expect({ code, err }).toEqual({

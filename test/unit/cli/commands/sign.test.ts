@@ -39,7 +39,7 @@ const network: Network = { transport: { open: (member, events) => cluster.open(m
 const as = (name: string, ...argv: string[]) =>
   run(["--cluster", path, "--timeout", "20s", ...argv, "--admin-key", folder.in(`${name}.key`)], { network });
 
-test("a change takes effect when the second one signs it, and not before", async () => {
+test("a change takes effect when the second administrator signs it, and not before", async () => {
   const signed = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
   expect(signed).toMatchObject({ code: 0, out: expect.stringContaining("has 1 of the 2 signatures that it needs") });
   expect((await as("alice", "sign", order, "--yes")).out).toContain("has 1 of the 2 signatures");
@@ -54,7 +54,7 @@ test("a change takes effect when the second one signs it, and not before", async
   expect(late).toMatchObject({ code: 4, err: expect.stringContaining("signed for another view") });
 }, 30_000);
 
-test("clients' rights, too; whoever signs sees what", async () => {
+test("grants and revocations can be passed round, and are shown before signing", async () => {
   const keys = hex(publicKeysBytes(newIdentity(crypto)));
   const granted = await as("alice", "client", "grant", "--keys", keys, "--read", "a/", "--sign-only", order);
   expect(granted.code).toBe(0);
@@ -69,7 +69,7 @@ test("clients' rights, too; whoever signs sees what", async () => {
   expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
 }, 30_000);
 
-test("how much history is kept, too", async () => {
+test("limits of the history can be passed round", async () => {
   found(STORE_LEVEL);
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
@@ -95,7 +95,7 @@ test("a list of addresses is written once enough have signed it, without a quoru
   expect((await knownMembers({ path, file: cluster.file }))[0]?.host).toBe("10.1.0.1");
 }, 30_000);
 
-test("a replica that joins takes all keys in one place; files that are none are refused", async () => {
+test("adding a replica cannot be passed round; invalid, missing and foreign files are refused", async () => {
   const join = folder.in("join.json");
   writeFileSync(join, joinFileText({ cluster: cluster.cluster.id, member: cluster.world.newMember(4) }));
   const joining = await as("alice", "view", "add", join, "--yes", "--sign-only", order);

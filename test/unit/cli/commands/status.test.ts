@@ -89,7 +89,7 @@ describe("kv status", () => {
     expect(lines[5]?.split(/ +/)).toEqual(["3", "yes", "0", "0", "0", "12", "9", "9007199254740991", "3", "voting"]);
   });
 
-  test("where leaders take turns: the model, who leads up to where, and who failed last", async () => {
+  test("with leaders in turn: the fault model, the end of the turn, and the last failed leader", async () => {
     const malicious: ClusterFile = { ...file, faultModel: "malicious", rotation: 5, signedRequests: true };
     writeFileSync(folder.in("c/cluster.json"), clusterFileText(malicious));
     answer = (replica) => good(replica, { leader: 2, onProbation: [0, 3], decided: replica === 1 ? 13 : 12 });
@@ -174,7 +174,7 @@ describe("kv status", () => {
     expect(answers.map(({ problem }) => problem)).toEqual(["not running", null, "is replica 1", "is replica 1"]);
   });
 
-  test("replicas of another cluster on the same ports are none of this one's: exit 3", async () => {
+  test("replicas of another cluster on the same ports do not count: exit 3", async () => {
     answer = (replica) => good(replica, replica === 0 ? {} : { cluster: "ab".repeat(32) });
     const { code, out, err } = await status();
     expect({ code, err }).toEqual({ code: 3, err: "kv: no quorum: 1 of 4 replicas answer, 3 are needed\n" });
@@ -187,7 +187,7 @@ describe("kv status", () => {
     });
   });
 
-  test("lies in shape and terminal tricks are contained", async () => {
+  test("malformed and oversized answers are named, and control characters escaped", async () => {
     const bodies = [
       "not json",
       JSON.stringify({ replica: 1, view: "0" }),
@@ -287,7 +287,7 @@ describe("a replica that recovers", () => {
     expect(process.listenerCount("SIGINT")).toBe(before);
   });
 
-  test("what belongs to --watch is refused without it", async () => {
+  test("the options of --watch are refused without it", async () => {
     expect(await status("--count", "2")).toMatchObject({ code: 2, out: "" });
     expect(await status("--watch", "--interval", "10ms")).toMatchObject({
       code: 2,
@@ -296,7 +296,7 @@ describe("a replica that recovers", () => {
   });
 });
 
-test("the forms of a cluster nobody answers for", () => {
+test("table and JSON of a cluster in which no replica answers", () => {
   const replicas = [{ replica: 0, host: "h", adminPort: 1, status: null, problem: "not running" }];
   const cluster = { mode: "bft" as const, n: 1, f: 0, quorum: 1, rotation: 0, reachable: 0, replicas };
   expect(statusTable(cluster)).toContain("not running\n");
@@ -316,7 +316,7 @@ describe("ports", () => {
     expect(addressesOf(file)).toHaveLength(12);
   });
 
-  test("kv dev says so at once, and starts nothing", async () => {
+  test("kv dev reports a taken one at once, and starts nothing", async () => {
     const { code, err } = await kv(["dev", "--dir", folder.in("c")]);
     expect(code).toBe(2);
     expect(err).toMatch(/^kv: port \d+ of 127\.0\.0\.1 is in use; [^\n]+\n$/);

@@ -77,7 +77,7 @@ async function failure<E extends Error>(promise: Promise<unknown>, kind: new (..
 }
 
 describe("kv import", () => {
-  test("every record is in, with a bounded number in flight", async () => {
+  test("writes every record, with a bounded number in flight", async () => {
     const store = new Store();
     expect(await store.import(`\n${many(9_000)}  \n`)).toEqual({ imported: 9_000, repeated: 0 });
     expect(store.entries.size).toBe(9_000);
@@ -101,7 +101,7 @@ describe("kv import", () => {
     expect([...store.entries.values()].sort()).toEqual(["v497", "v498", "v499"]);
   });
 
-  test("a wrong line is named; what was before it is in, nothing after it", async () => {
+  test("a wrong line is named; the lines before it are imported, and none after it", async () => {
     const store = new Store();
     const error = await failure(store.import(`${many(16)}{"key":"x"}\n${line("after", "v")}`), CommandExit);
     expect(error.exitCode).toBe(2);
@@ -124,7 +124,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(5);
   });
 
-  test("one that was cancelled is repeated, asked about once per request", async () => {
+  test("a cancelled put is repeated, and each request is resolved once", async () => {
     const store = new Store();
     store.fail = (_, put) => (put <= 5 ? unknown(9) : null);
     expect(await store.import(many(5))).toEqual({ imported: 5, repeated: 5 });
@@ -132,7 +132,7 @@ describe("kv import", () => {
     expect(store.asked.length).toBeLessThan(5);
   });
 
-  test("a put is never repeated while nobody can say what became of it", async () => {
+  test("a put is not repeated while its outcome cannot be resolved", async () => {
     const store = new Store();
     store.fail = () => unknown(1);
     store.resolve = () => {
@@ -152,7 +152,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(1);
   });
 
-  test("lasting trouble ends the import with its code", async () => {
+  test("a persistent error ends the import with its code", async () => {
     const store = new Store();
     store.fail = (_, put) => (put > 4 ? new QuorateError("TIMEOUT", "no quorum answers") : null);
     const timeout = await failure(store.import(many(6)), QuorateError);
@@ -162,7 +162,7 @@ describe("kv import", () => {
     expect((await failure(store.import(many(1)), QuorateError)).code).toBe("STORAGE_FULL");
   });
 
-  test("a defect is not dressed up as an outcome", async () => {
+  test("an unexpected error is thrown as it is", async () => {
     const store = new Store();
     store.fail = () => new TypeError("oops");
     await expect(store.import(many(3))).rejects.toThrow(TypeError);

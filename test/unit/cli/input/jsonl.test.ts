@@ -109,7 +109,7 @@ describe("lines", () => {
     expect(await linesOf([Uint8Array.of(0xef, 0xbb, 0xbf), utf8("a\nb")])).toEqual(["a", "b"]);
   });
 
-  test("in UTF-16, and damaged", async () => {
+  test("are read from UTF-16, unless it is damaged", async () => {
     const text = Buffer.from("\ufeffa\r\nb", "utf16le");
     expect(await linesOf([text.subarray(0, 1), text.subarray(1, 4), text.subarray(4)])).toEqual(["a", "b"]);
     await expect(linesOf([Uint8Array.of(0xff, 0xfe, 0, 0xd8, 0x0a, 0)])).rejects.toThrow(/damaged UTF-16/);
@@ -120,7 +120,7 @@ describe("lines", () => {
     await expect(linesOf(endless)).rejects.toThrow(/longer than/);
   });
 
-  test("blank ones", () => {
+  test("of white space are blank", () => {
     expect(isBlank(utf8(" \t\r"))).toBe(true);
     expect(isBlank(utf8(" {"))).toBe(false);
   });

@@ -47,14 +47,14 @@ describe.skipIf(process.platform !== "linux")("standard input", () => {
     ["a pipe or a file through a script", "date | bash -c 'look; true'; bash -c 'look; true' <list"],
     ["a pipe that a loop reads, which looks the same", "cat list | while read -r k; do look; done"],
     ["nothing", "look </dev/null; look <&-"],
-  ])("%s is meant for the command", (_, script) => {
+  ])("stdin is the command's own with %s", (_, script) => {
     expect(new Set(shell(script).split("\n"))).toEqual(new Set(["own"]));
   });
 
   test.each([
     ["the list that a loop reads, from a file", "while read -r k; do look; done <list"],
     ["the same through npx", "while read -r k; do node npx-cli.js; done <list"],
-  ])("%s is not", (_, script) => {
+  ])("stdin is shared with %s", (_, script) => {
     expect(new Set(shell(script).split("\n"))).toEqual(new Set(["shared"]));
   });
 });
@@ -65,7 +65,7 @@ describe("arguments", () => {
     expect(shell(`look ${words} </dev/null`)).toBe("own 636166e9 636166e8 636166c3a9  efbfbd eda080 61f09f9880ff");
   });
 
-  test("that the system does not tell are refused, not changed", () => {
+  test("whose bytes the system has lost are refused, not changed", () => {
     const [text = "", plain] = exactArguments(["caf\ufffd", "café"], () => {
       throw new Error("no /proc");
     });
@@ -75,7 +75,7 @@ describe("arguments", () => {
     expect(() => argumentBytes(others[0] ?? "")).toThrow(/--base64/);
   });
 
-  test("other than keys and values must be UTF-8: no file gets another name than was typed", async () => {
+  test("other than keys and values must be UTF-8, so that no file name is changed", async () => {
     const wrong = "caf\udce9";
     for (const argv of [
       ["snapshot", "save", wrong],

@@ -15,7 +15,7 @@ test.each([
   ["ready replica=0 clients=a:1\\nretired replica=0: no member any more\\n", true],
   ["ready replica=0 clients=a:1\\n", false],
   ["", false],
-])("one that says %j retired: %s", async (said, retired) => {
+])("a replica that prints %j counts as retired: %s", async (said, retired) => {
   writeFileSync(folder.in("server.mjs"), `process.stdout.write("${said}");`);
   const replica = startReplica({ config: "", log: folder.in("log"), program: pathToFileURL(folder.in("server.mjs")) });
   expect(await replica.exited).toEqual({ code: 0, signal: null });

@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 afterEach(() => folder.remove());
 
-test("it is gone when the task has ended or failed", async () => {
+test("the folder is removed when the task has ended or failed", async () => {
   const during = await inScratchFolder(folder.path, ".s-", async (path) => [path, existsSync(path)] as const);
   expect(during).toEqual([expect.stringContaining(folder.in(".s-")), true]);
   const failed = inScratchFolder(folder.path, ".s-", () => Promise.reject(new Error("failed")));
@@ -21,7 +21,7 @@ test("it is gone when the task has ended or failed", async () => {
   expect(process.listenerCount("SIGINT")).toBe(0);
 });
 
-test("it is gone when a signal ends the process, which ends by that signal, and when the process exits", async () => {
+test("the folder is removed at an exit and at a signal, which still ends the process", async () => {
   const module = new URL("../../../../cli/local/scratch-folder.ts", import.meta.url).href;
   const script = `
     import { writeFileSync } from "node:fs";

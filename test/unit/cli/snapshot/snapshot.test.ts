@@ -95,7 +95,7 @@ async function write(change: (parts: Contents) => void = () => {}): Promise<void
 const verify = () => kv(["snapshot", "verify", path]);
 
 describe("kv snapshot verify", () => {
-  test("a true snapshot: where it stands after its log, and who signed that", async () => {
+  test("a valid snapshot: shows the state after its log, and who signed it", async () => {
     await write();
     const { code, out, err } = await kv(["snapshot", "verify", path, "-o", "json"]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -390,15 +390,18 @@ describe("a founder whose copy of the snapshot is damaged", () => {
     return await foundOrigin({ directory, cluster: founded, crypto: nodeCrypto, storage, logger });
   }
 
-  test("does not start when it has never run: every founder verifies its own", async () => {
+  test("does not start if it has never run, because every founder verifies its own copy", async () => {
     const message = /; copy another founder's data\/snapshot here, or remove it: the state is then fetched once /;
     await expect(found({})).rejects.toMatchObject({ code: "SNAPSHOT_INVALID", message });
   });
 
-  test.each([{ last: 7 }, { lost: true }])("has its state from the others when it has run: %o", async (journal) => {
-    expect(await found(journal)).toBe("gone");
-    expect(logged.at(-1)).toContain("the others are asked");
-  });
+  test.each([{ last: 7 }, { lost: true }])(
+    "fetches its state from the others if it has run before: %o",
+    async (journal) => {
+      expect(await found(journal)).toBe("gone");
+      expect(logged.at(-1)).toContain("the others are asked");
+    },
+  );
 });
 
 describe("kv snapshot save", () => {
@@ -497,7 +500,7 @@ describe("kv snapshot save", () => {
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "s.qsnap"]);
   });
 
-  test("- is stdout; a pipe is written into, and a link is followed: neither is replaced", async () => {
+  test("- is stdout; a pipe is written into and a link is followed, and neither is replaced", async () => {
     const { out } = await save({ to: "-" });
     await save();
     expect(out.equals(readFileSync(path))).toBe(true);
@@ -534,7 +537,7 @@ describe("kv snapshot save", () => {
     expect(troubles.length).toBeLessThanOrEqual(1);
   });
 
-  test("fresh roots are asked for when those there are do not suffice", async () => {
+  test("asks for fresh roots if the offered ones do not suffice", async () => {
     const asked: number[] = [];
     const plain = sources;
     sources = plain.map((source, replica) => ({
@@ -553,18 +556,18 @@ describe("kv snapshot save", () => {
     expect(new Set(asked)).toEqual(new Set([0, LAST]));
   });
 
-  test("a snapshot that lacks what was decided before the command is not taken unless it may be stale", async () => {
+  test("includes everything decided before the command, unless it may be stale", async () => {
     await expect(save({ fresh: true })).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
     expect((await save()).summary.instance).toBeLessThan(LAST);
   });
 
-  test("nothing to be had: says why, leaves nothing", async () => {
+  test("without a provable checkpoint it says why, and leaves no file", async () => {
     sources = sources.map((_, replica) => truth.source(replica, { checkpoint: 0, roots: [] }));
     await expect(save()).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE", message: /no checkpoint of 4 replicas/ });
     expect(readdirSync(folder.path)).toEqual(["client.key"]);
   });
 
-  test("a cluster that runs another service is named as that, once more donors show it than can lie", async () => {
+  test("reports another service once a weak quorum of donors shows it", async () => {
     const counter = new FakeHistory();
     counter.becomeForeign(A);
     sources = [0, 1, 2, 3].map((replica) =>
@@ -591,7 +594,7 @@ describe("kv snapshot save", () => {
       "client.key/s.qsnap",
       /^kv: there is no folder \S+\/client.key; create it first, or [^\n]+\n$/,
     ],
-  ])("%s is no place for a snapshot, which is said before anybody is asked", async (_, name, said) => {
+  ])("%s is refused as a destination before any replica is asked", async (_, name, said) => {
     mkdirSync(folder.in("there"));
     // The cluster file is not even looked for.
     const { code, out, err } = await kv(["snapshot", "save", folder.in(name), "--cluster", folder.in("none.json")]);
@@ -605,7 +608,7 @@ describe("kv snapshot save", () => {
     return kv(["snapshot", "save", path, "--cluster", folder.in("cluster.json"), "--timeout", timeout]);
   };
 
-  test("a client that may not read every key hears so at once, though a replica is down", async () => {
+  test("a client that may not read every key is told at once, even with a replica down", async () => {
     clients = [];
     await admins[3]?.close();
     const { code, out, err } = await run("1m");
@@ -615,7 +618,7 @@ describe("kv snapshot save", () => {
     );
   });
 
-  test("fewer that refuse may be liars, and are waited out: who says what, on one line", async () => {
+  test("fewer than W refusals may be lies: it waits, then lists each replica's answer on one line", async () => {
     clients = [];
     for (const admin of admins.slice(1)) await admin.close();
     const { code, out, err } = await run("1s");
@@ -624,7 +627,7 @@ describe("kv snapshot save", () => {
     expect(err).toContain("replica 0: refuses this client");
   });
 
-  test("a key file is taken by its own mode alone, as other commands take it", async () => {
+  test("a key file is judged by its own mode, not by its folder's", async () => {
     clients = [];
     chmodSync(folder.path, 0o755);
     expect(await run("1s")).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_PERMITTED]") });

@@ -34,7 +34,7 @@ describe("progress", () => {
     expect(io.err()).toMatch(/\r\u001b\[K$/);
   });
 
-  test("the line", () => {
+  test("the line has count, share, rate and remaining time", () => {
     const line = { label: "imported", unit: "records", count: 4_000, share: 0.25, elapsedMs: 1_000 };
     expect(progressLine(line)).toBe("imported 4000 records · 25% · 4000 records/s · 3.0 s left");
     expect(progressLine({ ...line, share: null })).toBe("imported 4000 records · 4000 records/s");
@@ -49,7 +49,7 @@ test("the summary of an import", () => {
   expect(importText("json", { imported: 0, repeated: 0, elapsedMs: 0 })).toContain('"recordsPerSecond":0');
 });
 
-test("what a replica last said, and how it ended", () => {
+test("the last message of a replica's log, and the text of its exit", () => {
   const folder = temporaryFolder();
   try {
     const log = folder.in("server.log");

@@ -37,7 +37,7 @@ describe("on a terminal", () => {
     return writeOut(io, chunk).then(() => io.outBytes());
   };
 
-  test("no result steers it, and lines stay lines", async () => {
+  test("no result can control it, and line ends are kept", async () => {
     const value = "a\tb\\c\r\n\u001b]0;title\u0007\rhidden\u009b31m\u202e\n";
     const shown = "a\tb\\c\r\n\\x1b]0;title\\x07\\rhidden\\u009b31m\\u202e\n";
     expect((await put(true, value)).toString()).toBe(shown);
@@ -60,7 +60,7 @@ describe("on a terminal", () => {
     expect(await put(false, bytes)).toEqual(Buffer.from(bytes));
   });
 
-  test("an error that quotes somebody does not steer it either", () => {
+  test("quoted text in an error cannot control it either", () => {
     const { line } = endingOf(new QuorateError("REFUSED", "the service says: \u001b[2J"), "get");
     expect(line).toBe("kv: the service says: \\x1b[2J [REFUSED]");
   });

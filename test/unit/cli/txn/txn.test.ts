@@ -271,7 +271,7 @@ describe("the result", () => {
     });
   });
 
-  test("that is not known any more", () => {
+  test("without the results of its operations, if they are not known", () => {
     const unknown = { succeeded: true, revision: 12n, results: null };
     expect(committedText("simple", txn, unknown)).toBe("succeeded revision 12\n");
     expect(committedText("json", txn, unknown)).toBe('{"succeeded":true,"revision":"12","results":null}\n');

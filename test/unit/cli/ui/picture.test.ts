@@ -91,7 +91,7 @@ describe("the headline", () => {
     expect(detail).toContain("The others choose a new leader.");
   });
 
-  test("who lags, and by how much", () => {
+  test("names the replicas that lag, and by how much", () => {
     const { headline, rows } = pictureOf(known([...everybody.slice(0, 3), answer(3, { executed: 400 })]));
     expect(headline).toBe("Replica 3 is not up to date");
     expect(rows[3]).toMatchObject({ tone: "busy", state: "500 instances behind" });
@@ -230,7 +230,7 @@ describe("contradictions", () => {
     expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "history", witnesses: [0, 1, 2] }]);
   });
 
-  test("they end after a minute, or when the replica was started again", () => {
+  test("expire after a minute, or when the replica was restarted", () => {
     const evidence = new Evidence();
     const lie = (nowMs = 0): void => {
       const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica ? "a" : "b" }));

@@ -46,7 +46,7 @@ const network: Network = {
 const upgrade = (...argv: string[]) =>
   run(["--cluster", path, "--timeout", "5s", "view", "upgrade", ...argv], { network });
 
-test("raises the level when every member knows the next one; again there is nothing to do", async () => {
+test("raises the level if every member knows it; a second run does nothing", async () => {
   expect(await upgrade("--dry-run")).toEqual({
     code: 0,
     out: `level 0 -> ${LEVEL_NEWEST}\nnote: afterwards no replica can go back to an earlier release, and kv snapshot needs this release\n`,
@@ -71,7 +71,7 @@ test("names the members that run an earlier release, and does nothing", async ()
   expect(cluster.level).toBe(0);
 });
 
-test("one that is down is named, or left out with --without; never more than f", async () => {
+test("a member that is down is named; --without leaves out at most f", async () => {
   newest.delete(7032);
   expect(await upgrade("--yes")).toMatchObject({ code: 3, err: expect.stringContaining("replica 3 does not answer") });
   expect((await upgrade("--yes", "--without", "2", "--without", "3")).err).toContain("at most 1 may be missing (f)");

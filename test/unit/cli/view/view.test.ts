@@ -103,7 +103,7 @@ describe("kv view show", () => {
   });
 });
 
-test("kv status asks the members of today, whatever the cluster file says, and without a client's key", async () => {
+test("kv status asks the current members, whatever the cluster file says, and needs no client key", async () => {
   rmSync(folder.in("client.key"));
   const members = async () => {
     const { replicas } = JSON.parse((await kv("status", "-o", "json")).out) as { replicas: { replica: number }[] };
@@ -136,7 +136,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(ids()).toEqual([0, 1, 2, 3, 4]);
   });
 
-  test("from four to seven, f in a step of its own, and a member out again", async () => {
+  test("grows from four to seven, raises f in a step of its own, and removes a member", async () => {
     for (const id of [4, 5, 6]) expect((await kv("view", "add", await prepared(id), "--yes")).code).toBe(0);
     const set = await kv("view", "set-f", "2", "--yes", "-o", "json");
     expect(JSON.parse(set.out)).toEqual({
@@ -171,13 +171,13 @@ describe("kv view add, replace, remove, set-f", () => {
     expect({ code, err }).toMatchObject({ code: 2, err: expect.stringContaining("a cluster of 4 replicas, not 5") });
   });
 
-  test("one takes the place of another in one step", async () => {
+  test("a replica replaces another in one step", async () => {
     const { code, out } = await kv("view", "replace", "2", await prepared(4), "--yes");
     expect({ code, out }).toEqual({ code: 0, out: "view 1: n=4 f=1 quorum=3\n" });
     expect(ids()).toEqual([0, 1, 3, 4]);
   });
 
-  test("one that is not ready in time: what it said last, and nothing is changed", async () => {
+  test("a replica that is not ready in time: its last answer is shown, and nothing is changed", async () => {
     const fetching = await kv("view", "add", await prepared(4, { status: 404 }), "--yes", "--wait", "100ms");
     expect(fetching).toMatchObject({ code: 3, out: "" });
     expect(fetching.err).toMatch(/\nkv: replica 4 is not ready: it fetches the state; [^\n]+\n$/);
@@ -189,7 +189,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect([silent.code, cluster.view.id]).toEqual([3, 0]);
   });
 
-  test("on a terminal one that fetches the state shows how far it is", async () => {
+  test("a terminal shows the progress of a replica that fetches the state", async () => {
     const place = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0", historyDigest: "" };
     const recovery = { phase: "checkpoint", donor: 1, sources: [], instance: 9, bytes: 43, bytesTotal: 100 };
     const pace = { bytesPerSecond: 0, secondsLeft: null, startedMs: 1 };
@@ -204,7 +204,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect((await run(argv, { network })).err).not.toContain("43%");
   });
 
-  test("nobody is waited for whose id another change took meanwhile: the answer is that of asking again", async () => {
+  test("the wait ends with ID_USED if another change takes the replica's id", async () => {
     const file = await prepared(4, { status: 404 });
     const twin = (view: View) => cluster.world.replacing(view, 2, 4);
     const waiting = kv("view", "replace", "1", file, "--yes", "--wait", "1m");
@@ -216,7 +216,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect((await kv("view", "replace", "1", file, "--yes")).err).toBe(err.split("\n").slice(-2).join("\n"));
   });
 
-  test("a change that comes first and is no hindrance is followed, and what is waited for shown anew", async () => {
+  test("after a compatible change during the wait, the plan is shown again and applied", async () => {
     const file = await prepared(4, { status: 404 });
     const adding = kv("view", "add", file, "--yes", "-o", "json");
     await vi.waitFor(() => expect(invitations.size).toBe(4), { timeout: 20_000 });
@@ -227,7 +227,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(JSON.parse(out)).toMatchObject({ applied: true, before: { view: 1, f: 0 }, after: { view: 2, n: 5 } });
   });
 
-  test("a READY of another replica, for another view, or by other keys is none", async () => {
+  test("a READY of another replica, for another view, or by other keys does not count", async () => {
     const file = await prepared(4);
     const { member } = parseJoinFile(readFileSync(file, "utf8"), "");
     const { view, world } = cluster;
@@ -246,7 +246,7 @@ describe("kv view add, replace, remove, set-f", () => {
 });
 
 describe("kv view set-administrators", () => {
-  test("keys are named by files or digits; what it means is shown, and the old key has no say any more", async () => {
+  test("takes keys from files or digits, shows the effects, and the old key loses its rights", async () => {
     const made = await kv("admin-key", folder.in("a.key"), "-o", "json");
     const a = JSON.parse(made.out) as { signKey: string };
     writeFileSync(folder.in("a.pub"), made.out);
@@ -270,7 +270,7 @@ describe("kv view set-administrators", () => {
     [["0".repeat(64)], /this key is not safe/],
     [["client.key"], /client\.key does not contain an administrator's key/],
     [["no-such.pub"], /cannot be read/],
-  ])("%j are no administrators", async (names, reason) => {
+  ])("%j are refused as administrators", async (names, reason) => {
     const files = names.map((name) => (name.includes(".") ? folder.in(name) : name));
     expect(await kv("view", "set-administrators", ...files, "--yes")).toMatchObject({
       code: 2,
@@ -279,7 +279,7 @@ describe("kv view set-administrators", () => {
     expect(cluster.view.id).toBe(0);
   });
 
-  test("signatures that can never come together are refused, and a single key is warned of", async () => {
+  test("an unreachable threshold is refused, and a single key gets a warning", async () => {
     const key = hex(newIdentity(crypto).signKey);
     const few = await kv("view", "set-administrators", key, "--threshold", "2", "--yes");
     expect(few).toMatchObject({ code: 4, err: expect.stringContaining("(THRESHOLD)") });
@@ -291,7 +291,7 @@ describe("kv view set-administrators", () => {
 describe("kv view set-addresses", () => {
   const list = (...args: string[]) => kv("view", "set-addresses", ...args, "-o", "json");
 
-  test("signs a list without asking anybody: members are looked for there, and the view stays", async () => {
+  test("signs a list without a quorum; members are then reached at its addresses, and the view stays", async () => {
     for (const replica of cluster.replicas) replica.down = true;
     const { code, out, err } = await kv("view", "set-addresses", "0=10.1.0.1", "3=10.1.0.4,8000,8001,8002");
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -327,12 +327,12 @@ describe("kv view set-addresses", () => {
     expect(existsSync(`${path}.addresses`)).toBe(false);
   });
 
-  test("where the list cannot be written: one line that says so", async () => {
+  test("a list that cannot be written is reported in one line", async () => {
     mkdirSync(`${path}.addresses`);
     expect(await list("0=10.1.0.1")).toMatchObject({ code: 2, err: expect.stringMatching(/^kv: cannot write .*\n$/) });
   });
 
-  test("it takes the keys of administrators", async () => {
+  test("needs the keys of administrators", async () => {
     const stranger = folder.in("stranger.key");
     writeFileSync(stranger, keyFileText("admin", newIdentity(crypto)), { mode: 0o600 });
     const refused = await list("0=10.1.0.1", "--admin-key", stranger);
@@ -341,7 +341,7 @@ describe("kv view set-addresses", () => {
 });
 
 describe("kv view set-address and rotate-key", () => {
-  test("only what is named of an address changes", async () => {
+  test("only the named parts of an address change", async () => {
     const { code } = await kv("view", "set-address", "2", "--host", "localhost", "--admin-port", "9999", "--yes");
     expect(code).toBe(0);
     expect(memberOf(cluster.view, 2)).toMatchObject({
@@ -372,7 +372,7 @@ describe("kv view set-address and rotate-key", () => {
     ]);
   });
 
-  test("the next keys are made on the machine, and changed to when the replica signs with them", async () => {
+  test("the next keys are made on the replica's machine, and put in force when it signs with them", async () => {
     const home = folder.in("replica-1");
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(
@@ -415,7 +415,7 @@ describe("before anything is changed", () => {
     expect(json).toMatchObject({ applied: false, after: { view: 1, f: 0 } });
   });
 
-  test("somebody is asked; without a terminal --yes is needed", async () => {
+  test("the user is asked; without a terminal --yes is needed", async () => {
     const nobody = await kv("view", "set-f", "0");
     expect([nobody.code, nobody.out]).toEqual([2, ""]);
     expect(nobody.err).toMatch(/\nkv: there is no terminal on which to ask you; add --yes [^\n]+\n$/);
@@ -439,7 +439,7 @@ describe("before anything is changed", () => {
     expect(cluster.view.id).toBe(0);
   });
 
-  test("its key file is taken by its own mode alone, as kv client takes it", async () => {
+  test("the administrator's key file is judged by its own mode, not by its folder's", async () => {
     chmodSync(folder.path, 0o755);
     expect(await kv("view", "set-f", "0", "--dry-run")).toMatchObject({ code: 0 });
     chmodSync(folder.in("admin.key"), 0o644);
@@ -447,7 +447,7 @@ describe("before anything is changed", () => {
     expect(loose).toMatchObject({ code: 2, out: "", err: expect.stringContaining("[KEY_FILE_PERMISSIONS]") });
   });
 
-  test("files of another cluster, and files that are none", async () => {
+  test("foreign, invalid and missing files are refused", async () => {
     const file = await prepared(4);
     const other = new FakeCluster({ clock: systemClock() });
     writeFileSync(path, clusterFileText(other.file));
@@ -467,7 +467,7 @@ describe("before anything is changed", () => {
     expect(err).toMatch(/^kv: 2 of the 3 replicas needed are connected[^\n]*\n$/);
   });
 
-  test("an answer that is lost is no doubt: the view says what was done", async () => {
+  test("if the replies are lost, the new view shows that the change was made", async () => {
     let lost = 0;
     for (const replica of cluster.replicas) {
       replica.behaviour = (honest, request) => {
@@ -481,7 +481,7 @@ describe("before anything is changed", () => {
     expect(lost).toBeGreaterThan(0);
   });
 
-  test("ordered too late, it is refused for good", async () => {
+  test("a change that is ordered too late is refused with EXPIRED", async () => {
     cluster.aheadMs = 60_000;
     const { code, err } = await kv("view", "set-f", "0", "--yes", "--valid-for", "30s");
     expect(code).toBe(4);
@@ -490,7 +490,7 @@ describe("before anything is changed", () => {
 });
 
 describe("kv init --join", () => {
-  test("writes a replica that is none yet: its files, modes and the next id", async () => {
+  test("writes the files of a joining replica, with their modes and the next id", async () => {
     cluster.reconfigure((view) => cluster.world.adding(view, 4));
     expect((await kv("view", "show")).code).toBe(0);
     const dir = folder.in("next");
@@ -543,7 +543,7 @@ describe("kv init --join", () => {
     expect(readdirSync(folder.path)).toEqual(before);
   });
 
-  test("ids and addresses of the newest view known count; one that replaces a member may have its address", async () => {
+  test("refuses ids and addresses of the newest known view, except the address of a replaced member", async () => {
     const join = (name: string, ...flags: string[]) => kv("init", "--join", "--dir", folder.in(name), ...flags);
     cluster.reconfigure((view) => cluster.world.adding(view, 4));
     cluster.reconfigure(() => ({ type: "remove", id: 0 }));
