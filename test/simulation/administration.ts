@@ -25,7 +25,6 @@ import type { World } from "./world.ts";
 const UPGRADE_VALID_MS = 30_000;
 const YEAR_MS = 365 * 24 * 3_600_000;
 
-/** Where the machine with this id listens, or with another host name somewhere else. */
 export function addressAt(host: string): Address {
   return { host, clientPort: 1, peerPort: 2, adminPort: 3 };
 }
@@ -36,7 +35,7 @@ function joiner(id: ReplicaId): Member {
   return { id, signKey, boxKey, ...addressAt(`r${id}`) };
 }
 
-/** Who is the administrator from this view on, if the key changed with it. */
+/** The administrator from this view on, if the key changed with it. */
 export function administratorIn(viewId: number): Identity {
   return identityOf(viewId === 0 ? "administrator" : `administrator ${viewId}`);
 }
@@ -59,7 +58,7 @@ export class Administrator {
     return { type: "add", member, ready: this.#ready(member) };
   }
 
-  /** `generation`: the keys of no earlier one. */
+  /** Each `generation` gives other keys. */
   rotating(id: ReplicaId, generation: number): Change {
     const member = memberOf(this.view, id);
     if (!member) throw new Error(`${id} is no member`);
@@ -72,13 +71,13 @@ export class Administrator {
     return { type: "replace", id, member, ready: this.#ready(member) };
   }
 
-  /** Another key instead of the one that signs now. */
+  /** Replaces the administrator's key. */
   replacingAdministrator(): Change {
     const { signKey } = administratorIn(this.view.id + 1);
     return { type: "administrators", keys: [signKey], threshold: 1 };
   }
 
-  /** To every replica that runs, as if its client had sent it to each. */
+  /** Sends it to every running replica, as its client would. */
   order(change: Change, signer = this.#identity): void {
     const { crypto, decided } = this.#world;
     const { view } = this;
@@ -111,7 +110,7 @@ export class Administrator {
       if (!paused) replica?.input({ type: "request", request, envelope: ENVELOPE, replier: 0 });
   }
 
-  /** Of the administrator of the newest view. */
+  /** The administrator of the newest view. */
   get #identity(): Identity {
     for (let viewId = this.view.id; viewId >= 0; viewId--) {
       const identity = administratorIn(viewId);

@@ -86,7 +86,9 @@ export class SimulatedClient {
   readonly clock: Clock;
   readonly #revisions = new Map<string, number>();
   readonly #unresolved: Unresolved[] = [];
-  /** A file: what it followed outlives its process. All members that its cluster file names may have been replaced by then. */
+  /**
+   * Outlives the process, as a file would: all members in the cluster file may have been replaced by the next start.
+   */
   readonly #views: ViewStore;
   #stored: Uint8Array | null = null;
   #kv: Kv<string> | null = null;
@@ -154,8 +156,8 @@ export class SimulatedClient {
   }
 
   /**
-   * Was away for so long that nobody it knows of is left to tell it who came after them: it is given the views as operators are
-   * told to (docs/operations.md), and starts again.
+   * The client was away until all members that it knows were gone. It is given the newer views, as an operator would do
+   * (docs/operating/members.md), and starts again.
    */
   returns(chain: ViewChain, live: readonly ReplicaId[]): void {
     const known = this.#kv?.service.view ?? chain.of(0);

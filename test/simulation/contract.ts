@@ -68,7 +68,7 @@ export interface Answer {
   authentic(reply: Reply): Uint8Array;
 }
 
-/** The mind of a Byzantine replica: correct code runs behind it; what leaves is what `rewrite` returns. */
+/** The behaviour of a Byzantine replica: correct code runs behind it, and `rewrite` decides what leaves. */
 export interface Attacker {
   rewrite(outgoing: Outgoing, nowUs: number): readonly Outgoing[];
   /** Everything that reaches the replica: an attacker remembers what it may replay. */

@@ -47,7 +47,7 @@ export interface ClusterOptions {
   readonly seed: number;
   /** May change, drop or multiply what a replica sends; returns [to, message] pairs. */
   readonly liar?: (from: number, to: number, message: Message, random: Random) => readonly Message[];
-  /** The minds of Byzantine replicas: nothing those do is checked. */
+  /** The Byzantine replicas; nothing that they do is checked. */
   readonly attackers?: ReadonlyMap<number, Attacker>;
   /** Members that are played twice, by correct code: the second ones take the slots from n on. */
   readonly twins?: readonly number[];
@@ -142,7 +142,7 @@ export class CoreCluster {
     return boot({ view: this.view, id, slot, disk, authenticate, requestTimeoutMs, hear, wakeMs, ...levels });
   }
 
-  /** Correct, and the only one of its identity: what it does is held against the product. */
+  /** Correct and not a twin, so that what it does is checked. */
   trusted(slot: number): boolean {
     return !this.#untrusted.has(slot);
   }
@@ -154,7 +154,7 @@ export class CoreCluster {
     else this.#risk(replica, input);
   }
 
-  /** What a liar's own core believes after its lies may contradict itself: that ends its process, not the run. */
+  /** A liar's own core may fail an assertion because of its lies. That ends its process, not the run. */
   #risk(replica: SimulatedReplica, input: Input): void {
     let effects: readonly Effect[];
     try {

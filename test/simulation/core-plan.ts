@@ -21,7 +21,7 @@ export interface FaultRates {
   /** Time leaps ahead, as if nothing had been delivered for long. */
   readonly leap: number;
   readonly leader: number;
-  /** Whoever has just proposed or synchronized goes down, and mostly comes back at once. */
+  /** The replica that has just proposed or synchronized goes down, and mostly comes back at once. */
   readonly ambush: number;
 }
 

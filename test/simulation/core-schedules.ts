@@ -26,7 +26,7 @@ const REQUEST_TIMEOUT_MS = 200;
 const LEAP_US_MAX = 150_000;
 const STEP_US_MAX = 20_000;
 const SKEWED_JUMP = 0.3;
-/** Of 60 ms each; a timeout that doubled five times, twice over, for every liar in a row. */
+/** Of 60 ms each: for every liar in a row, twice a time-out that has doubled five times. */
 const LIVENESS_ROUNDS = 2_000;
 /** After so many rounds correct clients ask again. */
 const RESEND_ROUNDS = 20;
@@ -213,7 +213,7 @@ class ScheduleRun {
     else this.#cluster.cut(from, to);
   }
 
-  /** The leader of those who know best loses everybody. */
+  /** Isolates the leader of the highest regency. */
   #isolateLeader(): void {
     const { replicas } = this.#cluster;
     const newest = replicas
@@ -246,7 +246,7 @@ class ScheduleRun {
     return this.#cluster.replicas[slot]?.up ?? false;
   }
 
-  /** Whatever mended more than it should. */
+  /** Restores the cuts that should have lasted. */
   #cutAgain(): void {
     for (const [from, to, oneWay] of this.#cuts.values()) this.#cut(from, to, oneWay);
   }
@@ -261,7 +261,7 @@ class ScheduleRun {
     else this.#cluster.stopCleanly(victim.slot);
   }
 
-  /** The restart rules are about what was sent a moment before. */
+  /** Takes the last proposer down, because the restart rules concern what was sent a moment before. */
   #ambush(): void {
     const slot = this.#proposer;
     if (slot === null || !this.#isUp(slot)) return;

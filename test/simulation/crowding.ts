@@ -1,6 +1,7 @@
 /**
- * An administrator who raises the level of a simulated world and then lets in fewer clients than there are (protocol section 3,
- * "Clients that give way"): whoever was not used for longest gives way again and again, and nothing may be executed twice for it.
+ * An administrator who raises the level of a simulated world, and then sets a limit below the number of clients
+ * (protocol section 3, "Eviction of clients"). Clients are then evicted again and again, and still nothing may be
+ * executed twice.
  */
 import type { Administration } from "../../client/admin/administration.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

@@ -1,7 +1,6 @@
 /**
- * The cryptography of one simulated world: real SHA-256, stand-ins for all else, and chance from the run's generator,
- * so that a world of identities costs nothing and the same seed gives the same nonces. Identities are the same in every
- * run.
+ * The cryptography of a simulated world: real SHA-256 and cheap stand-ins for all else. Randomness comes from the run's
+ * generator, so the same seed gives the same nonces. Identities are the same in every run.
  */
 import { bytesOf, type Digest, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";

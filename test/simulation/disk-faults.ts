@@ -1,10 +1,10 @@
 /**
- * What happens to disks, and the atlas of what that costs: at any time at most f replicas lie or are *recovering*, which
- * means that they may not know what they said; and at most f are without a sound state, which others keep. A replica that has
- * recovered counts no longer, so losses move on from one to the next (protocol section 4, "Lost journal", and section 6).
+ * Disk faults, within a budget (the atlas): at any time at most f replicas lie or are *recovering*, which means that
+ * they may have forgotten their votes; and at most f lack a sound state. A replica that has recovered stops counting,
+ * so losses move from one replica to the next (protocol section 4, "Lost journal", and section 6).
  *
- * A disk that was rolled back is recovering like one that was lost. Whether anybody can show the replica that it is older
- * than its votes depends on who was told of them: until it knows, nothing it says is held against it.
+ * A rolled-back disk is recovering like a lost one. The replica learns of the rollback only if others heard its newer
+ * votes; until then, what it says is not checked.
  */
 import { Violation } from "./contract.ts";
 import type { DiskCopy } from "./disk.ts";
@@ -30,7 +30,7 @@ export class DiskFaults {
   readonly #stateless = new Map<Machine, number>();
   readonly #harmed = new Set<Machine>();
   readonly #copies = new Map<Machine, DiskCopy>();
-  /** Whose journal was damaged under it: it goes on until it reads there, perhaps through several starts. */
+  /** Replicas whose journal was damaged unnoticed: they go on until they read there, perhaps through several starts. */
   readonly #latent = new Set<Machine>();
 
   constructor(world: World, crash: (machine: Machine) => void) {
@@ -38,7 +38,7 @@ export class DiskFaults {
     this.#crash = crash;
   }
 
-  /** Who has recovered by now? Crashes alone damage no store: a repair would hide that something was not synced. */
+  /** Notes who has recovered. Crashes alone must damage no store: a repair would hide a missing sync. */
   look(): void {
     for (const machine of this.#world.machines) {
       const [aside] = machine.trusted && !this.#harmed.has(machine) ? machine.disk.aside : [];
@@ -78,7 +78,7 @@ export class DiskFaults {
     return this.#world.machines.filter((machine) => machine.trusted && machine.state !== "stopping");
   }
 
-  /** Whose disk may go: whoever is recovering anyhow, or anybody while there is room. */
+  /** Replicas that may lose their disk: those that are recovering anyway, or any while the budget allows. */
   #mayForget(): Machine[] {
     const { recovering } = this;
     const { machines, options } = this.#world;
@@ -99,7 +99,7 @@ export class DiskFaults {
     return new Set([...this.#stateless.keys(), ...this.recovering]);
   }
 
-  /** By what we know and the replica does not: nothing it may have said is open any more. */
+  /** Judged with the simulator's knowledge: no vote that the replica may have forgotten can still matter. */
   #recovered(machine: Machine, { instance, view, regency }: Mark): boolean {
     const { replica, disk, forgetful } = machine;
     if (!replica || machine.state !== "up" || !disk.sound || replica.executedInstance < instance) return false;
@@ -146,8 +146,8 @@ export class DiskFaults {
   }
 
   /**
-   * Whether those that lost their state, and have not fetched one yet, find enough that have it when these are dead. The log does
-   * not lead there: everybody may have dropped what a replica that lags would need of it.
+   * Whether the replicas that still need a state find enough donors when these are dead. The log is no substitute,
+   * because everybody may have dropped its older part.
    */
   canSpare(dead: ReadonlySet<Machine>): boolean {
     const stateless = this.#withoutState();
@@ -199,7 +199,7 @@ export class DiskFaults {
     const stateless = this.#withoutState();
     const { machines, options, scheduler, decided } = this.#world;
     const { random } = scheduler;
-    // A liar is a fault as well: who lags beyond all logs needs two correct ones that have a state.
+    // Liars count too: a replica that lags beyond all logs needs two correct ones with a state.
     const liars = new Set(machines.filter((machine) => !machine.trusted).map(({ self }) => self)).size;
     const candidates = this.#trusted.filter((machine) => {
       const fits = stateless.size + liars < options.f || stateless.has(machine);

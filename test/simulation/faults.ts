@@ -107,7 +107,7 @@ export class Faults {
     return this.#world.machines.filter((machine) => machine.state !== "down");
   }
 
-  /** A process ended by itself. Whoever was told to fail comes back; of anybody else it is a bug. */
+  /** A process ended by itself. After an injected fault it is restarted; otherwise this is a bug. */
   #onFailed(machine: Machine, error: unknown): void {
     const code = error instanceof QuorateError ? error.code : null;
     if (this.#refusing.has(machine) && (code === "STORAGE_FULL" || code === "STORAGE_FAILED")) {
@@ -282,7 +282,7 @@ export class Faults {
     machine.disk.failWrite({ nth: 1 + random.below(4), code: "EIO", reachesDisk: random.chance(0.5) });
   }
 
-  /** No room for one write, or for a while: the replica has to go on by itself. */
+  /** The disk is full for one write or for a while, and the replica has to go on by itself afterwards. */
   #fill(): void {
     const { scheduler, machines } = this.#world;
     const { random } = scheduler;
@@ -331,7 +331,7 @@ export class Faults {
   }
 }
 
-/** A crash is worth most around what must survive it or must not be forgotten. */
+/** Effects after which a crash is most revealing, because they must not be forgotten. */
 function matters(effect: Effect): boolean {
   switch (effect.type) {
     case "journal":

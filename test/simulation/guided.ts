@@ -81,7 +81,7 @@ export class GuidedSearch {
     return { seed: kept.seed, pieces: [...before, { from, seed: random.below(SEED_MAX) }] };
   }
 
-  /** The worse the danger, and the less tried, the likelier. */
+  /** Prefers schedules with a greater danger and fewer tries. */
   #drawn(): Kept {
     const all = [...this.#kept.values()];
     const weights = all.map((kept) => (1 + scoreOf(kept.danger)) ** 2 / (1 + kept.tries));

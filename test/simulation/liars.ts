@@ -1,10 +1,10 @@
-/** The minds of the Byzantine replicas of one world: a character each, drawn from the seed, and one guild for all of them. */
+/** The Byzantine replicas of one world: a character for each, drawn from the seed, and one guild for all. */
 import { againstClients, attackerOf, type Character, drawCharacter } from "./byzantine/attacker.ts";
 import { Guild } from "./byzantine/guild.ts";
 import type { Attacker } from "./contract.ts";
 import type { AttackerParts } from "./world.ts";
 
-/** For one run: whoever is made by it knows the others. `drawn` hears of each character. */
+/** All attackers that it makes share one guild. `drawn` is told each character. */
 export function liars(
   options: { aboutClients?: boolean; drawn?: (character: Character) => void } = {},
 ): (parts: AttackerParts) => Attacker {

@@ -84,13 +84,16 @@ export class Machine {
   readonly self: ReplicaId;
   readonly disk: SimulatedDisk;
   readonly parts: MachineParts;
-  /** Set: whatever leaves passes through it, and nothing this machine does is held against the product. */
+  /** If set, every outgoing message passes through it, and the machine is not checked. */
   attacker: Attacker | null = null;
   /** Byzantine, or played by two machines: its own faults prove nothing. */
   trusted = true;
-  /** Its disk was rolled back and nobody has shown it so yet: what it says may contradict what it said. */
+  /** Its disk was rolled back, and it does not know yet: it may contradict its earlier votes. */
   forgetful = false;
-  /** Since then it found out, and this process knows it or its disk does; what the copy itself remembers of an earlier loss says nothing of this one. */
+  /**
+   * It has learned of the rollback, and this process or its disk remembers that. A mark of an earlier loss in the
+   * restored copy does not count.
+   */
   aware = false;
   /** Its keys are erased: no process starts here any more. */
   retired = false;
@@ -252,7 +255,7 @@ export class Machine {
     return member ? identityOfMember(member) : identityOf(`replica ${this.self}`);
   }
 
-  /** Of the same request always the same. */
+  /** Deterministic for each request. */
   #refusal({ session, sequence }: RequestToVerify): string | null {
     if ((session + sequence) % REFUSED_ONE_IN !== 0) return null;
     this.parts.trace.count("refused by a picky replica");
@@ -511,7 +514,7 @@ export class Machine {
     const storage = await this.disk.open({ founding });
     const { forgotten } = storage.journal.summary;
     if (forgotten?.until === null) this.aware = true;
-    // A process that found out, and could not write it down, has taken that with it.
+    // A process that learned of the rollback but could not write that down has taken the knowledge with it.
     else if (forgotten === null && this.#opened !== this.#process) this.aware = false;
     this.#opened = this.#process;
     return storage;

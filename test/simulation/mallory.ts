@@ -1,7 +1,7 @@
 /**
- * A Byzantine client of a simulated world: two SDKs under one identity and one session number, so that two payloads carry
- * the same sequence, on a transport that withholds requests from some replicas, spoils the authenticators of others, and
- * sends old requests again. Nobody waits for its calls; what it does must harm nobody.
+ * A Byzantine client of a simulated world: two SDKs under one identity and session number, so that two payloads carry
+ * the same sequence. Its transport withholds requests from some replicas, spoils the authenticators for others, and
+ * replays old requests. Nobody waits for its calls; they must harm nobody.
  */
 
 import type { Clock } from "../../client/base/ports.ts";

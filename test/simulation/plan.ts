@@ -103,7 +103,7 @@ export interface Plan {
 const SECOND_US = 1_000_000;
 const FAULT_MODEL_SALT = 0x5eed;
 const VIEWS_SALT = 0x71e35;
-/** Chosen so that no seed that is kept draws them: what it stands for stays. */
+/** Chosen so that no seed that is kept as a test draws this feature, and so changes its meaning. */
 const STRANGERS_SALT = 0x13bd;
 const LEVELS_SALT = 0x1f03e;
 /** The same. */
@@ -140,7 +140,7 @@ function withClientTrouble(plan: Plan, random: Random): Plan {
   const calm = visitors && random.chance(0.6);
   const everyUs = new Map([...plan.everyUs].filter(() => !calm || random.chance(0.1)));
   if (calm || random.chance(0.2)) everyUs.set("narrow", (calm ? 0.3 : 2) * SECOND_US);
-  // Where clients are listed, none gives way to others: only a small table loses sessions there.
+  // Listed clients are not evicted, so only a small table of sessions loses any there.
   const fewSessions = visitors && random.chance(!plan.released ? 0.7 : plan.rights ? 0.4 : 0.1);
   return {
     ...plan,
@@ -174,7 +174,7 @@ function asReleased(plan: Plan, random: Random): Plan {
 /** Settings that no release has, old levels, and upgrades under faults. Seeds that are kept as tests rely on what it draws. */
 export function drawOddPlan(seed: number): Plan {
   const plan = drawFaults(seeded(seed));
-  // From generators of their own: what a seed stood for before stays.
+  // From generators of their own, so that the other draws of a seed stay the same.
   const model = seeded(seed ^ FAULT_MODEL_SALT);
   const rotation = plan.mode === "bft" && model.chance(0.25) ? model.pick([1, 2, 5, 20]) : 0;
   const views = seeded(seed ^ VIEWS_SALT);

@@ -1,4 +1,4 @@
-/** One small seeded generator for everything random in a test: the same seed, the same run. */
+/** One small seeded generator for everything random in a test, so that a seed replays its run. */
 export interface Random {
   /** In [0, 1). */
   next(): number;

@@ -1,6 +1,6 @@
 /**
- * Changes the views of a simulated world again and again, one member or f at a time, as a careful administrator does: nobody
- * becomes a member who does not have the state, and f never falls below what the faults of the run may use up.
+ * Changes the view of a simulated world again and again, one member or f at a time, as a prudent administrator would:
+ * only replicas with the state become members, and f never falls below what the run's faults may use up.
  */
 import type { Change } from "../../protocol/membership/reconfiguration.ts";
 import { faultsTolerated, type ReplicaId } from "../../protocol/ordering/view.ts";
@@ -8,7 +8,7 @@ import { Administrator, addressAt } from "./administration.ts";
 import type { World } from "./world.ts";
 
 const PAUSE_US = 1_500_000;
-/** Who has the state may be so many instances behind. */
+/** A replica counts as having the state within this many instances. */
 const LAG_MAX = 20;
 
 export class Reconfigurer {

@@ -1,7 +1,7 @@
 import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
 
-/** Returns the `key` that a request with this client, session and sequence has. */
+/** The `key` of a request with this client, session and sequence. */
 export function requestKey(client: Digest, session: number, sequence: number): string {
   return latin1(new Writer(48).rawLatin1(client).u53(session).u53(sequence).view());
 }

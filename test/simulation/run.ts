@@ -282,8 +282,8 @@ function upgraderOf(world: World, { released, upgradeUs, storeUs }: Plan): Upgra
 }
 
 /**
- * All states are on disk and the same; whoever still abstained has stopped to, so nothing is ordered any more. Where the leader is
- * dead or lies and nobody asks for anything, one who abstains waits for the next request: one alone cannot change the leader.
+ * Waits until all states are equal and on disk, and no replica abstains. If the leader is dead or lies and no client
+ * asks for anything, an abstaining replica waits for the next request, because it cannot change the leader alone.
  */
 async function settle(world: World, live: () => readonly Machine[], untilUs: number): Promise<void> {
   const settled = (): boolean =>

@@ -29,7 +29,7 @@ class Event implements Scheduled {
   }
 }
 
-/** Events between two breaths of the real event loop: whoever runs us (a test runner, a parent process) wants to be heard. */
+/** Yields to the real event loop after this many events, so that a test runner or parent process is served. */
 const EVENTS_PER_BREATH = 50_000;
 
 /** Resolves when every microtask that is ready, and every one that those make ready, has run. To be called from a microtask. */
@@ -79,7 +79,6 @@ export class Scheduler {
     return min + this.random.next() * (max - min);
   }
 
-  /** A waiting time of this mean, without memory. */
   exponential(mean: number): number {
     return -mean * Math.log(1 - this.random.next());
   }

@@ -25,7 +25,7 @@ export const ROLES: readonly ReplicaId[] = [0, 1];
 
 const REQUEST_TIMEOUT_MS = 100;
 const TICK_US = 50_000;
-/** Patience doubles five times; twice over. */
+/** Twice the time-out after it has doubled five times. */
 const FORCING_TICKS = 400;
 const DELIVERIES_MAX = 3_000;
 const LIVENESS_ROUNDS = 1_000;

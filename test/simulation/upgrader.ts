@@ -29,7 +29,7 @@ export class Upgrader {
     this.#after(this.#fromUs);
   }
 
-  /** True if a correct replica executes at the level that is wanted. */
+  /** Whether a correct replica executes at the wanted level. */
   get reached(): boolean {
     return this.#world.level >= this.#level;
   }

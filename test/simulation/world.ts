@@ -229,7 +229,7 @@ export class World {
     return this.scheduler.nowUs;
   }
 
-  /** Gives a member's machine a mind of its own. */
+  /** Makes a member's machine Byzantine. */
   corrupt(id: ReplicaId, make: (parts: AttackerParts) => Attacker): void {
     const machine = this.machines[id] as Machine;
     const { cluster, crypto, scheduler } = this;

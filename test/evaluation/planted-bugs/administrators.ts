@@ -1,4 +1,4 @@
-/** Planted bugs in who administrators are once they have changed (protocol section 7). */
+/** Planted bugs in changes of the administrators (protocol section 7). */
 import type { Mutation } from "./mutation.ts";
 
 export const ADMINISTRATOR_BUGS: readonly Mutation[] = [

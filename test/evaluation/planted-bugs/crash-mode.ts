@@ -1,4 +1,4 @@
-/** Planted bugs in what crash mode does otherwise (protocol section 4, "Crash mode"). */
+/** Planted bugs in the rules that only crash mode has (protocol section 4, "Crash mode"). */
 import type { Mutation } from "./mutation.ts";
 
 const PERMISSION = "server/consensus/ordering/permission.ts";

@@ -1,4 +1,4 @@
-/** What a hunt is asked, and how a planted bug can show. */
+/** The messages of a hunt, which is the search for one planted bug, and the ways in which a bug can show. */
 import { type Mutation, SUITES, type Suite } from "./mutation.ts";
 
 export interface TestPlace {
@@ -35,7 +35,7 @@ export interface Order {
 /** From a hunting process. */
 export type Report = { readonly at: Place } | { readonly found: Finding } | "done";
 
-/** A crash or silence shows that the code is broken, but not that anything watches the rule. */
+/** A crash or silence shows that the code is broken, but not that any check guards the rule. */
 export function isChecked({ how }: Finding): boolean {
   return how !== "crash" && how !== "silence";
 }

@@ -1,5 +1,5 @@
 /**
- * Hunts with the tests of the tree this file lies in. One process serves order after order, so that only the files with the bug are
+ * Hunts with the tests of its own tree. One process serves all orders, so that only the files with the bug are
  * transformed again. Every order gets a new thread, which loads all modules anew.
  */
 import { on } from "node:events";

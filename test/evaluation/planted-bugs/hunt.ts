@@ -1,6 +1,6 @@
 /**
- * Hunts in the tree this file lies in: seed after seed of one suite, until a check fails. A process for one order, as the tree is a
- * copy with a bug in it.
+ * Hunts in its own tree with seed after seed of one suite, until a check fails. Each order needs a new process, because
+ * it changes the modules.
  */
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";

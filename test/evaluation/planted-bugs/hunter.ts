@@ -1,4 +1,4 @@
-/** A copy of the tree, and the processes that hunt in it. A bug may crash them or make them loop for ever: nothing of that stays behind. */
+/** A copy of the tree, and the processes that hunt in it. They are ended even if a bug makes them crash or loop. */
 import { type ChildProcess, fork } from "node:child_process";
 import { join } from "node:path";
 import { type Finding, isChecked, type Order, type Place, type Report } from "./finding.ts";

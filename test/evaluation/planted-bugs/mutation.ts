@@ -1,6 +1,6 @@
 /**
- * A planted bug: a rule of the protocol, broken by a change of one or a few lines. Every change names text that occurs
- * exactly once in its file, so that a list that has fallen behind the code fails loudly and never tests nothing.
+ * A planted bug: a rule of the protocol, broken by a change of a few lines. Each change names text that occurs exactly
+ * once in its file, so that an outdated bug fails loudly instead of testing nothing.
  */
 
 export const SUITES = ["core", "targeted", "scenario", "world", "unit"] as const;
@@ -26,8 +26,8 @@ export interface Mutation {
   /** Of the suite "unit": the test files, from the root of the repository. */
   readonly tests?: readonly string[];
   /**
-   * Only for a rule that another one covers, so that nothing a run can show depends on it: which one, and why. Such a bug
-   * is listed and need not be found.
+   * Only for a rule that another one covers, so that no run can show the bug: which rule, and why. Such a bug need not
+   * be found.
    */
   readonly redundant?: string;
 }

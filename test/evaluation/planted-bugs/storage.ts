@@ -1,4 +1,4 @@
-/** Planted bugs in what lies between the stores and LevelDB (docs/internals/formats.md; protocol section 6). */
+/** Planted bugs in the layer between the stores and LevelDB (docs/internals/formats.md; protocol section 6). */
 import type { Mutation } from "./mutation.ts";
 
 const LEVEL_STORE = "storage/leveldb/store.ts";

@@ -1,6 +1,6 @@
 /**
- * A Byzantine replica: correct code behind a router that lies. Which lies, and how often, is drawn once, so that one seed
- * has a liar with a character: most know few tricks and use them often.
+ * A Byzantine replica: correct code behind a router that lies. Its character, which says what lies it tells and how
+ * often, is drawn once for a seed. Most liars know few tactics and use them often.
  */
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { FaultModel, ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -61,7 +61,7 @@ const NAMES = Object.keys(TACTICS) as TacticName[];
 /** What a leader can do in its turn. */
 const LEADING: readonly TacticName[] = ["censoring", "slowLeading"];
 const ANYWHERE = NAMES.filter((name) => !LEADING.includes(name) && !(name in ABOUT_CLIENTS));
-/** More than so many messages for one that correct code wanted to send would drown the run. */
+/** More messages than this in place of one would swamp the run. */
 const MULTIPLIED_MAX = 16;
 
 /** How often each lie of a liar is told, and how often all receivers of a message get the same one. */
@@ -70,7 +70,7 @@ export interface Character {
   readonly consistency: number;
 }
 
-/** Lies that serve each other: half of all liars have a plan. */
+/** Tactics that support each other. Half of all liars follow such a scheme. */
 const SCHEMES: readonly (readonly TacticName[])[] = [
   ["equivocation", "favours", "falseStopData", "falseSyncs"],
   ["equivocation", "falseSyncs", "lateVotes"],
@@ -118,14 +118,14 @@ export function describe({ rates, consistency }: Character): string {
   return `${[...rates].map(([trick, rate]) => `${trick} ${rate}`).join(", ")}; same to all ${consistency}`;
 }
 
-/** Messages that correct code sends to several at once look the same; whoever gets them, the lie may be the same too. */
+/** Equal for all copies of a broadcast, so that its receivers can be told the same lie. */
 function likenessOf(message: Message): string {
   const { type, regency } = message;
   const instance = "instance" in message ? message.instance : 0;
   return `${type} ${regency} ${instance} ${"batch" in message ? message.batch.length : 0}${"digest" in message ? message.digest : ""}`;
 }
 
-/** The lies of one tactic, at its rate; those about what everybody gets are mostly the same for all. */
+/** Applies one tactic at its rate. A broadcast mostly becomes the same lie for all. */
 class Habit {
   readonly tactic: Tactic;
   readonly rate: number;
@@ -176,7 +176,7 @@ export function attackerOf({ self, sign, guild, random, character }: AttackerOpt
   const others = guild.view.members.map((member) => member.id).filter((id) => id !== self);
   const liar: Liar = { self, others, guild, random };
   const habits: Habit[] = [];
-  // In the order of TACTICS: whoever withholds comes after whoever makes up.
+  // In the order of TACTICS, so that messages are invented before any are withheld.
   for (const name of NAMES) {
     const rate = character.rates.get(name);
     const { consistency } = character;

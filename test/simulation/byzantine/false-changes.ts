@@ -1,6 +1,6 @@
 /**
- * What a Byzantine replica tells to those who watch: it leaves changes out, makes some up, alters values and tells two keys in the wrong order.
- * Its state stays right. Everything else about its answers is authentic, because correct code makes them from this history.
+ * A Byzantine replica's lies to watches: it omits and invents changes, alters values, and swaps two keys. Its state
+ * stays right, and its answers are authentic, because correct code makes them from this history.
  */
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { StoredChange, StoreHistory, Version } from "../../../server/service/store/contract.ts";

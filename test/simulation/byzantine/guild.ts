@@ -1,6 +1,7 @@
 /**
- * What the Byzantine replicas of one run know together: whatever reached any of them or left it, and each other's signers.
- * They forge nothing but their own word; yet together they may hold a write certificate that no correct replica has seen.
+ * The guild: the Byzantine replicas of one run, which share their signers and every message that reached or left any of
+ * them. They cannot forge a correct replica's signature, but together they may hold a write certificate that no correct
+ * replica has seen.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -23,7 +24,7 @@ import type { Random } from "../random.ts";
 
 export type Sign = (data: Uint8Array) => Uint8Array;
 
-/** One try at an instance. */
+/** An instance in one regency. */
 export interface Place {
   readonly regency: number;
   readonly instance: number;
@@ -130,7 +131,7 @@ export class Guild {
   }
 
   #advance(regency: number, instance: number): void {
-    // Mutated numbers of colleagues are no news.
+    // Far larger numbers are mutations by other liars, and are ignored.
     if (regency > this.regency && regency <= this.regency + REGENCIES_MAX) this.regency = regency;
     if (instance > this.instance && instance <= this.instance + REGENCIES_MAX) this.instance = instance;
   }
@@ -260,7 +261,7 @@ export class Guild {
     return { instance, root, signature: this.signer(id)(statement) };
   }
 
-  /** The signature of `from` on what it says is its own: a changed field does not show. */
+  /** Signs a changed message anew as `from`, so that the change does not show. */
   resigned(from: ReplicaId, message: Message): Message {
     if (message.type === "WRITE") return { ...this.write(from, message, message.digest), view: message.view };
     if (message.type === "STATUS") {
@@ -297,7 +298,7 @@ function isSame(a: Certificate | null, b: Certificate | null): boolean {
   return a === b || (a?.regency === b?.regency && a?.instance === b?.instance && a?.digest === b?.digest);
 }
 
-/** Maps remember in which order they grew: the oldest goes first. */
+/** Evicts the oldest entries; a Map keeps the order of insertion. */
 function trim<K, V>(map: Map<K, V>, max: number): void {
   if (map.size > max) map.delete(map.keys().next().value as K);
 }

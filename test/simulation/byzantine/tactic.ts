@@ -1,4 +1,4 @@
-/** One way to lie: what it makes of a message on its way out, what it learns, and what it sends unasked. */
+/** A tactic is one way to lie: how it rewrites outgoing messages, what it learns, and what it sends unasked. */
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Answer, Outgoing } from "../contract.ts";
@@ -14,7 +14,7 @@ export interface Liar {
 }
 
 export interface Tactic {
-  /** Depends on who gets the message: never the same for all. */
+  /** The lie depends on the receiver, so it is never the same for all. */
   readonly personal?: true;
   /** Null: this message goes on as it is. */
   rewrite?(outgoing: Outgoing): readonly Outgoing[] | null;

@@ -51,7 +51,7 @@ export function delaying(liar: Liar): Tactic {
   };
 }
 
-/** Says again what it said or heard long ago: as it was, or in the regency of today, signed anew. */
+/** Replays old messages: unchanged, or moved to the current regency and signed anew. */
 export function replaying(liar: Liar): Tactic {
   const { guild, random, self } = liar;
   const remembered: Message[] = [];
@@ -79,7 +79,7 @@ export function replaying(liar: Liar): Tactic {
   };
 }
 
-/** One field by one; half of the lies bear a good signature. */
+/** Mutates one field; half of the lies have a valid signature. */
 export function mutation(liar: Liar): Tactic {
   const { guild, random, self } = liar;
   return {
@@ -91,7 +91,7 @@ export function mutation(liar: Liar): Tactic {
   };
 }
 
-/** Two messages of a kind exchange what they carry. */
+/** Two messages of one type swap their payloads. */
 export function swapping(liar: Liar): Tactic {
   const { guild, self } = liar;
   const last = new Map<MessageType, Message>();
@@ -135,7 +135,7 @@ export function falseStatus(liar: Liar): Tactic {
   };
 }
 
-/** Wrong answers to whoever asks for batches and history, and no end of claims to have some. */
+/** Wrong answers to requests for batches and history, and constant claims to have them. */
 export function falseHistory(liar: Liar): Tactic {
   const { guild, random } = liar;
   const wrong = (): Uint8Array => (guild.batches.length > 0 ? random.pick(guild.batches).bytes : new Uint8Array(4));

@@ -1,6 +1,6 @@
 /**
- * Leaders that order everything valid, and nothing well (protocol section 5, "Leaders in turn"): late by just less than
- * would be noticed at once, or without the requests of one client.
+ * Leaders whose batches are valid but whose service is poor (protocol section 5, "Leaders in turn"): just too little
+ * late to be noticed at once, or censoring one client.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -13,7 +13,7 @@ import type { Proposed } from "./variants.ts";
 
 const LATE_US_MAX = 2_000_000;
 
-/** Each proposal late by the same; or, as the mean hides, every second one by twice that. */
+/** Delays every proposal alike, or every second one by twice as much, which gives the same mean. */
 export function slowLeading({ random }: Liar): Tactic {
   const lateUs = 1_000 + random.below(LATE_US_MAX);
   const alternating = random.chance(0.5);
@@ -27,7 +27,7 @@ export function slowLeading({ random }: Liar): Tactic {
   };
 }
 
-/** Leaves out whatever the client asks for whose request it saw first. */
+/** Censors the client whose request it saw first. */
 export function censoring(liar: Liar): Tactic {
   let victim: Digest | null = null;
   return twoFaced(

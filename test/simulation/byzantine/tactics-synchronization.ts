@@ -1,6 +1,6 @@
 /**
- * Lies about the change of leaders: STOPDATAs that hide, reveal or borrow certificates, SYNCs of any STOPDATAs that add up,
- * STOPs for regencies near and far. Every STOPDATA is signed with a key of the guild: it has its signer.
+ * Lies in the leader change: STOPDATAs that hide, reveal or borrow certificates, SYNCs from any sufficient set of
+ * STOPDATAs, and STOPs for near and far regencies. Every STOPDATA is signed with a key of the guild.
  */
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, Message, StopData } from "../../../protocol/ordering/messages.ts";
@@ -41,7 +41,7 @@ function recordOf(liar: Liar, kind: Kind, regency: number): Certificate | null {
   }
 }
 
-/** One that the guild's own votes complete, the newest first: nobody else may know it. */
+/** A certificate that the guild's own votes complete, the newest first; no correct replica may know it. */
 function hidden({ guild, random }: Liar): Certificate | null {
   for (const { place, digest } of guild.statements.toReversed()) {
     const certificate = random.chance(0.5) ? guild.certify(place, digest) : null;
@@ -50,7 +50,7 @@ function hidden({ guild, random }: Liar): Certificate | null {
   return null;
 }
 
-/** A certificate for what too few wrote: too few votes, the same ones again and again, or some in the name of others. */
+/** An invalid certificate: too few votes, repeated votes, or votes in the name of others. */
 function unfounded(liar: Liar, regency: number): Certificate | null {
   const { guild, random } = liar;
   const wrong = random.chance(0.5) ? guild.statements.at(-1 - random.below(4)) : null;
@@ -81,7 +81,7 @@ function madeUp(liar: Liar): KnownBatch | null {
   return random.chance(0.5) ? fabricatedVariant(liar, { batch, envelopes }) : validVariant(liar, { batch, envelopes });
 }
 
-/** Seen for one place, shown for another; or with votes that do not add up. */
+/** A real certificate, moved to another place or with spoilt votes. */
 function bent(certificate: Certificate, how: number, regency: number): Certificate {
   const { votes } = certificate;
   switch (how) {
@@ -228,7 +228,7 @@ export function falseSyncs(liar: Liar): Tactic {
   };
 }
 
-/** Wants other leaders all the time, soon and in the far future, and blames clients for it. */
+/** Keeps sending STOP for near and far regencies, and names requests of clients as its reason. */
 export function stopStorm(liar: Liar): Tactic {
   const { guild, random } = liar;
   const far = [1, 1, 2, 7, 1_000_000, 0xffff_ffff];

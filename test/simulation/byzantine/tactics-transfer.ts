@@ -90,7 +90,7 @@ function falseRoot({ guild, random }: Liar) {
   return guild.crypto.sha256(utf8(`another state ${random.below(3)}`));
 }
 
-/** Nothing of what it offers, or remembers, is quite so. */
+/** Falsifies what it offers, and what it remembers of the asker's votes. */
 export function falseOffers(liar: Liar): Tactic {
   return {
     personal: true,
@@ -132,7 +132,7 @@ export function badDonor(liar: Liar): Tactic {
   };
 }
 
-/** History that hangs on another digest than it should. */
+/** History that begins at a wrong previous digest. */
 export function falsePrevious(liar: Liar): Tactic {
   const { guild, random } = liar;
   return {

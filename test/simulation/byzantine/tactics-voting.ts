@@ -1,6 +1,6 @@
 /**
- * Lies about batches and votes: two batches for one place, a vote for whoever wants one, votes long after their time,
- * signatures that belong to somebody else, requests that no client made.
+ * Lies about batches and votes: equivocation, votes for every batch, very late votes, forged signatures, and requests
+ * that no client made.
  */
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
@@ -69,7 +69,7 @@ export function equivocation(liar: Liar): Tactic {
   );
 }
 
-/** Puts words into the mouths of clients. */
+/** Proposes requests that no client made. */
 export function fabrication(liar: Liar): Tactic {
   const everybody = liar.random.chance(0.7);
   return twoFaced(
@@ -110,7 +110,7 @@ export function favours(liar: Liar): Tactic {
   };
 }
 
-/** Votes for places that are long over, so that certificates are completed late and for few. */
+/** Votes in instances and regencies that are long over, so that certificates are completed late and for few. */
 export function lateVotes(liar: Liar): Tactic {
   const { guild, self, random } = liar;
   return {

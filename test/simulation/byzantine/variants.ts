@@ -18,7 +18,7 @@ function batchOf({ guild }: Liar, bytes: Uint8Array): Batch | null {
   return isRejection(batch) ? null : batch;
 }
 
-/** Later by a moment, or with other requests in it: valid for whoever sees no other. */
+/** With a slightly later time or other requests: valid for a replica that sees only this one. */
 export function validVariant(liar: Liar, { batch: bytes, envelopes }: Proposed): KnownBatch | null {
   const { guild, random } = liar;
   const batch = batchOf(liar, bytes);
@@ -32,7 +32,7 @@ export function validVariant(liar: Liar, { batch: bytes, envelopes }: Proposed):
   return guild.learnBatch(encodeBatch({ instance, timestampMs: moved, requests: kept, outlined, elapsedMs }), beside);
 }
 
-/** With words in it that no client said, under an envelope that was for others; or in a format that is too new. */
+/** With a request that no client made, under another request's envelope; or in a format that is too new. */
 export function fabricatedVariant(liar: Liar, { batch: bytes, envelopes }: Proposed): KnownBatch | null {
   const { guild, random } = liar;
   const batch = batchOf(liar, bytes);
@@ -61,7 +61,9 @@ export function inventedBatch(liar: Liar): KnownBatch | null {
   return guild.learnBatch(encodeBatch({ instance, timestampMs, requests: [fabricated(request, random.below(3))] }), []);
 }
 
-/** Returns the bytes whose SHA-256 is the digest of a batch: the outline of a "QBT3" batch with a large request, otherwise the batch itself. */
+/**
+ * The bytes whose SHA-256 is the batch's digest: the outline of a "QBT3" batch with a large request, else the batch.
+ */
 export function hashedPart(crypto: Crypto, batch: Uint8Array): Uint8Array {
   let last = batch;
   const sha256 = (data: Uint8Array): Digest => {

@@ -63,7 +63,7 @@ export interface RunObserver extends SimulationObserver {
   lost?(event: { readonly replica: ReplicaId }): void;
   /** This replica's STOPDATA has reached one that may use it. */
   promised?(event: { readonly replica: ReplicaId; readonly view: number; readonly regency: number }): void;
-  /** An older disk was put back, nobody could show the replica so, and by now nothing it had said matters any more. */
+  /** An older disk was put back without the replica ever noticing, and by now its forgotten votes cannot matter. */
   unnoticed?(event: { readonly replica: ReplicaId }): void;
   called?(event: Called): void;
   /** The SDK told the caller that this call was not executed, and never will be. */

@@ -28,7 +28,7 @@ export class MemoryChecker implements RunObserver {
     }
   }
 
-  /** A limit on a count that no sample carried would guard nothing. */
+  /** A limit on a count that no sample has is a mistake of the test. */
   ended(): void {
     if (this.#seen.size === 0) return;
     const unseen = [...this.#limits.keys()].filter((name) => !this.#seen.has(name));

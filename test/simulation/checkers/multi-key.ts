@@ -355,7 +355,7 @@ function revisionRead({ decodedCommand: command, decodedResult: result }: Call):
   }
 }
 
-/** Has it operations that write, whichever of them are executed? */
+/** Whether it has an operation that writes, in either branch. */
 function canWrite(command: StoreCommand): boolean {
   if (command.type !== "txn") return ["put", "cas", "set", "delete", "deleteRange"].includes(command.type);
   return [...command.success, ...command.failure].some((operation) => canWrite(decodeStoreCommand(operation)));

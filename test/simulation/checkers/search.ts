@@ -11,7 +11,7 @@ import type { Model, Operation } from "./linearizability.ts";
 
 export type SearchVerdict = "ok" | "illegal";
 
-/** The longest way the search came, and the operation whose return it could not get past there. */
+/** The deepest point of the search, and the operation whose return blocked it there. */
 export interface Deepest<I, O> {
   readonly placed: readonly Operation<I, O>[];
   readonly stuck: Operation<I, O> | null;

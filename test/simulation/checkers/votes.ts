@@ -59,7 +59,7 @@ function newer(a: Place, b: Place): boolean {
 export class VotesChecker implements RunObserver {
   readonly #crypto: Crypto;
   readonly #said = new Map<string, Said>();
-  /** Whose disk was lost some time: what they said and nobody took is gone with it. */
+  /** Replicas that lost a disk, and with it what they said and nobody received. */
   readonly #lost = new Set<ReplicaId>();
   readonly #decided = new Map<string, Digest>();
 
@@ -90,12 +90,12 @@ export class VotesChecker implements RunObserver {
         this.#stopData(replica, said, message);
         return;
       default:
-        // The other messages bind nobody.
+        // The other messages commit their sender to nothing.
         return;
     }
   }
 
-  /** An accepted batch that lost its instance to another one is not owed to anybody any more. */
+  /** An accepted batch need not be reported once another was decided in its instance. */
   decided({ replica, instance, digest }: { replica: ReplicaId; instance: number; digest: Digest }): void {
     this.#decided.set(`${replica} ${instance}`, digest);
     for (const [name, { accepted }] of this.#said) {

@@ -1,6 +1,7 @@
 /**
- * Judges the service while a fault lasts (README, "What is promised"). Correct clients write as fast as they can, first in a healthy cluster
- * and then beside faulty members, an odd client, or both. They must keep their share of the writes, and a correct leader its place.
+ * Judges the service while a fault lasts (docs/concepts/guarantees.md). Correct clients write as fast as they can,
+ * first in a healthy cluster and then beside faulty members, an odd client, or both. They must keep their share of the
+ * writes, and a correct leader its place.
  */
 import { ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
@@ -117,7 +118,7 @@ export function judgeService(world: CalmWorld, plan: ServicePlan): Promise<numbe
       for (; step; steps++) await step();
     };
     repeat().catch((error: unknown) => world.scheduler.fail(error));
-    // One change of the leader is allowed here: the next leader is cautious (protocol section 4, "Cautious leaders").
+    // One leader change is allowed here: the next leader is cautious (protocol section 4, "Cautious mode").
     const replaced = plan.leader !== null || plan.client === "deceives the leader";
     if (replaced) await world.writeRate(sessions, plan.leader ? REPLACED_US : SECOND_US);
     const seconds = plan.client === "shows the leader its requests late" ? 6 : 2.5;

@@ -1,4 +1,4 @@
-/** Clients that may do what they do, and would take the cluster for themselves if nothing stopped them. */
+/** Clients that break no rule, but would monopolize the cluster if nothing stopped them. */
 import type { Kv } from "../../../client/kv/kv.ts";
 import { op } from "../../../client/kv/operations.ts";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";

@@ -1,6 +1,6 @@
 /**
- * Attacks aimed at one rule each, beside the random schedules: a few lines that make certain what luck would need long for. Each
- * is seeded, and passes whatever the seed; `evaluation/planted-bugs/` shows which bugs they find.
+ * Scripted attacks on one rule each, for what random schedules would seldom reach. Each is seeded and must pass with
+ * every seed; test/evaluation/planted-bugs/ shows which bugs they find.
  */
 import { clocksJumpBothWays, clocksSetBack, leaderPushesTime } from "./clocks.ts";
 import { crashMode } from "./crash-mode.ts";

@@ -1,6 +1,7 @@
 /**
- * The first leader tells one half of the replicas one thing and the other half another, or everybody both, and all liars vote for
- * either. At most one is decided, nobody writes twice, and somebody else leads in the end (protocol sections 1 and 4.2).
+ * The first leader equivocates: it proposes one batch to half of the replicas and another to the rest, or both to all,
+ * and the liars vote for both. At most one is decided, nobody writes twice, and the leader is replaced (protocol
+ * sections 1 and 4.2).
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { KnownBatch } from "../byzantine/guild.ts";

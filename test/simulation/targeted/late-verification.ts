@@ -1,6 +1,6 @@
 /**
- * Signatures are checked on many threads, so one certificate may be found valid long after a later one. It must not go over a
- * record on disk that has come in its place meanwhile (decision 012). Four replicas, one of which lies.
+ * Signatures are checked on many threads, so a certificate may be verified long after a later one. It must not
+ * overwrite a record that has reached the disk meanwhile (decision 012). Four replicas, one of which lies.
  */
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";

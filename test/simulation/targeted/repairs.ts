@@ -8,7 +8,7 @@ import { Stage } from "./stage.ts";
 
 const LOST: readonly MessageType[] = ["PROPOSE", "WRITE", "ACCEPT", "STOPDATA", "SYNC"];
 
-/** As few replicas as can go on: everybody's word is needed. */
+/** As few live replicas as a quorum, so that every vote is needed. */
 function fewest(seed: number): Stage {
   const n = [4, 7][seed % 2] as number;
   const silent = Array.from({ length: Math.floor((n - 1) / 3) }, (_, at) => n - 1 - at);

@@ -1,6 +1,6 @@
 /**
- * Every message takes most of a timeout, and the first leader is dead: no regency that is left after T can order anything. Only
- * growing patience gets through (protocol section 5, "Timer").
+ * Every message takes most of a time-out, and the first leader is dead. No regency that ends after T can order
+ * anything, so only the doubling of T gets through (protocol section 5, "Timer").
  */
 import { Stall } from "../contract.ts";
 import type { CoreCluster } from "../core-cluster.ts";

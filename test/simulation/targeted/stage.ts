@@ -1,6 +1,6 @@
 /**
- * A core cluster for targeted attacks: nothing moves but what the script moves, and Byzantine replicas are nothing but what
- * the script sends in their name. What correct replicas do is checked all along, as in every simulation.
+ * A core cluster for targeted attacks: only the script moves messages, and it speaks for the Byzantine replicas.
+ * Correct replicas are checked all along, as in every simulation.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -24,7 +24,7 @@ export const REQUEST_TIMEOUT_MS = 200;
 const PASSES_MAX = 500;
 const SETTLE_US = 60_000;
 
-/** Says what script moves: messages of these kinds, on links between these replicas. */
+/** Selects messages: of these types, on links between these replicas. */
 export interface Moving {
   readonly among?: readonly ReplicaId[];
   readonly types?: readonly MessageType[];
@@ -40,7 +40,7 @@ export interface StageOptions {
   readonly unproven?: (request: Request) => boolean;
 }
 
-/** The slot of a liar is empty: its words come from the script. */
+/** A liar runs no code of its own: its messages come from the script. */
 const NOBODY: Attacker = { rewrite: () => [], observe: () => undefined, idle: () => [] };
 
 /** Batch time is agreed on and never goes back. */
@@ -248,7 +248,7 @@ export class Stage {
     throw new Stall(standing.join("; "));
   }
 
-  /** What a replica stands on, decided before a restart or after, in memory and on disk, is what was decided. */
+  /** The history of each replica, in memory and on disk, must be the decided one, also after a restart. */
   #checkHistories(): void {
     const known = new Map<number, Digest>(this.cluster.decided);
     const check = (id: ReplicaId, instance: number, digest: Digest): void => {
