@@ -1,7 +1,4 @@
-/**
- * The main module of the `kv` program. It calls `run` with the arguments and streams of the process. If the reader of stdout closes the
- * pipe, the program ends without an error message.
- */
+/** The entry point of `kv`. If the reader of stdout closes the pipe, it ends without an error. */
 
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { systemCause } from "../files/system-cause.ts";
@@ -29,4 +26,5 @@ void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRe
   },
 );
 
+// The compiled code is cached only after a run that has connected (build/start-program.ts).
 export { hasConnected as isTypical } from "./cluster/session.ts";

@@ -1,8 +1,8 @@
 /**
  * The `kv` program as a function of its arguments and streams. Guarantees:
  * - stdout contains only results.
- * - Every failure prints one line on stderr and sets the right exit code (exit.ts).
- * - If there was no quorum, stderr also gets one line for each alarm that the replicas report.
+ * - Every failure prints one line on stderr and sets its exit code (terminal/exit.ts).
+ * - Without a quorum, stderr also gets a line for each alarm that the replicas report.
  */
 
 import { Command } from "commander";
@@ -47,7 +47,7 @@ const EXIT_CODES = `Exit codes:
 
 Global options may stand before or after the verb.`;
 
-/** Builds the program with all commands. A command that has already printed its output calls `end` to set the exit code. */
+/** A command that has printed its output calls `end` to set another exit code than 0. */
 export function buildProgram(io: Io, end: (code: number) => void): Command {
   const program = new Command("kv")
     .description("Quorate: a replicated key-value store that tolerates lying replicas")
@@ -58,7 +58,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
     .configureOutput({
       writeOut: (text) => io.stdout.write(text),
       writeErr: (text) => io.stderr.write(text),
-      // Commander must not print the error, because `run` prints it on one line (exit.ts).
+      // `run` prints the error instead, on one line.
       outputError: () => {},
     });
   addGlobalOptions(program);
@@ -107,7 +107,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
   return program.addHelpText("after", helpTail({ notes: EXIT_CODES, examples }));
 }
 
-/** Runs one command line and returns its exit code. `argv` does not contain the interpreter and the script. */
+/** Returns the exit code. `argv` comes without interpreter and script. */
 export async function run(argv: readonly string[], io: Io): Promise<number> {
   let exitCode: number = EXIT.OK;
   const program = buildProgram(io, (code) => {
@@ -125,7 +125,7 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   }
 }
 
-/** Returns the verb of a command line, with its subcommand if there is one, for example `client grant`. */
+/** With its subcommand, for example `client grant`. */
 function verbIn({ commands }: Command, argv: readonly string[]): string | null {
   const names = new Set(commands.map((command) => command.name()));
   const at = argv.findIndex((word) => names.has(word));

@@ -1,6 +1,6 @@
 /**
- * Reads what replicas report about themselves over admin HTTP. This module checks the form of each answer. The content of an answer is not
- * proven, because it comes from a single replica.
+ * Reads what replicas report about themselves at their admin ports. Only the form of a report is checked: its content
+ * is one replica's word.
  */
 import { z } from "zod";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
@@ -12,13 +12,13 @@ import type { Asker } from "../terminal/io.ts";
 import { type AdminAddress, adminGet, FORBIDDEN } from "./admin-port.ts";
 
 const count = z.int().min(0);
-/** Milliseconds since 1970. JavaScript cannot convert a higher number to a date. */
+/** Since 1970, up to the largest time that a `Date` can hold. */
 const timeMs = count.max(8_640_000_000_000_000);
 
-/** For each member whose vote arrived: the time of its arrival, in microseconds after the replica got the PROPOSE. */
+/** By member: when its vote arrived, in microseconds after the PROPOSE. */
 const stepTimes = z.record(z.string().regex(/^\d{1,9}$/), z.number());
 
-/** The fields of `/status` that the command line uses. A replica may send more fields, and a replica of an earlier version sends fewer. */
+/** The fields of `/status` that `kv` uses. Older releases leave out the optional ones. */
 const statusSchema = z.object({
   replica: count,
   /** Every build before 0.2.0 says "0.1.0", and names no commit. */
@@ -30,14 +30,14 @@ const statusSchema = z.object({
   view: count,
   regency: count,
   leader: count,
-  /** The members that recently failed as leaders. Only clusters in which leaders take turns report them. */
+  /** Members that recently failed as leaders; only where leaders take turns. */
   onProbation: z.array(count).max(REPLICAS_MAX).optional(),
   decided: count,
   executed: count,
   revision: z.union([count, z.string().regex(/^\d{1,16}$/)]).transform(String),
   historyDigest: z.string().max(128),
   state: z.string().max(32).optional(),
-  /** Whether the replica takes part in ordering, and what it knows of the others. Earlier releases do not report `votes`. */
+  /** Whether the replica takes part in ordering, and what it knows of the others. */
   votes: z.boolean().optional(),
   peers: z
     .array(z.object({ connected: z.boolean(), votes: z.boolean().optional() }))
@@ -46,7 +46,7 @@ const statusSchema = z.object({
   /** The level in force, and the newest level that the replica knows. */
   level: count.optional(),
   levelNewest: count.optional(),
-  /** How much history the replica keeps, and the limits. Null below level 2. */
+  /** Null below level 2. */
   history: z
     .object({
       oldest: z.string().regex(/^\d{1,16}$/),
@@ -56,7 +56,6 @@ const statusSchema = z.object({
     })
     .nullable()
     .optional(),
-  /** Whether clients must encrypt, and which clients connect without encryption. */
   clientsMustEncrypt: z.boolean().optional(),
   plainClients: z
     .object({
@@ -66,14 +65,14 @@ const statusSchema = z.object({
     .optional(),
   watches: count.optional(),
   pid: count.optional(),
-  /** How many requests the replica has handled since it started. */
+  /** Since the replica's start. */
   requests: z.object({ admitted: count, unordered: count }).optional(),
-  /** How often other replicas broke the protocol, as this replica reports it. */
+  /** How often other replicas broke the protocol. */
   faults: z
     .array(z.object({ replica: count, code: z.string().max(64), count }))
     .max(100)
     .optional(),
-  /** For each of a few recent instances: the times of its steps at this replica (server/replica/instance-steps.ts). */
+  /** The times of the steps of a few recent instances (server/replica/instance-steps.ts). */
   steps: z
     .array(
       z.object({
@@ -132,7 +131,7 @@ export type ReplicaStatus = z.output<typeof statusSchema>;
 export type Steps = NonNullable<ReplicaStatus["steps"]>[number];
 export type RecoveryStatus = NonNullable<ReplicaStatus["recovery"]>;
 
-/** Returns the levels that a replica reports. An early release reports none, because it does not know levels. */
+/** A release that knows no levels reports none. */
 export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL }: ReplicaStatus): {
   readonly level: number;
   readonly newest: number;
@@ -141,9 +140,8 @@ export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL 
 }
 
 /**
- * Returns the level in force, as the members report it. This is the highest level that at least W members have reached, according to their
- * reports: one of these members is correct, and the level never falls. Returns null if fewer than n-f members answer, because the others
- * may know a higher level.
+ * The highest level that W members report: one of them is correct, and the level never falls. Null if fewer than n-f
+ * answer, because the others may know a higher one.
  */
 export function levelInForce({ n, f, mode }: Pick<View, "n" | "f" | "mode">, said: readonly number[]): number | null {
   return said.length < n - f ? null : credibleMaximum({ weakQuorum: weakQuorumOf({ f, mode }) }, said);
@@ -154,15 +152,13 @@ export interface StatusAnswer {
   readonly host: string;
   readonly adminPort: number;
   readonly status: ReplicaStatus | null;
-  /** The reason why there is no status, or null if there is one. */
   readonly problem: string | null;
-  /** True if the replica answers, but not to this caller. */
+  /** The replica answers, but not to this caller. */
   readonly refuses?: boolean;
 }
 
 export type Member = ClusterFile["members"][number];
 
-/** Asks all replicas at the same time. Resolves when all replicas have answered or `timeoutMs` has passed. */
 export function askReplicas(
   { clusterId, members }: ClusterFile,
   timeoutMs: number,
@@ -171,7 +167,7 @@ export function askReplicas(
   return Promise.all(members.map((member) => askReplica(member, { clusterId, timeoutMs, asker })));
 }
 
-/** Asks one replica. An answer does not count if it comes from another replica or another cluster at the same address. */
+/** An answer of another replica or cluster at that address does not count. */
 export async function askReplica(
   member: AdminAddress,
   { clusterId, ...limits }: { clusterId: string; timeoutMs: number; asker: Asker | null },
@@ -188,7 +184,6 @@ export async function askReplica(
   return { ...about, status, problem: null };
 }
 
-/** Parses an answer to `/status`. Returns null if the text is not a valid answer. */
 export function parseStatus(text: string): ReplicaStatus | null {
   return statusSchema.safeParse(parseJson(text)).data ?? null;
 }
@@ -203,7 +198,6 @@ function parseJson(text: string): unknown {
 
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
-/** Returns the text that the admin port of a replica sends for this path, or the reason why there is none. */
 export async function adminText(
   member: AdminAddress,
   path: string,

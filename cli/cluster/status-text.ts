@@ -1,7 +1,4 @@
-/**
- * Formats the status of a cluster, for users and for scripts. The status shows what replicas report about themselves. These reports are not
- * proven.
- */
+/** The replicas' unproven reports, as the output of `kv status`. */
 
 import { versionText } from "../../files/version.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
@@ -20,7 +17,7 @@ export interface ClusterStatus {
   readonly n: number;
   readonly f: number;
   readonly quorum: number;
-  /** The number of instances in a leader's turn. 0 means that a leader stays until it fails. */
+  /** Instances in a leader's turn; 0 if a leader stays until it fails. */
   readonly rotation: number;
   readonly reachable: number;
   readonly replicas: readonly StatusAnswer[];
@@ -38,7 +35,7 @@ const COLUMNS = [
   "LAG",
   "STATE",
 ];
-/** The columns that the table has only with the option `-o table`. */
+/** Only with `-o table`. */
 const WIDE_COLUMNS = ["CHECKPOINT", "LOG", "DISK", "WATCHES"];
 
 function furthest(cluster: ClusterStatus): number {
@@ -53,13 +50,11 @@ function stateOf(status: ReplicaStatus, lag: number): string {
   return printableText(status.state ?? (lag === 0 ? "ready" : "behind"));
 }
 
-/** Returns the STATE cell of the table. While a replica recovers, the cell also shows its progress. */
 function stateCell(status: ReplicaStatus, lag: number): string {
   const state = stateOf(status, lag);
   return status.recovery ? `${state} ${shareOf(status.recovery)}%` : state;
 }
 
-/** Returns the mode and the fault model of the cluster, which were set when the cluster was created. */
 export function modeText({ mode, rotation }: Pick<ClusterStatus, "mode" | "rotation">): string {
   return `mode=${mode}${rotation > 0 ? ` fault-model=malicious rotation=${rotation}` : ""}`;
 }
@@ -104,7 +99,7 @@ function wideCells({ checkpoints, log, disk, watches }: ReplicaStatus): string[]
   ];
 }
 
-/** Returns how many bytes all stores of the replica use on the disk. This includes the old stores that `kv recover` has moved aside. */
+/** Includes the old stores that `kv recover` has moved aside. */
 function bytesOnDisk({
   journalBytes,
   stateBytes,
@@ -129,10 +124,7 @@ function versionLines({ replicas }: ClusterStatus): string[] {
   );
 }
 
-/**
- * If leaders take turns, returns a line about the current turn: its leader, its last instance, and the members on probation. These facts
- * come from the replica that has decided the most instances.
- */
+/** The current turn, as the replica that has decided the most sees it. */
 function turnLines({ rotation, replicas }: ClusterStatus): string[] {
   const furthest = replicas.map(({ status }) => status).sort((a, b) => (b?.decided ?? 0) - (a?.decided ?? 0))[0];
   if (rotation === 0 || !furthest) return [];
@@ -142,10 +134,7 @@ function turnLines({ rotation, replicas }: ClusterStatus): string[] {
   return [`replica ${leader} leads up to instance ${last}${failed}`];
 }
 
-/**
- * From level 2 on, returns a line about the old changes of keys that the store still keeps. Its numbers come from the replica that has
- * executed the most instances.
- */
+/** The kept history, as the replica that has executed the most sees it. */
 function historyLines({ replicas }: ClusterStatus): string[] {
   const [newest] = replicas.map(({ status }) => status).sort((a, b) => (b?.executed ?? 0) - (a?.executed ?? 0));
   if (!newest?.history) return [];
@@ -154,7 +143,6 @@ function historyLines({ replicas }: ClusterStatus): string[] {
   return [`history from revision ${oldest} on: ${changes} changes, ${formatBytes(bytes)} (limits: ${limits})`];
 }
 
-/** A line about the replica that uses the most disk space. */
 function diskLines({ replicas }: ClusterStatus): string[] {
   const measured = replicas.flatMap(({ replica, status }) =>
     status?.disk ? [{ replica, status, disk: status.disk }] : [],
@@ -172,10 +160,6 @@ function diskLines({ replicas }: ClusterStatus): string[] {
   return [parts.join("; ")];
 }
 
-/**
- * Returns one line for each replica that recovers. The line shows the phase, the fetched bytes, the total number of bytes, the rate, the
- * remaining time, and which replicas send the checkpoint and the log.
- */
 export function recoveryLines(cluster: ClusterStatus): string[] {
   return cluster.replicas.flatMap(({ replica, status }) =>
     status?.recovery ? [`replica ${replica}: ${recoveryText(status.recovery)}`] : [],
@@ -203,7 +187,7 @@ export function alarmLines(cluster: Pick<ClusterStatus, "replicas">, nowMs: numb
   );
 }
 
-/** Returns one line per replica, for a log file. Each line begins with the time and the replica's id, so that users can search the log. */
+/** For a log file: each line begins with the time and the replica, so that it can be searched. */
 export function statusLines(cluster: ClusterStatus, nowMs: number): string {
   const top = furthest(cluster);
   const time = new Date(nowMs).toISOString();

@@ -1,4 +1,4 @@
-/** `kv status`: prints what each replica reports about itself, once or repeatedly. Reads and writes never depend on these reports. */
+/** `kv status`: prints what each replica reports about itself. Reads and writes never depend on these reports. */
 
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -18,7 +18,7 @@ import { sizesOf } from "./init.ts";
 const STATUS_TIMEOUT_MS = 2_000;
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MIN = 100;
-/** Moves the cursor to the top left corner and erases everything after it. This avoids flicker. */
+/** Home, then erase below: unlike clearing the screen, this does not flicker. */
 const REDRAW = "\x1b[H\x1b[J";
 
 interface StatusOptions {
@@ -99,7 +99,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
     });
 }
 
-/** Returns true if the members of the cluster may have changed: a replica names a newer view, or does not answer at its address. */
+/** The members may have changed if a replica names a newer view, or does not answer at its address. */
 async function isOutdated({ replicas }: ClusterStatus, choice: ClusterChoice): Promise<boolean> {
   const { id } = await knownView(choice);
   return replicas.some(({ status }) => status === null || status.view > id);
@@ -137,7 +137,7 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
   return EXIT.UNAVAILABLE;
 }
 
-/** Prints the status repeatedly. Returns the last status if the loop ended after `count` times, or null if it was interrupted. */
+/** The last status after `count` reports; null if interrupted. */
 async function watch(
   io: Io,
   options: StatusOptions & { file: ClusterFile; asking: Asking; format: Format },
