@@ -24,7 +24,7 @@ import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { Claims, type Status } from "./claims.ts";
 import { type Course, GapPace, type LogProgress } from "./log-progress.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
-import { OtherHistories, type OtherHistoriesPort, type OtherHistory } from "./other-histories.ts";
+import { type HistoryEffect, OtherHistories, type OtherHistory } from "./other-histories.ts";
 import {
   type Anchor,
   anchoredCount,
@@ -46,30 +46,30 @@ const AHEAD_MAX = 4 * RANGE_INSTANCES;
 /** With more bytes waiting, only the very next batches are requested. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 
-/** What the core provides. An arrow names the function or effect of the core that does the work. */
-export interface CatchUpPort extends OtherHistoriesPort {
+type CatchUpEffect =
+  | HistoryEffect
+  | { readonly type: "misbehaved"; readonly replica: ReplicaId; readonly code: string }
+  | { readonly type: "transfer"; readonly reason: string };
+
+/** What catching up needs of the core's context (consensus/state/context.ts), which this folder may not import. */
+export interface CatchUpContext {
   readonly view: View;
   readonly viewAt: ViewAt;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
-  /** An empty replica that is further behind fetches a checkpoint instead of the log. */
-  readonly emptyLagMax: number;
-  /** How long no member may serve the next batch before a checkpoint is fetched. 0, unless a transfer found none. */
-  readonly outOfReachUs: number;
-  nowUs(): number;
-  regency(): number;
-  /** -> `Chain.lastDecided` */
-  position(): HistoryPoint;
-  /** Too many decided batches wait for execution. -> `Chain.executionLags` */
-  busy(): boolean;
+  readonly options: { readonly emptyLagMax: number; readonly outOfReachMs?: number };
+  readonly nowUs: number;
   send(to: ReplicaId, message: Message): void;
   verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void;
-  /** `certificate` is verified and belongs to one of the batches. -> `Chain.learn`, `Synchronization.progress` */
+  emit(effect: CatchUpEffect): void;
+}
+
+/** The same of its decided history (consensus/ordering/chain.ts). */
+export interface CatchUpChain {
+  readonly lastDecided: HistoryPoint;
+  readonly durableUpTo: number;
+  readonly executionLags: boolean;
   learn(batches: readonly ProvenBatch[], certificate: Certificate | null): void;
-  /** -> the effect `misbehaved` */
-  misbehaved(replica: ReplicaId, code: string): void;
-  /** A checkpoint must be fetched. -> the effect `transfer` */
-  beyondReach(reason: string): void;
 }
 
 /** One HISTORY message, of whose batches the first `proven` are proven. */
@@ -82,7 +82,9 @@ interface Segment extends Received {
 }
 
 export class CatchUp {
-  readonly #port: CatchUpPort;
+  readonly #context: CatchUpContext;
+  readonly #regency: { readonly number: number };
+  readonly #chain: CatchUpChain;
   readonly #claims: Claims;
   readonly #requests: LogRequests;
   /** For each member whose last answer was empty: the first instance that it was asked for. */
@@ -105,11 +107,13 @@ export class CatchUp {
   #beyondReach = false;
   readonly #others: OtherHistories;
 
-  constructor(port: CatchUpPort) {
-    this.#port = port;
-    this.#requests = new LogRequests(port);
-    this.#claims = new Claims(port.view);
-    this.#others = new OtherHistories(port.view, port);
+  constructor(context: CatchUpContext, regency: { readonly number: number }, chain: CatchUpChain) {
+    this.#context = context;
+    this.#regency = regency;
+    this.#chain = chain;
+    this.#requests = new LogRequests({ nowUs: () => context.nowUs, send: (to, message) => context.send(to, message) });
+    this.#claims = new Claims(context.view);
+    this.#others = new OtherHistories(context, chain);
   }
 
   get active(): boolean {
@@ -123,7 +127,7 @@ export class CatchUp {
 
   /** W members, and so a correct one, claim to be far ahead. */
   get behind(): boolean {
-    return this.#claims.credible > this.#port.position().instance + SMALL_GAP;
+    return this.#claims.credible > this.#chain.lastDecided.instance + SMALL_GAP;
   }
 
   get progress(): LogProgress | null {
@@ -133,9 +137,9 @@ export class CatchUp {
       ...[...this.#segments.values()].map(({ source }) => source),
     ]);
     const { pace, ...course } = this.#course;
-    const { instance } = this.#port.position();
+    const { instance } = this.#chain.lastDecided;
     const to = this.#claims.credible;
-    const secondsLeft = pace.secondsLeft(this.#port.nowUs(), to - instance);
+    const secondsLeft = pace.secondsLeft(this.#context.nowUs, to - instance);
     return { ...course, sources: [...sources].sort((a, b) => a - b), instance, to, secondsLeft };
   }
 
@@ -159,12 +163,12 @@ export class CatchUp {
 
   /** See `Claims.abstainingUntil`. */
   get abstainingUntil(): number {
-    return this.#claims.abstainingUntil(this.#port.nowUs());
+    return this.#claims.abstainingUntil(this.#context.nowUs);
   }
 
   onStatus(from: ReplicaId, status: Status): void {
-    this.#claims.onStatus(from, status, this.#port.nowUs());
-    const { instance, digest } = this.#port.position();
+    this.#claims.onStatus(from, status, this.#context.nowUs);
+    const { instance, digest } = this.#chain.lastDecided;
     if (status.decided === instance) this.compared(from, { instance, digest: status.digest }, digest);
     this.#follow();
     this.#ask();
@@ -182,8 +186,8 @@ export class CatchUp {
 
   /** These members have decided everything below `instance`. Asks them at once, without waiting for votes. */
   historyAt(instance: number, replicas: readonly ReplicaId[]): void {
-    if (instance - 1 <= this.#port.position().instance) return;
-    for (const replica of replicas) if (replica !== this.#port.self) this.#claims.raise(replica, instance - 1);
+    if (instance - 1 <= this.#chain.lastDecided.instance) return;
+    for (const replica of replicas) if (replica !== this.#context.self) this.#claims.raise(replica, instance - 1);
     this.#movedUs = Number.NEGATIVE_INFINITY;
     this.#ask();
   }
@@ -193,9 +197,9 @@ export class CatchUp {
     if (this.#segments.size > 0) this.#advance();
   }
 
-  tick(): void {
-    const { instance } = this.#port.position();
-    const nowUs = this.#port.nowUs();
+  onTimers(): void {
+    const { instance } = this.#chain.lastDecided;
+    const nowUs = this.#context.nowUs;
     if (instance !== this.#seenInstance) {
       this.#seenInstance = instance;
       this.#movedUs = nowUs;
@@ -212,8 +216,8 @@ export class CatchUp {
       this.#course = null;
       return;
     }
-    const { instance } = this.#port.position();
-    const nowUs = this.#port.nowUs();
+    const { instance } = this.#chain.lastDecided;
+    const nowUs = this.#context.nowUs;
     this.#course ??= { from: instance, sinceUs: nowUs, bytes: 0, pace: new GapPace() };
     this.#course.pace.sample(nowUs, this.#claims.credible - instance);
   }
@@ -222,10 +226,10 @@ export class CatchUp {
 
   /** Asks each member without an open request for another range. */
   #ask(): void {
-    const { instance } = this.#port.position();
+    const { instance } = this.#chain.lastDecided;
     const gap = this.highestClaim - instance;
-    if (gap <= 0 || this.#port.busy() || this.#isBeyondReach(instance)) return;
-    const nowUs = this.#port.nowUs();
+    if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
+    const nowUs = this.#context.nowUs;
     if (this.#awaitsClaims(instance, nowUs)) return;
     if (gap <= SMALL_GAP && nowUs - this.#movedUs < PATIENCE_US) return;
     for (;;) {
@@ -235,7 +239,7 @@ export class CatchUp {
       if (source === null) return;
       const to = from + RANGE_INSTANCES - 1;
       this.#lastAsked = source;
-      this.#requests.ask(source, { view: this.#port.view.id, regency: this.#port.regency() }, { from, to });
+      this.#requests.ask(source, { view: this.#context.view.id, regency: this.#regency.number }, { from, to });
     }
   }
 
@@ -256,11 +260,11 @@ export class CatchUp {
 
   /** Round robin, in the order of the view. */
   #nextSource(from: number): ReplicaId | null {
-    const ids = this.#port.view.members.map((member) => member.id);
+    const ids = this.#context.view.members.map((member) => member.id);
     const start = ids.indexOf(this.#lastAsked) + 1;
     for (let step = 0; step < ids.length; step++) {
       const id = ids[(start + step) % ids.length] as ReplicaId;
-      if (id === this.#port.self || this.#requests.open.has(id) || this.#claims.of(id) < from) continue;
+      if (id === this.#context.self || this.#requests.open.has(id) || this.#claims.of(id) < from) continue;
       if (!this.#requests.avoids(id) && (this.#lacks.get(id) ?? 0) < from) return id;
     }
     return null;
@@ -276,7 +280,8 @@ export class CatchUp {
    * must not learn the first batch before enough STATUS messages show how far behind it is.
    */
   #awaitsClaims(instance: number, nowUs: number): boolean {
-    const { view, emptyLagMax } = this.#port;
+    const { view } = this.#context;
+    const { emptyLagMax } = this.#context.options;
     if (instance > 0 || this.highestClaim <= emptyLagMax) return false;
     this.#claimedUs ??= nowUs;
     return this.#claims.statuses.size < view.witnesses && nowUs - this.#claimedUs < CLAIMS_PATIENCE_US;
@@ -291,8 +296,9 @@ export class CatchUp {
     if (this.#beyondReach) return true;
     // A checkpoint would replace this replica's history, although nobody can tell which of the two is right.
     if (this.#others.evidence) return false;
-    const { view, emptyLagMax } = this.#port;
-    const nowUs = this.#port.nowUs();
+    const { view } = this.#context;
+    const { emptyLagMax, outOfReachMs = 0 } = this.#context.options;
+    const nowUs = this.#context.nowUs;
     const next = instance + 1;
     let lacking = 0;
     for (const since of this.#lacks.values()) if (since >= next) lacking++;
@@ -300,12 +306,13 @@ export class CatchUp {
     const unreachable = lacking >= view.weakQuorum && !served;
     const empty = instance === 0 && this.#claims.credible > emptyLagMax;
     this.#unreachableSinceUs = unreachable ? (this.#unreachableSinceUs ?? nowUs) : null;
-    const givenUp = this.#unreachableSinceUs !== null && nowUs - this.#unreachableSinceUs >= this.#port.outOfReachUs;
+    const givenUp = this.#unreachableSinceUs !== null && nowUs - this.#unreachableSinceUs >= outOfReachMs * 1_000;
     if (!givenUp && !empty) return false;
     this.#beyondReach = true;
-    this.#port.beyondReach(
-      empty ? "this replica has no state yet" : `instance ${next} is in the log of no other replica any more`,
-    );
+    const reason = empty
+      ? "this replica has no state yet"
+      : `instance ${next} is in the log of no other replica any more`;
+    this.#context.emit({ type: "transfer", reason });
     return true;
   }
 
@@ -319,7 +326,7 @@ export class CatchUp {
       return null;
     }
     this.#lacks.delete(from);
-    const { crypto, view } = this.#port;
+    const { crypto, view } = this.#context;
     const { proof } = message;
     const received = segmentOf(crypto, view, message);
     const bytes = message.batches.reduce((sum, batch) => sum + batch.length, 0);
@@ -328,7 +335,7 @@ export class CatchUp {
     // A certificate for the first batch proves no new batch. It is still verified, because a replica that lost its
     // journal needs a newer certificate. One for an earlier instance is ignored.
     const about = proof !== null && proof.certificate.instance >= message.from;
-    const checks = about ? certificateChecksAt(this.#port.viewAt, proof.certificate) : "unknown";
+    const checks = about ? certificateChecksAt(this.#context.viewAt, proof.certificate) : "unknown";
     if (count === "false" || checks === null) {
       this.#requests.avoid(from);
       this.#ask();
@@ -339,11 +346,11 @@ export class CatchUp {
       return null;
     }
     this.#verifying++;
-    this.#port.verify(checks, (valid) => {
+    this.#context.verify(checks, (valid) => {
       this.#verifying--;
       if (valid.includes(false)) {
         this.#requests.avoid(from);
-        this.#port.misbehaved(from, "HISTORY_CERTIFICATE");
+        this.#context.emit({ type: "misbehaved", replica: from, code: "HISTORY_CERTIFICATE" });
         this.#ask();
         return;
       }
@@ -366,14 +373,14 @@ export class CatchUp {
   #advance(): void {
     if (this.#learning) return;
     this.#learning = true;
-    while (!this.#port.busy() && this.#learnNext());
+    while (!this.#chain.executionLags && this.#learnNext());
     this.#learning = false;
     this.#ask();
   }
 
   /** True if more instances were decided. */
   #learnNext(): boolean {
-    const position = this.#port.position();
+    const position = this.#chain.lastDecided;
     const next = position.instance + 1;
     for (const segment of [...this.#segments.values()].sort((a, b) => a.from - b.from)) {
       const end = segment.from + segment.batches.length;
@@ -392,10 +399,10 @@ export class CatchUp {
       if (below) this.compared(source, { instance: position.instance, digest: below }, position.digest);
       this.#segments.delete(segment.from);
       this.#requests.avoid(source);
-      this.#port.misbehaved(source, "HISTORY_DIVERGES");
+      this.#context.emit({ type: "misbehaved", replica: source, code: "HISTORY_DIVERGES" });
       return false;
     }
-    const { crypto, view } = this.#port;
+    const { crypto, view } = this.#context;
     const anchored = this.#anchor ? anchoredCount(crypto, view, segment, this.#anchor) : 0;
     const proven = Math.max(segment.proven, anchored, this.#linked(segment));
     const batches = segment.batches.slice(skipped, proven);
@@ -405,8 +412,8 @@ export class CatchUp {
       return false;
     }
     if (this.#course) for (const { bytes } of batches) this.#course.bytes += bytes.length;
-    this.#port.learn(batches, segment.certificate);
-    return this.#port.position().instance > position.instance;
+    this.#chain.learn(batches, segment.certificate);
+    return this.#chain.lastDecided.instance > position.instance;
   }
 
   /** How many batches of the segment the view link proves. */
@@ -419,17 +426,17 @@ export class CatchUp {
 
   /** W signed STATUS messages that name a batch prove it and all below it. False if there are too few to try. */
   #proveByStatus(segment: Segment): boolean {
-    const { view } = this.#port;
+    const { view } = this.#context;
     for (let index = segment.batches.length - 1; index >= 0; index--) {
       const batch = segment.batches[index] as ProvenBatch;
-      if (batch.instance <= this.#port.position().instance) return false;
+      if (batch.instance <= this.#chain.lastDecided.instance) return false;
       const { members, checks } = statusChecks(view, this.#claims.statuses, batch);
       if (checks.length < view.weakQuorum) continue;
       this.#verifying++;
-      this.#port.verify(checks, (valid) => {
+      this.#context.verify(checks, (valid) => {
         this.#verifying--;
         members.forEach((replica, at) => {
-          if (!valid[at]) this.#port.misbehaved(replica, "STATUS_SIGNATURE");
+          if (!valid[at]) this.#context.emit({ type: "misbehaved", replica, code: "STATUS_SIGNATURE" });
         });
         if (valid.filter((ok) => ok).length < view.weakQuorum) {
           this.#requests.avoid(segment.source);

@@ -14,32 +14,31 @@ export interface OtherHistory {
   readonly replicas: readonly ReplicaId[];
 }
 
-export interface OtherHistoriesPort {
-  /** Up to here the log holds only decided batches, none that were merely accepted. -> `Chain.durableUpTo` */
-  durableUpTo(): number;
-  /**
-   * Compares a lagging member's last batch with the log. The result arrives in `heard`. -> the effect `compareHistory`
-   */
-  compare(member: ReplicaId, at: HistoryPoint): void;
-  /** At most once: a quorum shares another history. -> the effect `otherHistory` */
-  otherHistory(found: OtherHistory): void;
+/** Effects of the core (consensus/state/contract.ts). */
+export type HistoryEffect =
+  | ({ readonly type: "compareHistory"; readonly member: ReplicaId } & HistoryPoint)
+  | ({ readonly type: "otherHistory" } & OtherHistory);
+
+interface Context {
+  readonly view: View;
+  emit(effect: HistoryEffect): void;
 }
 
 /** How often the histories of lagging members are compared with the log. */
 const COMPARE_US = 1_000_000;
 
 export class OtherHistories {
-  readonly #view: View;
-  readonly #port: OtherHistoriesPort;
+  readonly #context: Context;
+  readonly #chain: { readonly durableUpTo: number };
   /** For each member that differs: the last point at which it did. */
   readonly #found = new Map<ReplicaId, HistoryPoint>();
   /** The time and the last decided instance of the last comparison. */
   #comparedAt = { atUs: 0, instance: 0 };
   #reported = false;
 
-  constructor(view: View, port: OtherHistoriesPort) {
-    this.#view = view;
-    this.#port = port;
+  constructor(context: Context, chain: { readonly durableUpTo: number }) {
+    this.#context = context;
+    this.#chain = chain;
   }
 
   /** The two digests belong to an instance that both have decided. */
@@ -49,7 +48,7 @@ export class OtherHistories {
     const prevailing = this.#prevailing();
     if (!prevailing || this.#reported) return;
     this.#reported = true;
-    this.#port.otherHistory(prevailing);
+    this.#context.emit({ type: "otherHistory", ...prevailing });
   }
 
   /**
@@ -60,10 +59,10 @@ export class OtherHistories {
     const before = this.#comparedAt;
     if (nowUs - before.atUs < COMPARE_US) return;
     this.#comparedAt = { atUs: nowUs, instance };
-    const durableUpTo = this.#port.durableUpTo();
+    const { durableUpTo } = this.#chain;
     for (const [member, { decided, digest }] of statuses) {
       if (decided < before.instance && decided <= durableUpTo)
-        this.#port.compare(member, { instance: decided, digest });
+        this.#context.emit({ type: "compareHistory", member, instance: decided, digest });
     }
   }
 
@@ -76,14 +75,14 @@ export class OtherHistories {
 
   /** Null with fewer than W differing members, who might all be faulty. */
   get evidence(): OtherHistory | null {
-    return this.#found.size >= this.#view.weakQuorum ? otherHistory([...this.#found]) : null;
+    return this.#found.size >= this.#context.view.weakQuorum ? otherHistory([...this.#found]) : null;
   }
 
   /** Q members that share one other history. */
   #prevailing(): OtherHistory | null {
     for (const { instance, digest } of this.#found.values()) {
       const alike = [...this.#found].filter(([, found]) => found.instance === instance && found.digest === digest);
-      if (alike.length >= this.#view.quorum) return otherHistory(alike);
+      if (alike.length >= this.#context.view.quorum) return otherHistory(alike);
     }
     return null;
   }

@@ -31,7 +31,7 @@ import { Milestones } from "../consensus/state/milestones.ts";
 import { statusMessage } from "../consensus/state/records.ts";
 import { Regency } from "../consensus/state/regency.ts";
 import type { Forgotten, Start } from "../consensus/state/restart.ts";
-import { LeaderRecord, type LedInstance } from "../consensus/suspicion/leader-record.ts";
+import { LeaderRecord } from "../consensus/suspicion/leader-record.ts";
 import { Suspicion } from "../consensus/suspicion/suspicion.ts";
 import { CatchUp } from "../recovery/catch-up.ts";
 import type { LogProgress } from "../recovery/log-progress.ts";
@@ -93,92 +93,61 @@ export class Core {
   #stopped = false;
 
   constructor(options: ContextOptions, start: Start) {
-    this.#context = new CoreContext(options);
-    const context = this.#context;
+    const { queue } = this;
+    const context = new CoreContext(options);
     context.holdJournal();
     const { requestTimeoutMs } = context.options;
     const { f, rotation, faultModel } = context.view;
     const record = faultModel === "malicious" ? new LeaderRecord({ f, rotation, requestTimeoutMs }) : null;
-    this.#suspicion = new Suspicion({ ...context.options, self: context.self }, record);
-    this.#regency = new Regency(start);
-    const regency = this.#regency;
+    const suspicion = new Suspicion({ ...context.options, self: context.self }, record);
+    const regency = new Regency(start);
     const milestones = new Milestones(start);
-    this.#voteRecovery = new VoteRecovery(context, milestones, regency, start, {
-      onAllowed: () => this.#onAllowed(),
-      onWanted: (wanted) => this.#synchronization.want(wanted),
-    });
-    this.#ordering = new Ordering(
-      context,
-      this.queue,
-      regency,
-      milestones,
-      this.#voteRecovery,
-      this.#suspicion,
-      start,
-      {
-        onExamined: (proposal) => this.#vouching.examined(proposal),
-        onLeaderFailed: (reason) => this.#leaderWatch.suspect(reason),
-        onDecided: (led) => this.#onDecided(led),
-        onHandedOver: () => this.#leaderWatch.handedOver(),
-        onViewLink: () => this.#onViewLink(),
-      },
-    );
+    const voteRecovery = new VoteRecovery(context, milestones, regency, start);
+    const ordering = new Ordering(context, queue, regency, milestones, voteRecovery, suspicion, start);
     const holders = new Holders(context.view);
-    this.#vouching = new Vouching(context, this.queue, regency, holders, this.#ordering);
-    this.#caution = new Caution(
-      context,
-      this.queue,
-      this.#vouching,
-      options.cautiousUntilUs ?? Number.NEGATIVE_INFINITY,
-    );
-    this.#forwarding = new Forwarding(context, this.queue, regency, holders, this.#ordering, this.#vouching);
-    this.#relay = new Relay(context, this.queue, regency, this.#ordering);
-    this.#catchUp = new CatchUp({
-      view: context.view,
-      viewAt: context.viewAt,
-      self: context.self,
-      crypto: context.crypto,
-      nowUs: () => context.nowUs,
-      regency: () => this.#regency.number,
-      position: () => this.#ordering.chain.lastDecided,
-      busy: () => this.#ordering.chain.executionLags,
-      send: (to, message) => context.send(to, message),
-      verify: (checks, then) => context.verify(checks, then),
-      learn: (batches, certificate) => {
-        this.#ordering.chain.learn(batches, certificate);
-        this.#synchronization.progress();
-      },
-      misbehaved: (replica, code) => context.emit({ type: "misbehaved", replica, code }),
-      beyondReach: (reason) => context.emit({ type: "transfer", reason }),
-      durableUpTo: () => this.#ordering.chain.durableUpTo,
-      compare: (member, position) => context.emit({ type: "compareHistory", member, ...position }),
-      otherHistory: (found) => context.emit({ type: "otherHistory", ...found }),
-      emptyLagMax: context.options.emptyLagMax,
-      outOfReachUs: (context.options.outOfReachMs ?? 0) * 1_000,
-    });
-    this.#wakeTime = new WakeTime(context, this.#ordering, this.#catchUp);
-    this.#synchronization = new Synchronization(
-      context,
-      this.queue,
+    const vouching = new Vouching(context, queue, regency, holders, ordering);
+    const caution = new Caution(context, queue, vouching, options.cautiousUntilUs ?? Number.NEGATIVE_INFINITY);
+    const catchUp = new CatchUp(context, regency, ordering.chain);
+    const wakeTime = new WakeTime(context, ordering, catchUp);
+    const synchronization = new Synchronization(context, queue, regency, ordering, caution, catchUp, suspicion, start);
+    this.#leaderWatch = new LeaderWatch(context, suspicion, {
+      queue,
       regency,
-      this.#ordering,
-      this.#caution,
-      this.#catchUp,
-      start,
-      (failed) => this.#leaderWatch.regencyInstalled(failed),
-    );
-    this.#leaderWatch = new LeaderWatch(context, this.#suspicion, {
-      queue: this.queue,
-      regency,
-      ordering: this.#ordering,
-      synchronization: this.#synchronization,
-      vouching: this.#vouching,
-      caution: this.#caution,
-      wakeTime: this.#wakeTime,
-      catchUp: this.#catchUp,
+      ordering,
+      synchronization,
+      vouching,
+      caution,
+      wakeTime,
+      catchUp,
     });
-    this.#serving = new Serving(context, regency, this.#ordering, this.#voteRecovery, this.#synchronization);
-    this.#provenEnd = new ProvenEnd(context, this.#ordering, this.#synchronization, this.#catchUp);
+    this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion);
+    this.#relay = new Relay(context, queue, regency, ordering);
+    this.#serving = new Serving(context, regency, ordering, voteRecovery, synchronization);
+    this.#provenEnd = new ProvenEnd(context, ordering, catchUp);
+    this.#context = context;
+    this.#suspicion = suspicion;
+    this.#regency = regency;
+    this.#voteRecovery = voteRecovery;
+    this.#ordering = ordering;
+    this.#vouching = vouching;
+    this.#caution = caution;
+    this.#catchUp = catchUp;
+    this.#wakeTime = wakeTime;
+    this.#synchronization = synchronization;
+
+    // The order in which the parts hear an event. Those that can make progress come before those that judge the leader.
+    context.listeners = [
+      voteRecovery,
+      catchUp,
+      ordering,
+      this.#forwarding,
+      this.#relay,
+      vouching,
+      caution,
+      this.#leaderWatch,
+      synchronization,
+      this.#provenEnd,
+    ];
     this.#resume(start);
   }
 
@@ -323,7 +292,7 @@ export class Core {
         this.#voteRecovery.connected(input.peer);
         return;
       case "viewLink":
-        this.#viewOver();
+        this.#voteRecovery.viewOver();
         this.#provenEnd.take(input.link);
         return;
       case "draining":
@@ -393,7 +362,7 @@ export class Core {
       case "BATCH":
         return this.#onBatch(message);
       case "HISTORY":
-        if (this.#ordering.chain.onHistory(message)) this.#synchronization.progress();
+        this.#ordering.chain.onHistory(message);
         return this.#catchUp.onHistory(from, message);
       case "STOP":
         this.#synchronization.onStop(from, message);
@@ -426,15 +395,6 @@ export class Core {
       default:
         return assertNever(message);
     }
-  }
-
-  /**
-   * Called when the view has ended. Messages that this replica sends in this view have no effect any more. So votes that this replica has
-   * sent and forgotten do not matter either.
-   */
-  #viewOver(): void {
-    this.#context.viewOver();
-    this.#voteRecovery.viewOver();
   }
 
   /** Takes a fetched batch. If this replica is a synchronizer that waited for this batch, it can now continue. */
@@ -504,20 +464,9 @@ export class Core {
   }
 
   #timers(): void {
-    const { nowUs } = this.#context;
-    this.#timersAtUs = nowUs;
-    this.#voteRecovery.tick();
-    this.#catchUp.tick();
-    this.#ordering.tick();
-    this.#forwarding.tick(this.#suspicion.timeoutUs, this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs));
-    this.#relay.tick();
-    if (this.#ordering.unprovenClients.length > 0) this.#vouching.ask();
-    if (this.queue.keptOutByUnseen(nowUs)) this.#caution.begin();
-    this.#leaderWatch.tick();
-    this.#synchronization.tick(this.#suspicion.timeoutUs);
+    this.#timersAtUs = this.#context.nowUs;
+    this.#context.tell((part) => part.onTimers?.());
   }
-
-  // ---- events that the parts of the core report
 
   /**
    * Called when the clean-stop record (see `#stop`) is erased on disk. From then on, new votes may be sent. Before that, a crash would make
@@ -527,28 +476,6 @@ export class Core {
     this.#ordering.permission.cleanStopErased();
     this.#ordering.progress();
     this.#synchronization.progress();
-  }
-
-  /** Called when this replica may send votes that had to wait for the answers of other members (consensus/ordering/vote-recovery.ts). */
-  #onAllowed(): void {
-    this.#ordering.progress();
-    this.#synchronization.allowed();
-  }
-
-  /** Called when ordering has decided an instance. It may be the last one of the view. */
-  #onDecided(led: LedInstance | null): void {
-    this.#leaderWatch.decided(led);
-    this.#relay.decided();
-    this.#provenEnd.onDecided();
-  }
-
-  /**
-   * Called when this replica has decided the last instance of the view, and the view link is complete. Votes in this view have no effect
-   * any more. So if this replica still waits until others have said which of its votes they remember, it stops waiting. Then it journals
-   * and executes the last batch.
-   */
-  #onViewLink(): void {
-    if (!this.#voteRecovery.heard) this.#viewOver();
   }
 
   #status(): MessageOf<"STATUS"> {

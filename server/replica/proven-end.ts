@@ -4,23 +4,22 @@
  *
  * Invariant: a view link that waits here is verified, and its instance is not decided here yet.
  */
+
 import { decidedBy, type Link } from "../../protocol/membership/view-chain.ts";
-import type { Synchronization } from "../consensus/leader-change/synchronization.ts";
 import type { Ordering } from "../consensus/ordering/ordering.ts";
 import type { CoreContext } from "../consensus/state/context.ts";
+import type { Listener } from "../consensus/state/listener.ts";
 import type { CatchUp } from "../recovery/catch-up.ts";
 
-export class ProvenEnd {
+export class ProvenEnd implements Listener {
   readonly #context: CoreContext;
   readonly #ordering: Ordering;
-  readonly #synchronization: Synchronization;
   readonly #catchUp: CatchUp;
   #link: Link | null = null;
 
-  constructor(context: CoreContext, ordering: Ordering, synchronization: Synchronization, catchUp: CatchUp) {
+  constructor(context: CoreContext, ordering: Ordering, catchUp: CatchUp) {
     this.#context = context;
     this.#ordering = ordering;
-    this.#synchronization = synchronization;
     this.#catchUp = catchUp;
   }
 
@@ -51,6 +50,5 @@ export class ProvenEnd {
     const { crypto, cluster } = this.#context;
     const { instance, batch: bytes } = link;
     chain.learn([{ instance, digest: decidedBy(crypto, cluster, link), bytes }]);
-    this.#synchronization.progress();
   }
 }

@@ -4,12 +4,12 @@
  * lie: through a `liar` hook, through attackers (byzantine/), or because two slots play one member. Checks agreement and
  * "nobody votes twice" at every step.
  */
+
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { encodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Mode, View } from "../../protocol/ordering/view.ts";
-import type { ResultCosts } from "../../server/consensus/queue/debts.ts";
 import type {
   Authentication,
   CoreRecord,
@@ -18,6 +18,7 @@ import type {
   Input,
   JournaledInstance,
   OfferFacts,
+  ResultCosts,
   SignatureCheck,
 } from "../../server/consensus/state/contract.ts";
 import type { RunObserver } from "./checkers/events.ts";

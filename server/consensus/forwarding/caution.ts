@@ -12,13 +12,14 @@
 
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
 import type { Vouching } from "./vouching.ts";
 
 const CAUTION_US = 600_000_000;
 /** Members have this long to answer the first ASK. */
 const FIRST_ANSWERS_US = 1_000_000;
 
-export class Caution {
+export class Caution implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #vouching: Vouching;
@@ -59,6 +60,10 @@ export class Caution {
     this.#sinceUs = this.#context.nowUs;
     this.#vouching.ask();
     this.#queue.demandMembers(this.#context.view.witnesses);
+  }
+
+  onTimers(): void {
+    if (this.#queue.keptOutByUnseen(this.#context.nowUs)) this.begin();
   }
 
   /** Runs with every regular STATUS. */

@@ -6,6 +6,7 @@
  * 1. A forwarded request is taken if its origin is proven here, or if W members forward it.
  * 2. One member can cause only a bounded use of memory and a bounded number of signature checks.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
@@ -17,7 +18,9 @@ import { costOf, type PendingRequest, type Source } from "../queue/client-queue.
 import type { Holders } from "../queue/holders.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
+import type { Suspicion } from "../suspicion/suspicion.ts";
 import type { Vouching } from "./vouching.ts";
 
 /** For each member; the oldest is evicted. */
@@ -49,12 +52,13 @@ class Correspondent {
   }
 }
 
-export class Forwarding {
+export class Forwarding implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #vouching: Vouching;
+  readonly #suspicion: Suspicion;
   readonly #holders: Holders;
   readonly #members: ReadonlyMap<ReplicaId, Correspondent>;
 
@@ -65,6 +69,7 @@ export class Forwarding {
     holders: Holders,
     ordering: Ordering,
     vouching: Vouching,
+    suspicion: Suspicion,
   ) {
     this.#context = context;
     this.#queue = queue;
@@ -72,6 +77,7 @@ export class Forwarding {
     this.#holders = holders;
     this.#ordering = ordering;
     this.#vouching = vouching;
+    this.#suspicion = suspicion;
     this.#members = new Map(context.view.members.map(({ id }) => [id, new Correspondent()]));
   }
 
@@ -160,8 +166,10 @@ export class Forwarding {
     return this.#queue.overdueUpgrades.has(request, { nowUs, nowMs });
   }
 
-  tick(timeoutUs: number, forwardAfterUs: number): void {
+  onTimers(): void {
     const { nowUs, view } = this.#context;
+    const { timeoutUs } = this.#suspicion;
+    const forwardAfterUs = this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs);
     const regency = this.#regency.number;
     const late = this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX);
     const unseen = this.#queue.unseenToForward(nowUs, nowUs - timeoutUs * UNSEEN_SHARE);

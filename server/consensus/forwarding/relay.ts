@@ -4,12 +4,14 @@
  *
  * Invariant: a mistake, such as after a pause of the leader, causes a bounded number of messages.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 
 /** A request is missed if it has been due for this part of T plus `MISSED_INSTANCES` times the duration of the last instance. */
@@ -21,7 +23,7 @@ const SESSIONS_MAX = 256;
 const TICK_CLIENTS_MAX = 16;
 const TICK_BYTES_MAX = 256 * 1024;
 
-export class Relay {
+export class Relay implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
@@ -41,7 +43,7 @@ export class Relay {
     return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self;
   }
 
-  decided(): void {
+  onDecided(): void {
     const { previous, executionUs } = this.#ordering.chain;
     const proposal = previous?.ballot.proposal;
     if (proposal) this.#instanceUs = this.#context.nowUs - proposal.sinceUs + executionUs;
@@ -52,7 +54,7 @@ export class Relay {
     if (entry && this.#follows) this.#toLeader(entry);
   }
 
-  tick(): void {
+  onTimers(): void {
     const { nowUs, options } = this.#context;
     for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
     if (!this.#follows) return;

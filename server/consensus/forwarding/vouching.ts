@@ -9,6 +9,7 @@
  * 3. Only FORWARDs, never HAVEs, are a reason to blame a leader (lateness.ts).
  * 4. While no proposal is held and no replica is cautious, vouching causes no messages.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -16,6 +17,7 @@ import type { Ordering } from "../ordering/ordering.ts";
 import { type Holders, remember } from "../queue/holders.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Proposal } from "../state/running-instance.ts";
 
@@ -33,7 +35,7 @@ interface Asker {
   readonly about: Digest | null;
 }
 
-export class Vouching {
+export class Vouching implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
@@ -100,7 +102,7 @@ export class Vouching {
   }
 
   /** Requests for which others vouch already count as proven. The members are asked about the rest. */
-  examined(proposal: Proposal): void {
+  onExamined(proposal: Proposal): void {
     const { unproven, candidate } = proposal;
     for (const digest of unproven) if (this.#isVouched(digest)) unproven.delete(digest);
     if (unproven.size > 0 && !proposal.verifying) this.ask();
@@ -117,6 +119,10 @@ export class Vouching {
   /** Earlier answers may be lost, so the next one lists all pending requests again. */
   connected(peer: ReplicaId): void {
     this.#asking.delete(peer);
+  }
+
+  onTimers(): void {
+    if (this.#ordering.unprovenClients.length > 0) this.ask();
   }
 
   tick(): void {

@@ -2,6 +2,7 @@
  * Asks for another leader when the acting replica fails, or when this replica acts and will soon stop (protocol section
  * 5, "Timer" and "Leaders in turn"). It collects the facts, and suspicion.ts judges them.
  */
+
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
@@ -9,8 +10,8 @@ import type { Ordering } from "../ordering/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
-import type { LedInstance } from "../suspicion/leader-record.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import type { Synchronization } from "./synchronization.ts";
 
@@ -25,7 +26,7 @@ export interface Watched {
   readonly catchUp: { readonly behind: boolean };
 }
 
-export class LeaderWatch {
+export class LeaderWatch implements Listener {
   readonly #context: CoreContext;
   readonly #suspicion: Suspicion;
   readonly #parts: Watched;
@@ -45,7 +46,7 @@ export class LeaderWatch {
 
   // ---- asking for another leader
 
-  tick(): void {
+  onTimers(): void {
     const { nowUs, view, self } = this.#context;
     const { queue, ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
     const { acting } = ordering;
@@ -68,10 +69,10 @@ export class LeaderWatch {
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
     });
-    if (reason) this.suspect(reason);
+    if (reason) this.onLeaderFailed(reason);
   }
 
-  suspect(reason: string): void {
+  onLeaderFailed(reason: string): void {
     if (this.#context.observes || this.#leaving) return;
     this.#context.emit({ type: "suspect", leader: this.#parts.ordering.acting, reason });
     this.#parts.synchronization.leaveRegency();
@@ -93,18 +94,18 @@ export class LeaderWatch {
   // ---- what leaders did
 
   /** Delays measured while catching up say nothing about the leader. */
-  decided(led: LedInstance | null): void {
+  onDecided(led: LedInstance | null): void {
     this.#suspicion.decided(this.#context.nowUs, this.#parts.catchUp.behind ? null : led);
   }
 
-  handedOver(): void {
+  onHandedOver(): void {
     this.#handovers++;
     this.#suspicion.handedOver(this.#context.nowUs);
     if (this.#draining) this.#resign();
   }
 
   /** `failed` acted in the previous regency. Partly authenticated requests excuse it once. */
-  regencyInstalled(failed: ReplicaId): void {
+  onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     const blamed = catchUp.behind || caution.begins ? null : failed;
     this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);

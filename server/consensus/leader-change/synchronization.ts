@@ -22,29 +22,25 @@ import type { Caution } from "../forwarding/caution.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Start } from "../state/restart.ts";
 import { checkable, selected, synchronizerOf } from "../state/selection.ts";
+import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Gathering, type HistorySource, ownStopData, SYNC_INTERVAL_US, type VerifiedSync } from "./gathering.ts";
 import { Stops } from "./stops.ts";
 
 /** SYNCs are costly to verify, so a member that sent an invalid one is ignored for this long. */
 const INVALID_SYNC_PAUSE_US = 1_000_000;
 
-/**
- * Called when another regency is installed. `failed` is the acting replica of the previous regency. The core then calls
- * `LeaderWatch.regencyInstalled`.
- */
-export type RegencyInstalled = (failed: ReplicaId) => void;
-
-export class Synchronization {
+export class Synchronization implements Listener {
   readonly #context: CoreContext;
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #queue: RequestQueue;
   readonly #caution: Caution;
   readonly #history: HistorySource;
-  readonly #onInstalled: RegencyInstalled;
+  readonly #suspicion: Suspicion;
   readonly #stops = new Stops();
   #wanted = 0;
   /** As recorded on disk. */
@@ -65,8 +61,8 @@ export class Synchronization {
     ordering: Ordering,
     caution: Caution,
     history: HistorySource,
+    suspicion: Suspicion,
     start: Pick<Start, "wanted">,
-    onInstalled: RegencyInstalled,
   ) {
     this.#askedFor = start.wanted;
     this.#context = context;
@@ -75,7 +71,7 @@ export class Synchronization {
     this.#queue = queue;
     this.#caution = caution;
     this.#history = history;
-    this.#onInstalled = onInstalled;
+    this.#suspicion = suspicion;
     this.#gathering = new Gathering(context, regency, ordering, history, () => this.progress());
   }
 
@@ -123,12 +119,12 @@ export class Synchronization {
     this.#want(this.#regency.number + 1);
   }
 
-  want(regency: number): void {
+  onFloor(regency: number): void {
     this.#want(regency);
   }
 
   /** Vote recovery now allows the STOPDATA for which the synchronizer may be waiting. */
-  allowed(): void {
+  onAllowed(): void {
     if (!this.#regency.journaled) return;
     if (!this.#regency.isSynced && this.#regency.number > 0 && this.#synchronizer !== this.#context.self) {
       this.#sendStopData();
@@ -202,8 +198,7 @@ export class Synchronization {
     this.#wanted = Math.max(this.#wanted, number);
     this.#gathering.regencyInstalled();
     if (this.#verified && this.#verified.regency < number) this.#verified = null;
-    this.#ordering.regencyInstalled();
-    this.#onInstalled(failed);
+    this.#context.tell((part) => part.onRegency?.(failed));
     const { view } = this.#context;
     this.#context.journal([{ type: "regency", view: view.id, regency: number }], () => {
       this.#regency.onDisk(number);
@@ -326,6 +321,10 @@ export class Synchronization {
     this.progress();
   }
 
+  onBatches(): void {
+    this.progress();
+  }
+
   progress(): void {
     if (!this.#regency.journaled) return;
     const own = this.#verified ? null : this.#gathering.trySync();
@@ -373,7 +372,8 @@ export class Synchronization {
   // ---- time
 
   /** Repeats messages that may be lost. A synchronizer gives up a selected batch that nobody sends. */
-  tick(timeoutUs: number): void {
+  onTimers(): void {
+    const { timeoutUs } = this.#suspicion;
     const { nowUs } = this.#context;
     if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= timeoutUs) this.#sendStop();
     if (!this.#regency.journaled || this.#regency.isSynced) return;

@@ -217,11 +217,10 @@ export class Chain {
     return null;
   }
 
-  /** True if the message brought the last decided batch, which a SYNC may need. */
-  onHistory(message: MessageOf<"HISTORY">): boolean {
-    return this.#lastBatch.onHistory(message, this.lastDecided);
+  /** The message may bring the last decided batch, which a SYNC may need. */
+  onHistory(message: MessageOf<"HISTORY">): void {
+    if (this.#lastBatch.onHistory(message, this.lastDecided)) this.#context.tell((part) => part.onBatches?.());
   }
-
 
   /** `certificate` is verified, and came with the batch from other replicas. */
   decide(candidate: Candidate, certificate: Certificate | null = null): void {
@@ -270,6 +269,11 @@ export class Chain {
    * all those of a lost journal because it is newer.
    */
   learn(batches: readonly LearnedBatch[], certificate: Certificate | null = null): void {
+    this.#learn(batches, certificate);
+    this.#context.tell((part) => part.onBatches?.());
+  }
+
+  #learn(batches: readonly LearnedBatch[], certificate: Certificate | null): void {
     for (const { instance, digest, bytes, digests } of batches) {
       if (this.#viewEnd.ended || this.upgrading) return;
       if (instance <= this.#milestones.lastDecided.instance) continue;

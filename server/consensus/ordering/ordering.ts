@@ -19,6 +19,7 @@ import type { Certificate, MessageOf } from "../../../protocol/ordering/messages
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Milestones } from "../state/milestones.ts";
 import { certificateOf } from "../state/records.ts";
 import type { Regency } from "../state/regency.ts";
@@ -32,7 +33,6 @@ import {
 } from "../state/running-instance.ts";
 import { synchronizerOf } from "../state/selection.ts";
 import type { VoteBox } from "../state/votes.ts";
-import type { LedInstance } from "../suspicion/leader-record.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Batching } from "./batching.ts";
 import { Chain } from "./chain.ts";
@@ -58,40 +58,12 @@ const DOUBT_SHARE = 1 / 8;
 /** A proposal that is not decided after this time may lack the vote of a member that still waits for an ACCEPT of the instance before. */
 const STUCK_US = 10_000;
 
-/** The events that `Ordering` reports to the core. */
-export interface OrderingPort {
-  /**
-   * A proposal was examined, or the signatures of its requests were checked. If this replica could not check where some requests come from,
-   * it can ask the other members whether they could. The core then calls `Vouching.examined`.
-   */
-  onExamined(proposal: Proposal): void;
-  /**
-   * The leader broke a rule in a way that every correct replica notices, or no batch can get a quorum in the leader's ballot any more. The
-   * core then calls `LeaderWatch.suspect`.
-   */
-  onLeaderFailed(reason: string): void;
-  /**
-   * An instance is decided. `led` says which leader proposed the batch, and the earliest time at which that leader could have done so.
-   * `led` is null if the batch came with a SYNC or from the log of other replicas. The core then calls `LeaderWatch.decided` and
-   * `ProvenEnd.onDecided`.
-   */
-  onDecided(led: LedInstance | null): void;
-  /** The turn of a leader is over, and another one leads. The core then calls `LeaderWatch.handedOver`. */
-  onHandedOver(): void;
-  /**
-   * The last instance of the view is decided, and the view link is complete. A replica that still asks the others which of its votes they
-   * remember does not need the answers any more. The core then calls `CoreContext.viewOver` and `VoteRecovery.viewOver`.
-   */
-  onViewLink(): void;
-}
-
-export class Ordering {
+export class Ordering implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
   readonly #milestones: Milestones;
   readonly #suspicion: Suspicion;
-  readonly #port: OrderingPort;
   readonly #future = new FutureMessages();
   readonly #batching: Batching;
   readonly #viewEnd: ViewEnd;
@@ -110,18 +82,16 @@ export class Ordering {
     voteRecovery: VoteRecovery,
     suspicion: Suspicion,
     start: Start,
-    port: OrderingPort,
   ) {
     this.#context = context;
     this.#queue = queue;
     this.#regency = regency;
     this.#milestones = milestones;
     this.#suspicion = suspicion;
-    this.#port = port;
     const founding = new Founding(context.foundingUpgrades, context.view.n);
     this.#batching = new Batching(queue, context.options, context.view.rotation, founding);
     const progress = () => this.progress();
-    this.#viewEnd = new ViewEnd(context, { progress, onViewLink: () => port.onViewLink() });
+    this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
       progress,
       onDecided: (decided, candidate, below) => this.#onDecided(decided, candidate, below),
@@ -209,12 +179,16 @@ export class Ordering {
 
   // ---- regencies
 
-  regencyInstalled(): void {
+  onRegency(): void {
     this.#running.ballot = new Ballot(this.#regency.number);
     this.#revoting = false;
     this.#own.regencyInstalled();
     this.#queue.proposalsDropped();
     this.#batching.forget();
+  }
+
+  onAllowed(): void {
+    this.progress();
   }
 
   /** More is allowed in the installed regency, so early messages may count now. */
@@ -325,7 +299,8 @@ export class Ordering {
   /** If no batch can get a quorum any more, the leader or the voters have equivocated. */
   #checkHopeless({ ballot }: RunningInstance): void {
     const { view } = this.#context;
-    if (ballot.writes.hopeless(view.quorum, view.n)) this.#port.onLeaderFailed("BALLOT_DIVIDED");
+    if (ballot.writes.hopeless(view.quorum, view.n))
+      this.#context.tell((part) => part.onLeaderFailed?.("BALLOT_DIVIDED"));
   }
 
   get #revoted(): RunningInstance | null {
@@ -358,7 +333,7 @@ export class Ordering {
       : invalidity(this.#context, this.chain.lastDecided, candidate, envelopes);
     if (isRejection(candidate) || invalid) {
       ballot.refused = true;
-      this.#port.onLeaderFailed(invalid?.code ?? "PROPOSE_INVALID");
+      this.#context.tell((part) => part.onLeaderFailed?.(invalid?.code ?? "PROPOSE_INVALID"));
       return reject("ignore", invalid?.code ?? "PROPOSE_INVALID");
     }
     this.#running.candidates.set(candidate.digest, candidate);
@@ -369,15 +344,15 @@ export class Ordering {
       this.#suspicion.proposedAfter(Math.max(0, this.#context.nowUs - sinceUs));
     }
     const proposal = examine(this.#context, this.#queue, message, { candidate, envelopes }, () => {
-      this.#port.onExamined(proposal);
+      this.#context.tell((part) => part.onExamined?.(proposal));
       this.progress();
     });
     ballot.proposal = proposal;
     if (this.#context.view.faultModel === "malicious" && lacksSignature(proposal)) {
       this.#context.emit({ type: "misbehaved", replica: this.acting, code: "PROPOSE_UNSIGNED" });
-      this.#port.onLeaderFailed("PROPOSE_UNSIGNED");
+      this.#context.tell((part) => part.onLeaderFailed?.("PROPOSE_UNSIGNED"));
     }
-    this.#port.onExamined(proposal);
+    this.#context.tell((part) => part.onExamined?.(proposal));
     if (this.holding && !ballot.proposal.verifying) {
       const reason = this.chain.isTimely(this.#running, ballot.proposal) ? "HELD_UNPROVEN" : "HELD_DRIFT";
       this.#context.emit({ type: "suspect", leader: this.acting, reason });
@@ -464,9 +439,11 @@ export class Ordering {
     this.#revoting = false;
     this.#batching.decided(batch.requests, this.#context.nowUs);
     this.#own.resumeSent();
-    this.#port.onDecided(this.#ledInstance(decided, batch));
+    const led = this.#ledInstance(decided, batch);
+    this.#context.tell((part) => part.onDecided?.(led));
     const { view } = this.#context;
-    if (leaderOf(view, this.#regency.number, batch.instance) !== this.chain.leader) this.#port.onHandedOver();
+    if (leaderOf(view, this.#regency.number, batch.instance) !== this.chain.leader)
+      this.#context.tell((part) => part.onHandedOver?.());
     this.#future.dropBelow(batch.instance);
     this.#replay();
   }
@@ -526,7 +503,7 @@ export class Ordering {
   // ---- checks at regular intervals, and resending
 
   /** Repeats a fetch, or looks at a held proposal again: time has passed, or a client's keys may be known now. */
-  tick(): void {
+  onTimers(): void {
     const { proposal, answered } = this.#running.ballot;
     if (proposal && !answered) examineAgain(this.#context, this.#queue, proposal);
     else if (!this.#running.fetch) return;

@@ -23,16 +23,9 @@ const REGENCIES_MAX = 8;
 
 const NONE = new VoteBox();
 
-export interface ViewEndPort {
-  /** Called when one more signed ACCEPT counts. Perhaps there are enough of them to decide the last instance of the view. */
-  progress(): void;
-  /** Called when the view link, which proves the next view, is complete. */
-  onViewLink(): void;
-}
-
 export class ViewEnd {
   readonly #context: CoreContext;
-  readonly #port: ViewEndPort;
+  readonly #progress: () => void;
   /** The ACCEPTs of `#instance`, by regency. */
   readonly #received = new Map<number, VoteBox>();
   readonly #verified = new Map<number, VoteBox>();
@@ -41,9 +34,9 @@ export class ViewEnd {
   #last: { readonly candidate: Candidate; readonly previous: Digest } | null = null;
   #proven = false;
 
-  constructor(context: CoreContext, port: ViewEndPort) {
+  constructor(context: CoreContext, progress: () => void) {
     this.#context = context;
-    this.#port = port;
+    this.#progress = progress;
   }
 
   get ended(): boolean {
@@ -79,7 +72,7 @@ export class ViewEnd {
       if (instance !== this.#instance) return;
       this.#box(this.#verified, regency).add({ sender: from, digest, signature, standing: "valid" });
       this.#tryProve();
-      this.#port.progress();
+      this.#progress();
     });
   }
 
@@ -97,7 +90,7 @@ export class ViewEnd {
     if (this.#proven || this.#last?.candidate.batch.instance !== link.instance) return;
     this.#proven = true;
     this.#context.emit({ type: "viewLink", link });
-    this.#port.onViewLink();
+    this.#context.tell((part) => part.onViewLink?.());
   }
 
   #tryProve(): void {

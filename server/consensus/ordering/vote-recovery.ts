@@ -26,11 +26,13 @@
  * 3. A forgotten replica sends no STOPDATA or SYNC before it has a certificate above `until`. A synchronizer may need a
  *    lost record to find a decided batch; a newer certificate proves that batch too.
  */
+
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { certificateChecks, type SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
 import type { Milestones } from "../state/milestones.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Forgotten, Start } from "../state/restart.ts";
@@ -54,25 +56,10 @@ interface Testimony {
   readonly write: WrittenVote | null;
 }
 
-/** The events that `VoteRecovery` reports to the core. */
-export interface VoteRecoveryPort {
-  /**
-   * This replica may vote now, or it may vote in more instances or regencies than before. The core then calls `Ordering.progress` and
-   * `Synchronization.allowed`.
-   */
-  onAllowed(): void;
-  /**
-   * This replica does not know how it voted in lower regencies, so it may vote only in this regency and in higher ones. It must ask for
-   * this regency with a STOP. The core then calls `Synchronization.want`.
-   */
-  onWanted(regency: number): void;
-}
-
-export class VoteRecovery {
+export class VoteRecovery implements Listener {
   readonly #context: CoreContext;
   readonly #milestones: Pick<Milestones, "executedUpTo" | "newestAccepted">;
   readonly #regency: Pick<Regency, "number">;
-  readonly #port: VoteRecoveryPort;
   readonly #consulted: number;
   #horizon: { readonly instance: number; readonly regency: number };
   readonly #testimonies = new Map<ReplicaId, Testimony>();
@@ -90,12 +77,10 @@ export class VoteRecovery {
     milestones: Pick<Milestones, "executedUpTo" | "newestAccepted">,
     regency: Pick<Regency, "number">,
     start: Start,
-    port: VoteRecoveryPort,
   ) {
     this.#context = context;
     this.#milestones = milestones;
     this.#regency = regency;
-    this.#port = port;
     this.#consulted = start.hear;
     // A WRITE may be sent before its instance has a record; an ACCEPT never.
     const ahead = this.#crashOnly || start.fresh ? 0 : 1;
@@ -188,19 +173,24 @@ export class VoteRecovery {
     this.#horizon = { instance: Math.max(horizon.instance, instance), regency: Math.max(horizon.regency, regency) };
   }
 
+  onViewLink(): void {
+    if (!this.#heard) this.viewOver();
+  }
+
   /** Nothing more is sent in this view, so earlier votes do not matter. */
   viewOver(): void {
+    this.#context.viewOver();
     if (this.#heard) return;
     this.#heard = true;
     this.#context.releaseJournal();
-    this.#port.onAllowed();
+    this.#context.tell((part) => part.onAllowed?.());
   }
 
   connected(peer: ReplicaId): void {
     if (!this.#heard) this.#ask(peer);
   }
 
-  tick(): void {
+  onTimers(): void {
     this.#remember();
     const { nowUs, view, self } = this.#context;
     this.#askForFloor();
@@ -218,7 +208,8 @@ export class VoteRecovery {
     const forgotten = this.#forgotten;
     if (!this.#heard || !forgotten || this.#regency.number >= forgotten.regency) return;
     const waitedUs = this.#context.nowUs - (this.#enoughUs ?? Number.NEGATIVE_INFINITY);
-    if (this.#crashOnly || this.#settled || waitedUs >= FLOOR_PATIENCE_US) this.#port.onWanted(forgotten.regency);
+    if (this.#crashOnly || this.#settled || waitedUs >= FLOOR_PATIENCE_US)
+      this.#context.tell((part) => part.onFloor?.(forgotten.regency));
   }
 
   #ask(peer: ReplicaId): void {
@@ -296,7 +287,7 @@ export class VoteRecovery {
     if (this.#forgotten?.until !== null) {
       this.#heard = true;
       this.#context.releaseJournal();
-      this.#port.onAllowed();
+      this.#context.tell((part) => part.onAllowed?.());
       return;
     }
     const { nowUs, view } = this.#context;
@@ -313,7 +304,7 @@ export class VoteRecovery {
       this.#forgotten = { until, regency };
       this.#heard = true;
       this.#context.releaseJournal();
-      this.#port.onAllowed();
+      this.#context.tell((part) => part.onAllowed?.());
     });
   }
 
@@ -343,7 +334,7 @@ export class VoteRecovery {
       this.#journaling = false;
       if (this.#forgotten !== forgotten) return;
       this.#forgotten = lower;
-      this.#port.onAllowed();
+      this.#context.tell((part) => part.onAllowed?.());
     });
   }
 
@@ -358,7 +349,7 @@ export class VoteRecovery {
       this.accountFor({ instance: forgotten.until ?? 0, regency: forgotten.regency });
       this.#forgotten = null;
       this.#context.emit({ type: "remembered" });
-      this.#port.onAllowed();
+      this.#context.tell((part) => part.onAllowed?.());
     });
   }
 }

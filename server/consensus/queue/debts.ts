@@ -10,6 +10,7 @@
  *    a replica could blame the leader for a longer wait there.
  * 4. Memory is bounded by the clients of recent batches plus those with debts.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import {
   BYTES_PER_COST,
@@ -22,6 +23,7 @@ import {
   RESULTS_PACE,
 } from "../../../protocol/base/limits.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
+import type { ResultCosts } from "../state/contract.ts";
 
 /** The cost of the request covers smaller results. */
 const SMALL_RESULT_BYTES = 4 * 1024;
@@ -31,9 +33,6 @@ export interface ExecutedBatch {
   readonly costs: ResultCosts;
   readonly timestampMs: number;
 }
-
-/** The cost of one batch's work and results, by client. */
-export type ResultCosts = ReadonlyMap<Digest, number>;
 
 export const NO_COSTS: ResultCosts = new Map();
 

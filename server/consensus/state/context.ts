@@ -2,6 +2,7 @@
  * What the parts of the core share: identity, time, and the effects of the running step. An asynchronous effect has a
  * *ticket*; the input that answers it carries the same ticket and runs the continuation.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
@@ -19,6 +20,7 @@ import type {
   SignatureCheck,
   Ticket,
 } from "./contract.ts";
+import type { Listener } from "./listener.ts";
 
 /** All that a non-member may send. */
 const OBSERVERS_SAY: ReadonlySet<Message["type"]> = new Set(["FETCH_BATCH", "FETCH_HISTORY", "FETCH_OFFER", "BATCH"]);
@@ -63,6 +65,7 @@ export class CoreContext {
   readonly foundingUpgrades: readonly Request[];
   #observes: boolean;
   readonly clocks: Clocks;
+  listeners: readonly Listener[] = [];
   nowUs = 0;
   /** The wall clock, with `clockCorrectionMs` applied. */
   wallMs = 0;
@@ -109,6 +112,10 @@ export class CoreContext {
 
   get cluster(): Digest {
     return this.view.cluster;
+  }
+
+  tell(event: (listener: Listener) => void): void {
+    for (const listener of this.listeners) event(listener);
   }
 
   emit(effect: Effect): void {

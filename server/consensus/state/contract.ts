@@ -11,7 +11,6 @@ import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import type { Certificate, Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { ResultCosts } from "../queue/debts.ts";
 
 export type { SignatureCheck };
 
@@ -41,6 +40,9 @@ export type CoreRecord =
   /** The journal is lost or too old (`Forgotten` in restart.ts). */
   | { readonly type: "forgotten"; readonly until: number | null; readonly regency: number }
   | { readonly type: "remembered" };
+
+/** The cost of one batch's work and results, by client (debts.ts). */
+export type ResultCosts = ReadonlyMap<Digest, number>;
 
 export type Input =
   | { readonly type: "message"; readonly from: ReplicaId; readonly message: Message }

@@ -8,7 +8,9 @@
  *    exceeds its budget.
  * 3. At most f members are on probation: those that failed last. So some correct members get the full timeouts.
  */
+
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { LedInstance } from "../state/listener.ts";
 import { lowerMedian } from "../state/median.ts";
 
 /** A leader's pace is the median of so many instances. */
@@ -27,14 +29,6 @@ export const PROBATION_PATIENCE = 1 / 16;
 const PROBATION_BUDGET = 1 / 8;
 /** Probation lasts for as many led instances as a turn has, but at least so many. */
 const PROBATION_INSTANCES_MIN = 100;
-
-export interface LedInstance {
-  readonly leader: ReplicaId;
-  /** When the leader could have proposed it; null if none of its requests waited here. */
-  readonly startedUs: number | null;
-  readonly requests: number;
-  readonly bytes: number;
-}
 
 export class LeaderRecord {
   readonly #f: number;

@@ -2,9 +2,11 @@
  * Decides when to stop waiting for a leader (protocol section 5, "Timer" and "Leaders in turn"). Only the time since it
  * began to lead counts, so no leader is blamed for an earlier one.
  */
+
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { LedInstance } from "../state/listener.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
-import { type LeaderRecord, type LedInstance, PROBATION_PATIENCE } from "./leader-record.ts";
+import { type LeaderRecord, PROBATION_PATIENCE } from "./leader-record.ts";
 import { Patience, type PatienceOptions } from "./patience.ts";
 
 /** A proposal may be held for unproven requests for this part of T. By then the members have answered the ASK. */

@@ -54,7 +54,7 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/recovery/catch-up.ts",
-        find: " && nowUs - this.#unreachableSinceUs >= this.#port.outOfReachUs",
+        find: " && nowUs - this.#unreachableSinceUs >= outOfReachMs * 1_000",
         replace: "",
       },
     ],
@@ -84,7 +84,13 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
   {
     name: "installed-batch-not-fetched",
     rule: "5: a synchronizer whose state came with a checkpoint fetches the batch it never had",
-    changes: [{ file: CORE, find: "if (this.#ordering.chain.onHistory(message)) this", replace: "if (false) this" }],
+    changes: [
+      {
+        file: "server/consensus/ordering/chain.ts",
+        find: "if (this.#lastBatch.onHistory(message, this.lastDecided))",
+        replace: "if (false)",
+      },
+    ],
     suite: "unit",
     tests: ["test/unit/consensus/leader-change/installed-synchronizer.test.ts"],
   },
@@ -197,25 +203,13 @@ export const LIVENESS_BUGS: readonly Mutation[] = [
   {
     name: "requests-never-overdue",
     rule: "5: a request older than two timeouts makes a replica ask for another leader",
-    changes: [
-      {
-        file: LEADER_WATCH,
-        find: "if (reason) this.suspect(reason);",
-        replace: 'if (reason === "NO_SYNC") this.suspect(reason);',
-      },
-    ],
+    changes: [{ file: LEADER_WATCH, find: "if (reason) this", replace: 'if (reason === "NO_SYNC") this' }],
     suite: "core",
   },
   {
     name: "missing-sync-tolerated",
     rule: "5: a regency without SYNC is left after a timeout",
-    changes: [
-      {
-        file: LEADER_WATCH,
-        find: "if (reason) this.suspect(reason);",
-        replace: 'if (reason && reason !== "NO_SYNC") this.suspect(reason);',
-      },
-    ],
+    changes: [{ file: LEADER_WATCH, find: "if (reason) this", replace: 'if (reason && reason !== "NO_SYNC") this' }],
     suite: "core",
   },
   {

@@ -96,7 +96,7 @@ const FORGETTING_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/recovery/other-histories.ts",
-        find: "alike.length >= this.#view.quorum",
+        find: "alike.length >= this.#context.view.quorum",
         replace: "alike.length >= 1",
       },
     ],

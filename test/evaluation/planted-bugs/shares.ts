@@ -42,7 +42,13 @@ export const SHARE_BUGS: readonly Mutation[] = [
   {
     name: "missed-requests-wait-for-the-timeout",
     rule: "5: a request that the leader has missed is forwarded long before T",
-    changes: [{ file: "server/replica/core.ts", find: "this.#relay.tick();", replace: "" }],
+    changes: [
+      {
+        file: "server/consensus/forwarding/relay.ts",
+        find: "  onTimers(): void {",
+        replace: "  neverCalled(): void {",
+      },
+    ],
     suite: "unit",
     tests: ["test/unit/simulation/service.test.ts"],
   },

@@ -572,7 +572,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
   {
     name: "own-link-leaves-the-journal-held",
     rule: "7: the last batch of a view is journaled, whatever others remember",
-    changes: [{ file: CORE, find: "if (!this.#voteRecovery.heard) this.#viewOver();", replace: "" }],
+    changes: [{ file: VOTE_RECOVERY, find: "if (!this.#heard) this.viewOver();", replace: "" }],
     suite: "unit",
     tests: TESTS.world,
   },

@@ -190,11 +190,7 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     name: "parked-requests-unnoticed",
     rule: "4: a replica that turns clients away because of what nobody else has becomes cautious",
     changes: [
-      {
-        file: "server/replica/core.ts",
-        find: "if (this.queue.keptOutByUnseen(nowUs)) this.#caution.begin();",
-        replace: "",
-      },
+      { file: CAUTION, find: "if (this.#queue.keptOutByUnseen(this.#context.nowUs)) this.begin();", replace: "" },
     ],
     suite: "unit",
     tests: ODD_TESTS,

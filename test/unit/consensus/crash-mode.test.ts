@@ -290,7 +290,6 @@ describe("section 4: restarts in crash mode", () => {
 
   it("who lost its journal keeps out of regencies below the highest that anybody wants", () => {
     const view = coreView(5, undefined, "cft");
-    const nobody = () => undefined;
     const context = new CoreContext({
       view,
       self: 4,
@@ -315,10 +314,8 @@ describe("section 4: restarts in crash mode", () => {
     const start = startOf({ ...durable, ...lost }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const asked: number[] = [];
     const milestones = { executedUpTo: 0, newestAccepted: null };
-    const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start, {
-      onAllowed: nobody,
-      onWanted: (regency) => asked.push(regency),
-    });
+    const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start);
+    context.listeners = [{ onFloor: (regency) => asked.push(regency) }];
     const facts = { view: 0, regency: 0, decided: 0, newest: null, yourWrite: null };
     const nothing = { logFirst: 0, logBytes: 0, checkpoints: [], roots: [] };
     for (const [from, wanted] of [
@@ -331,9 +328,9 @@ describe("section 4: restarts in crash mode", () => {
       for (const effect of context.takeEffects()) if (effect.type === "verify") context.verified(effect.ticket, []);
     }
     context.nowUs = 5_000_000;
-    voteRecovery.tick();
+    voteRecovery.onTimers();
     for (const effect of context.takeEffects()) if (effect.type === "journal") context.journaled(effect.ticket);
-    voteRecovery.tick();
+    voteRecovery.onTimers();
     expect(voteRecovery.forgotten).toEqual({ until: 1, regency: 3 });
     expect(asked).toContain(3);
   });

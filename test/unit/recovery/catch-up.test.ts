@@ -1,10 +1,13 @@
 /** When the log is given up (protocol section 6, "Large gap"); what it fetches is shown by cores and whole replicas. */
+
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { HistoryPoint } from "../../../protocol/base/position.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
-import { CatchUp } from "../../../server/recovery/catch-up.ts";
+import { CatchUp, type CatchUpContext } from "../../../server/recovery/catch-up.ts";
 import { GapPace, type LogProgress } from "../../../server/recovery/log-progress.ts";
+import type { OtherHistory } from "../../../server/recovery/other-histories.ts";
 import { CoreCluster } from "../../simulation/core-cluster.ts";
 import { viewOfSize } from "../archive/fixture.ts";
 
@@ -14,34 +17,63 @@ const DIGEST = "\0".repeat(32) as Digest;
 const START_US = 1_000_000;
 const STEP_US = 100_000;
 
+interface Setting extends Pick<CatchUpContext, "view">, Partial<Pick<CatchUpContext, "send" | "verify">> {
+  emptyLagMax: number;
+  outOfReachMs?: number;
+  instance: number;
+  durableUpTo?: number;
+  nowUs(): number;
+  beyondReach?(): void;
+  compare?(member: number, theirs: HistoryPoint): void;
+  otherHistory?(found: OtherHistory): void;
+}
+
+function catchUpWith(setting: Setting): CatchUp {
+  const { view, instance, durableUpTo = 0, send = () => undefined, verify = () => undefined } = setting;
+  const context: CatchUpContext = {
+    view,
+    viewAt: () => view,
+    self: 0,
+    crypto: nodeCrypto,
+    options: setting,
+    send,
+    verify,
+    get nowUs() {
+      return setting.nowUs();
+    },
+    emit(effect) {
+      if (effect.type === "transfer") setting.beyondReach?.();
+      if (effect.type === "compareHistory") setting.compare?.(effect.member, effect);
+      if (effect.type === "otherHistory") setting.otherHistory?.(effect);
+    },
+  };
+  const chain = {
+    lastDecided: { instance, digest: DIGEST },
+    durableUpTo,
+    executionLags: false,
+    learn: () => undefined,
+  };
+  return new CatchUp(context, { number: 0 }, chain);
+}
+
 /** When the log counts as out of reach, in microseconds after the start: three others are ahead and none has the next batch. */
 function givesUpAfter(outOfReachUs: number, untilUs: number): number | null {
   let nowUs = START_US;
   let gaveUpUs: number | null = null;
   const asked: number[] = [];
-  const catchUp = new CatchUp({
+  const catchUp = catchUpWith({
     view,
-    viewAt: () => view,
-    self: 0,
-    crypto: nodeCrypto,
     emptyLagMax: Number.POSITIVE_INFINITY,
-    outOfReachUs,
     nowUs: () => nowUs,
-    regency: () => 0,
-    position: () => ({ instance: 5, digest: DIGEST }),
-    busy: () => false,
+    instance: 5,
+    outOfReachMs: outOfReachUs / 1_000,
     send: (to: number, message: Message) => {
       if (message.type === "FETCH_HISTORY") asked.push(to);
     },
-    verify: (checks, then) => then(checks.map(() => true)),
-    learn: () => undefined,
-    misbehaved: () => undefined,
     beyondReach: () => {
       gaveUpUs ??= nowUs - START_US;
     },
-    durableUpTo: () => 0,
-    compare: () => undefined,
-    otherHistory: () => undefined,
+    verify: (checks, then) => then(checks.map(() => true)),
   });
   for (; nowUs <= START_US + untilUs; nowUs += STEP_US) {
     for (const from of OTHERS) {
@@ -55,7 +87,7 @@ function givesUpAfter(outOfReachUs: number, untilUs: number): number | null {
       };
       catchUp.onStatus(from, { type: "STATUS", ...status });
     }
-    catchUp.tick();
+    catchUp.onTimers();
     for (const from of asked.splice(0)) {
       const nothing = { previous: DIGEST, batches: [], proof: null };
       catchUp.onHistory(from, { type: "HISTORY", view: 0, regency: 0, from: 6, ...nothing });
@@ -71,25 +103,13 @@ function emptyAmong(
 ): { does: "log" | "checkpoint" | "waits"; atUs: number } {
   let nowUs = START_US;
   const done: { does: "log" | "checkpoint"; atUs: number }[] = [];
-  const catchUp = new CatchUp({
+  const catchUp = catchUpWith({
     view,
-    viewAt: () => view,
-    self: 0,
-    crypto: nodeCrypto,
     emptyLagMax: 64,
-    outOfReachUs: 0,
     nowUs: () => nowUs,
-    regency: () => 0,
-    position: () => ({ instance: 0, digest: DIGEST }),
-    busy: () => false,
+    instance: 0,
     send: () => done.push({ does: "log", atUs: nowUs - START_US }),
-    verify: () => undefined,
-    learn: () => undefined,
-    misbehaved: () => undefined,
     beyondReach: () => done.push({ does: "checkpoint", atUs: nowUs - START_US }),
-    durableUpTo: () => 0,
-    compare: () => undefined,
-    otherHistory: () => undefined,
   });
   for (; nowUs <= START_US + untilUs && done.length === 0; nowUs += STEP_US) {
     const here = heights.slice(0, Math.round((nowUs - START_US) / STEP_US) + 1);
@@ -98,7 +118,7 @@ function emptyAmong(
       const status = { view: 0, regency: 0, decided, digest: DIGEST, abstainingUntil: 0, signature };
       catchUp.onStatus(OTHERS[index] as number, { type: "STATUS", ...status });
     }
-    catchUp.tick();
+    catchUp.onTimers();
   }
   return done[0] ?? { does: "waits", atUs: untilUs };
 }
@@ -209,28 +229,17 @@ describe("section 6, another history", () => {
     const asked: number[] = [];
     let transfers = 0;
     let nowUs = START_US;
-    const catchUp = new CatchUp({
+    const catchUp = catchUpWith({
       view: VIEWS[of],
-      viewAt: () => VIEWS[of],
-      self: 0,
-      crypto: nodeCrypto,
       emptyLagMax: 64,
-      outOfReachUs: 0,
       nowUs: () => nowUs,
-      regency: () => 0,
-      position: () => ({ instance: 5, digest: DIGEST }),
-      busy: () => false,
+      instance: 5,
       send: (to: number, message: Message) => {
         if (message.type === "FETCH_HISTORY") asked.push(to);
       },
-      verify: () => undefined,
-      learn: () => undefined,
-      misbehaved: () => undefined,
       beyondReach: () => {
         transfers++;
       },
-      durableUpTo: () => 0,
-      compare: () => undefined,
       otherHistory: ({ instance, replicas }) => prevails.push(instance, ...replicas),
     });
     const say = (decided: number) => {
@@ -244,7 +253,7 @@ describe("section 6, another history", () => {
     // They go on, and have no log any more from here on.
     for (let step = 0; step < 20; step++, nowUs += STEP_US) {
       say(10);
-      catchUp.tick();
+      catchUp.onTimers();
       for (const from of asked.splice(0)) {
         const nothing = { previous: DIGEST, batches: [], proof: null };
         catchUp.onHistory(from, { type: "HISTORY", view: 0, regency: 0, from: 6, ...nothing });
@@ -261,23 +270,12 @@ describe("section 6, another history", () => {
     const prevails: number[] = [];
     let compared = 0;
     let nowUs = START_US;
-    const catchUp: CatchUp = new CatchUp({
+    const catchUp: CatchUp = catchUpWith({
       view,
-      viewAt: () => view,
-      self: 0,
-      crypto: nodeCrypto,
       emptyLagMax: 64,
-      outOfReachUs: 0,
       nowUs: () => nowUs,
-      regency: () => 0,
-      position: () => ({ instance: 50, digest: DIGEST }),
-      busy: () => false,
-      send: () => undefined,
-      verify: () => undefined,
-      learn: () => undefined,
-      misbehaved: () => undefined,
-      beyondReach: () => undefined,
-      durableUpTo: () => durableUpTo,
+      instance: 50,
+      durableUpTo,
       compare: (member, theirs) => {
         compared++;
         catchUp.compared(member, theirs, DIGEST);
@@ -289,7 +287,7 @@ describe("section 6, another history", () => {
         const status = { view: 0, regency: 0, ...position, abstainingUntil: 0, signature: new Uint8Array(64) };
         catchUp.onStatus(index + 1, { type: "STATUS", ...status });
       }
-      catchUp.tick();
+      catchUp.onTimers();
     }
     return { prevails, evidence: [...(catchUp.otherHistory?.replicas ?? [])], compared };
   }

@@ -259,10 +259,7 @@ describe("section 4: what a replica may have forgotten", () => {
     const forgotten = { until: 5, regency: 3 };
     const start = startOf({ ...NOTHING, forgotten, hear: 0 }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const milestones = { executedUpTo: 9, newestAccepted: null };
-    const voteRecovery = new VoteRecovery(new CoreContext(optionsOf()), milestones, { number: 2 }, start, {
-      onAllowed: () => undefined,
-      onWanted: () => undefined,
-    });
+    const voteRecovery = new VoteRecovery(new CoreContext(optionsOf()), milestones, { number: 2 }, start);
     const silent = (instance: number, regency: number) => voteRecovery.silent(instance, regency);
     expect([silent(5, 3), silent(6, 2), silent(6, 3)]).toEqual([true, true, false]);
   });
@@ -270,7 +267,7 @@ describe("section 4: what a replica may have forgotten", () => {
   it("a vote that the bound covered is no news once nothing is forgotten", () => {
     const at = { forgotten: { until: 5, regency: 0 }, certified: 6 };
     const { context, voteRecovery } = alone(at);
-    voteRecovery.tick();
+    voteRecovery.onTimers();
     completeWrites(context);
     expect(voteRecovery.forgotten).toBeNull();
     expect(shown(alone({ ...at, forgotten: null }), 5), "else it proves that the disk is older").toBe(true);
@@ -514,10 +511,7 @@ function alone(at: {
   const start = startOf({ ...NOTHING, forgotten, hear }, { instance: 0, digest: GENESIS, timestampMs: 0 });
   const newest = { ...PLACE, instance: certified, digest: GENESIS, votes: [] };
   const milestones = { executedUpTo: executed, newestAccepted: newest };
-  const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start, {
-    onAllowed: () => undefined,
-    onWanted: () => undefined,
-  });
+  const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start);
   return { context, voteRecovery };
 }
 

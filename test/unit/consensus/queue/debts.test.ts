@@ -1,4 +1,5 @@
 /** Who waits for large results that it was served (protocol section 8, "Work and results"). */
+
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../../protocol/base/bytes.ts";
 import {
@@ -8,8 +9,9 @@ import {
   RESULTS_FREE_COST,
   RESULTS_PACE,
 } from "../../../../protocol/base/limits.ts";
-import { Debts, NO_COSTS, type ResultCosts, resultCosts } from "../../../../server/consensus/queue/debts.ts";
+import { Debts, NO_COSTS, resultCosts } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
+import type { ResultCosts } from "../../../../server/consensus/state/contract.ts";
 import { clientOf, requestOf } from "./queue-model.ts";
 
 const [GREEDY, OTHER, THIRD] = [clientOf(0), clientOf(1), clientOf(2)];

@@ -3,16 +3,16 @@
  * takes batches, each served in a fixed time and a time per cost; what is overdue is forwarded. For what a queue promises under
  * load: who is let in, how long it waits, who gets how much.
  */
+
 import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { RESULTS_PACE } from "../../../../protocol/base/limits.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { lotOf } from "../../../../server/consensus/queue/admission.ts";
-import type { PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
-import { costOf } from "../../../../server/consensus/queue/client-queue.ts";
-import { type ResultCosts, resultCosts } from "../../../../server/consensus/queue/debts.ts";
+import { costOf, type PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
+import { resultCosts } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import type { ConsensusOptions } from "../../../../server/consensus/state/contract.ts";
+import type { ConsensusOptions, ResultCosts } from "../../../../server/consensus/state/contract.ts";
 import { seeded } from "../../../simulation/random.ts";
 import { requestKey } from "../../../simulation/request-key.ts";
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { LeaderRecord, type LedInstance } from "../../../../server/consensus/suspicion/leader-record.ts";
+import type { LedInstance } from "../../../../server/consensus/state/listener.ts";
+import { LeaderRecord } from "../../../../server/consensus/suspicion/leader-record.ts";
 import { Suspicion, type Waiting } from "../../../../server/consensus/suspicion/suspicion.ts";
 
 const T_US = 1_000_000;
