@@ -63,7 +63,7 @@ export interface Call {
   readonly timeoutAt: number;
   /**
    * How many milliseconds the call waits for its own answer. The time in which the cluster answers earlier calls does not count. If this is
-   * 0, the call waits until `timeoutAt` (patience.ts).
+   * 0, the call waits until `timeoutAt` (timeouts.ts).
    */
   readonly patienceMs: number;
   readonly settle: (result: Uint8Array) => void;

@@ -86,7 +86,7 @@ export class Forwarding implements Listener {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
     const { digest } = request;
-    this.#holders.take(digest, (replica, kind) => this.#queue.voice(digest, replica, kind));
+    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind));
     const entry = this.#queue.authentic(digest);
     if (entry && entry.holders.size + 1 >= this.#context.view.witnesses) entry.witnessedUs = this.#context.nowUs;
     this.#vouching.proven(digest);
@@ -106,7 +106,7 @@ export class Forwarding implements Listener {
     const { digest } = request;
     const pending = this.#queue.find(request.key);
     if (pending && !this.#isReplaced(pending, digest, from)) {
-      this.#queue.voice(digest, from);
+      this.#queue.addHolder(digest, from);
       if (pending.holders.size + 1 >= view.witnesses) pending.witnessedUs ??= this.#context.nowUs;
       if (pending.request.digest === digest) this.#vouching.proven(digest);
       return null;

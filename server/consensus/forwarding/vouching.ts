@@ -90,13 +90,13 @@ export class Vouching implements Listener {
     const { nowUs, view } = this.#context;
     if (nowUs - this.#askedUs > ASK_LASTS_US) return;
     this.#answered.set(from, nowUs);
-    const voice = { replica: from, kind: "named" } as const;
+    const holder = { replica: from, kind: "named" } as const;
     for (const digest of digests) {
       if (this.#queue.authentic(digest)) {
-        this.#queue.voice(digest, from, "named");
+        this.#queue.addHolder(digest, from, "named");
         continue;
       }
-      this.#holders.add(voice, digest);
+      this.#holders.add(holder, digest);
       if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.vouched(digest);
     }
   }

@@ -11,7 +11,6 @@
  * 4. After a crash a replica sends no SYNC for the regency in which it stopped: it may have sent another one. After a
  *    clean stop it sends none before the clean-stop record is erased.
  */
-
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import { STOP_CLIENTS_MAX } from "../../../protocol/base/limits.ts";
@@ -28,7 +27,6 @@ import type { Start } from "../state/restart.ts";
 import { checkable, selected, synchronizerOf } from "../state/selection.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Gathering, type HistorySource, ownStopData, SYNC_INTERVAL_US, type VerifiedSync } from "./gathering.ts";
-import { Stops } from "./stops.ts";
 
 /** SYNCs are costly to verify, so a member that sent an invalid one is ignored for this long. */
 const INVALID_SYNC_PAUSE_US = 1_000_000;
@@ -389,5 +387,52 @@ export class Synchronization implements Listener {
     const { ownSync } = this.#gathering;
     if (ownSync) this.#context.send(to, ownSync);
     else if (!this.#regency.isSynced && to === this.#synchronizer) this.#sendStopData();
+  }
+}
+
+interface Stop {
+  readonly regency: number;
+  readonly named: readonly Digest[];
+}
+
+/**
+ * Which members want which regency (protocol section 5). A STOP counts for all lower regencies too, so only the newest
+ * of each member is kept. It *names* the clients whose unproven requests kept its sender from voting.
+ */
+export class Stops {
+  readonly #newest = new Map<ReplicaId, Stop>();
+
+  /** False if the STOP is not news. */
+  add(sender: ReplicaId, stop: Stop): boolean {
+    const known = this.#newest.get(sender);
+    if (known && known.regency >= stop.regency) return false;
+    this.#newest.set(sender, stop);
+    return true;
+  }
+
+  namedOf(sender: ReplicaId): readonly Digest[] {
+    return this.#newest.get(sender)?.named ?? [];
+  }
+
+  /** The highest regency that `count` members want, or 0. */
+  reached(count: number): number {
+    const wanted = [...this.#newest.values()].map((stop) => stop.regency).sort((a, b) => b - a);
+    return wanted[count - 1] ?? 0;
+  }
+
+  /** How many members named clients in a STOP for this regency or a higher one. */
+  naming(regency: number): number {
+    return [...this.#newest.values()].filter((stop) => stop.regency >= regency && stop.named.length > 0).length;
+  }
+
+  namedBy(count: number): Digest[] {
+    const counts = new Map<Digest, number>();
+    for (const { named } of this.#newest.values()) {
+      for (const client of new Set(named)) counts.set(client, (counts.get(client) ?? 0) + 1);
+    }
+    return [...counts]
+      .filter(([, number]) => number >= count)
+      .map(([client]) => client)
+      .sort();
   }
 }

@@ -4,7 +4,7 @@
  * waits at most two durations of an instance, or up to four while that fills the batches; but not where leaders take
  * turns, because others would blame it (leader-record.ts).
  */
-
+import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import { reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
@@ -12,8 +12,6 @@ import type { Request } from "../../../protocol/ordering/request.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
-import { Founding, type Taken } from "./founding.ts";
-import { Returning } from "./returning.ts";
 
 /** The longest wait, in durations of the last instance. It grows by a step with a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
@@ -124,5 +122,107 @@ export class Batching {
       ...at,
     });
     return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };
+  }
+}
+
+const FILL_PERCENT = 80;
+
+/**
+ * The sessions and clients of the last two batches, whose next requests the leader expects (protocol section 4.1). Both are counted,
+ * because otherwise one client with many sessions could fill the batch before the other clients have sent again.
+ */
+class Returning {
+  readonly #queue: RequestQueue;
+  #last: ReadonlyMap<Digest, ReadonlySet<number>> = new Map();
+  #sessions = 0;
+  #clients = 0;
+  /** The clients without which no batch is full, each with the number of its sessions. They are at most four. */
+  #needed: (readonly [client: Digest, sessions: number])[] = [];
+
+  constructor(queue: RequestQueue) {
+    this.#queue = queue;
+  }
+
+  decided(requests: readonly Request[]): void {
+    const last = new Map<Digest, Set<number>>();
+    for (const { client, session } of requests) last.set(client, (last.get(client) ?? new Set<number>()).add(session));
+    const counts = new Map<Digest, number>();
+    for (const [client, sessions] of last) counts.set(client, sessions.size);
+    for (const [client, sessions] of this.#last) {
+      let count = counts.get(client) ?? 0;
+      const again = last.get(client);
+      for (const session of sessions) if (!again?.has(session)) count++;
+      counts.set(client, count);
+    }
+    this.#last = last;
+    this.#clients = counts.size;
+    this.#sessions = 0;
+    for (const count of counts.values()) this.#sessions += count;
+    const few = most(counts.size) === counts.size;
+    const needed = (sessions: number): boolean => few || this.#sessions - sessions < most(this.#sessions);
+    this.#needed = [...counts].filter(([, sessions]) => needed(sessions));
+  }
+
+  get back(): boolean {
+    const { waiting, clients } = this.#queue;
+    const enough = waiting >= most(this.#sessions) && clients >= most(this.#clients);
+    return enough && this.#needed.every(([client]) => this.#queue.pendingOf(client) > 0);
+  }
+
+  /** Other clients wait for one client only. */
+  get backButOne(): boolean {
+    const { waiting, clients } = this.#queue;
+    return this.#needed.some(([client, sessions]) => {
+      const own = this.#queue.pendingOf(client);
+      const others = clients - Math.min(1, own);
+      return others > 0 && others >= most(this.#clients - 1) && waiting - own >= most(this.#sessions - sessions);
+    });
+  }
+}
+
+function most(count: number): number {
+  return Math.ceil((count * FILL_PERCENT) / 100);
+}
+
+/** `envelopes` are in the order of `requests`. */
+export interface Taken {
+  readonly batch: Uint8Array;
+  readonly requests: readonly Request[];
+  readonly envelopes: Uint8Array[];
+}
+
+/**
+ * The UPGRADEs that a new cluster's leader proposes before anything else (protocol section 9). They are not in the
+ * queue, so no leader is blamed for them. After `leadersMax` leader changes they are given up, and the level stays.
+ */
+export class Founding {
+  #left: readonly Request[];
+  #leadersLeft: number;
+
+  /** `upgrades` are proposed only as long as nothing else is decided. */
+  constructor(upgrades: readonly Request[], leadersMax: number) {
+    this.#left = upgrades;
+    this.#leadersLeft = leadersMax;
+  }
+
+  get waits(): boolean {
+    return this.#left.length > 0;
+  }
+
+  /** An UPGRADE carries its own signatures, and needs no envelope. */
+  take(at: { readonly instance: number; readonly timestampMs: number }): Taken | null {
+    const [next] = this.#left;
+    if (!next) return null;
+    const batch = encodeBatch({ ...at, requests: [next.bytes], upgrades: true });
+    return { batch, requests: [next], envelopes: [EMPTY] };
+  }
+
+  decided(requests: readonly Request[]): void {
+    const [next, ...rest] = this.#left;
+    this.#left = next && requests[0]?.digest === next.digest ? rest : [];
+  }
+
+  leaderChanged(): void {
+    if (--this.#leadersLeft <= 0) this.#left = [];
   }
 }

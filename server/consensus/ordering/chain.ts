@@ -9,7 +9,6 @@
  * 4. Nothing is decided between an UPGRADE's decision and its execution. An UPGRADE to a level that this release does
  *    not know is not decided at all.
  */
-
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, levelUnknown } from "../../../protocol/base/levels.ts";
@@ -27,6 +26,7 @@ import type { Regency } from "../state/regency.ts";
 import type { Start } from "../state/restart.ts";
 import {
   BATCH_FETCH_RETRY_US,
+  type BatchFetch,
   type Candidate,
   type LastRecord,
   nextFetch,
@@ -35,7 +35,6 @@ import {
 } from "../state/running-instance.ts";
 import { AgreedTime } from "./agreed-time.ts";
 import { ElapsedTime } from "./elapsed-time.ts";
-import { LastBatch } from "./last-batch.ts";
 import { candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
@@ -337,5 +336,47 @@ export class Chain {
     const candidate = running.candidates.get(digest);
     if (!candidate || running.instance > this.#milestones.lastDecided.instance) return;
     this.#journalDecided(running, candidate, null);
+  }
+}
+
+/**
+ * Fetches the last decided batch, which a replica lacks if its state came from a checkpoint, and which a SYNC may have
+ * to carry (protocol section 5). With the history digest before it, it must hash to the decided digest.
+ */
+class LastBatch {
+  readonly #context: CoreContext;
+  readonly #queue: RequestQueue;
+  #candidate: Candidate | null = null;
+  #fetch: BatchFetch | null = null;
+
+  constructor(context: CoreContext, queue: RequestQueue) {
+    this.#context = context;
+    this.#queue = queue;
+  }
+
+  find(digest: Digest): Candidate | null {
+    return this.#candidate?.digest === digest ? this.#candidate : null;
+  }
+
+  ask({ instance, digest }: Position, regency: number, sources: readonly ReplicaId[]): void {
+    const { nowUs, self, view } = this.#context;
+    const next = nextFetch(this.#fetch, { digest, sources, self, nowUs });
+    if (!next) return;
+    this.#fetch = next.fetch;
+    this.#context.send(next.source, { type: "FETCH_HISTORY", view: view.id, regency, from: instance, to: instance });
+    this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
+  }
+
+  /** True if the answer had the batch. */
+  onHistory(message: MessageOf<"HISTORY">, last: Position): boolean {
+    const { instance, digest } = last;
+    const [bytes] = message.batches;
+    if (this.#fetch?.digest !== digest || message.from !== instance || !bytes) return false;
+    const below: Position = { instance: instance - 1, digest: message.previous, timestampMs: 0 };
+    const candidate = candidateOf(this.#context, this.#queue, below, bytes);
+    if (isRejection(candidate) || candidate.digest !== digest) return false;
+    this.#candidate = candidate;
+    this.#fetch = null;
+    return true;
   }
 }

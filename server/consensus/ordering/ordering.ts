@@ -34,9 +34,8 @@ import {
 import { synchronizerOf } from "../state/selection.ts";
 import type { VoteBox } from "../state/votes.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
-import { Batching } from "./batching.ts";
+import { Batching, Founding, type Taken } from "./batching.ts";
 import { Chain } from "./chain.ts";
-import { Founding, type Taken } from "./founding.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";

@@ -1,11 +1,22 @@
-/** The pending requests of one client, in order of arrival (protocol sections 4.1 and 8). */
+/** The pending requests of one client in order of arrival, and the limits of what may be pending (protocol sections 4.1 and 8). */
+import {
+  FORWARDED_BYTES_PER_CLIENT_MAX,
+  FORWARDED_BYTES_RESERVE,
+  PENDING_BYTES_MAX,
+  PENDING_BYTES_PER_CLIENT_MAX,
+  PENDING_MAX,
+  PENDING_PER_CLIENT_MAX,
+  PENDING_STATEMENTS_MAX,
+  RESERVED_BYTES_MAX,
+  RESERVED_PER_CLIENT_MAX,
+} from "../../../protocol/base/limits.ts";
 import { countCommands } from "../../../protocol/ordering/command-count.ts";
 import type { Request, RequestKind } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { requestCost, type Standing } from "./admission.ts";
 import type { Lane } from "./round-robin.ts";
 
-/** Where a request comes from. `reserved` (RESOLVE) and `statement` must always get through (queue-limits.ts). */
+/** Where a request comes from. `reserved` (RESOLVE) and `statement` must always get through. */
 export type Source = "client" | "replica" | "reserved" | "statement";
 
 export function sourceOf(kind: RequestKind): Source {
@@ -39,9 +50,18 @@ export interface PendingRequest {
   had: ReadonlySet<ReplicaId>;
 }
 
-interface Room {
+interface Fill {
   count: number;
   bytes: number;
+}
+
+function emptyFills(): Readonly<Record<Source, Fill>> {
+  return {
+    client: { count: 0, bytes: 0 },
+    replica: { count: 0, bytes: 0 },
+    reserved: { count: 0, bytes: 0 },
+    statement: { count: 0, bytes: 0 },
+  };
 }
 
 export class ClientQueue implements Standing {
@@ -63,12 +83,7 @@ export class ClientQueue implements Standing {
   credit = 0;
   /** The cost that the client may still add to a batch. What is left carries over. */
   #budget = 0;
-  readonly rooms: Readonly<Record<Source, Room>> = {
-    client: { count: 0, bytes: 0 },
-    replica: { count: 0, bytes: 0 },
-    reserved: { count: 0, bytes: 0 },
-    statement: { count: 0, bytes: 0 },
-  };
+  readonly fills = emptyFills();
 
   constructor(paidUs: number) {
     this.paidUs = paidUs;
@@ -79,7 +94,7 @@ export class ClientQueue implements Standing {
   }
 
   get count(): number {
-    const { client, replica, reserved, statement } = this.rooms;
+    const { client, replica, reserved, statement } = this.fills;
     return client.count + replica.count + reserved.count + statement.count;
   }
 
@@ -112,9 +127,9 @@ export class ClientQueue implements Standing {
   }
 
   #tally({ source, cost, request }: PendingRequest, sign: 1 | -1): void {
-    const room = this.rooms[source];
-    room.count += sign;
-    room.bytes += sign * request.bytes.length;
+    const fill = this.fills[source];
+    fill.count += sign;
+    fill.bytes += sign * request.bytes.length;
     this.cost += sign * cost;
   }
 
@@ -171,4 +186,46 @@ export function isIdle({ state }: PendingRequest): boolean {
 
 export function costOf({ bytes, commands }: Request): number {
   return requestCost(bytes.length, countCommands(commands));
+}
+
+function bounds(each: number, bytesEach: number, all: number, bytes: number) {
+  return { each, bytesEach, all, bytes };
+}
+
+const BOUNDS: Readonly<Record<Source, ReturnType<typeof bounds>>> = {
+  client: bounds(PENDING_PER_CLIENT_MAX, PENDING_BYTES_PER_CLIENT_MAX, PENDING_MAX, PENDING_BYTES_MAX),
+  replica: bounds(PENDING_PER_CLIENT_MAX, FORWARDED_BYTES_PER_CLIENT_MAX, PENDING_MAX, FORWARDED_BYTES_RESERVE),
+  reserved: bounds(RESERVED_PER_CLIENT_MAX, RESERVED_BYTES_MAX, PENDING_MAX, RESERVED_BYTES_MAX),
+  statement: bounds(PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX, PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX),
+};
+
+/**
+ * Bounds the number and bytes of pending requests (protocol section 8). Each `Source` has its own limits, so that no
+ * kind of request can crowd out another.
+ */
+export class QueueLimits {
+  readonly #fills = emptyFills();
+
+  get bytes(): number {
+    const { client, replica, reserved, statement } = this.#fills;
+    return client.bytes + replica.bytes + reserved.bytes + statement.bytes;
+  }
+
+  /** `own` is what the client already has pending from this source. */
+  fits(source: Source, bytes: number, own: Fill): boolean {
+    const most = BOUNDS[source];
+    const all = this.#fills[source];
+    return (
+      all.count < most.all &&
+      all.bytes + bytes <= most.bytes &&
+      own.count < most.each &&
+      own.bytes + bytes <= most.bytesEach
+    );
+  }
+
+  count({ source, request }: PendingRequest, sign: 1 | -1): void {
+    const fill = this.#fills[source];
+    fill.count += sign;
+    fill.bytes += sign * request.bytes.length;
+  }
 }

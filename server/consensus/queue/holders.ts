@@ -7,14 +7,14 @@ import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 
 /** By FORWARD, which can be a reason to blame a leader, or only by HAVE. */
-export type VoiceKind = "forwarded" | "named";
+export type Holding = "forwarded" | "named";
 
-export interface Voice {
+export interface Holder {
   readonly replica: ReplicaId;
-  readonly kind: VoiceKind;
+  readonly kind: Holding;
 }
 
-type Heard = Readonly<Record<VoiceKind, Set<Digest>>>;
+type Heard = Readonly<Record<Holding, Set<Digest>>>;
 
 export class Holders {
   readonly #members: ReadonlyMap<ReplicaId, Heard>;
@@ -23,7 +23,7 @@ export class Holders {
     this.#members = new Map(view.members.map(({ id }) => [id, { forwarded: new Set(), named: new Set() }]));
   }
 
-  add({ replica, kind }: Voice, digest: Digest): void {
+  add({ replica, kind }: Holder, digest: Digest): void {
     const heard = this.#members.get(replica);
     if (heard) remember(heard[kind], digest, HAVE_DIGESTS_MAX);
   }
@@ -35,7 +35,7 @@ export class Holders {
   }
 
   /** Reports and forgets the holders of a request that has arrived. */
-  take(digest: Digest, tell: (replica: ReplicaId, kind: VoiceKind) => void): void {
+  take(digest: Digest, tell: (replica: ReplicaId, kind: Holding) => void): void {
     for (const [replica, { forwarded, named }] of this.#members) {
       if (named.size > 0 && named.delete(digest)) tell(replica, "named");
       if (forwarded.size > 0 && forwarded.delete(digest)) tell(replica, "forwarded");

@@ -27,15 +27,14 @@ import {
   costOf,
   isIdle,
   type PendingRequest,
+  QueueLimits,
   type Source,
   sourceOf,
 } from "./client-queue.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
-import type { VoiceKind } from "./holders.ts";
+import type { Holding } from "./holders.ts";
 import { blamedSinceUs, type Judging, Lateness } from "./lateness.ts";
-import { OverdueRequests } from "./overdue-requests.ts";
-import { OverdueUpgrades } from "./overdue-upgrades.ts";
-import { QueueLimits } from "./queue-limits.ts";
+import { OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
 import { Unseen } from "./unseen.ts";
 
 export type { PendingRequest };
@@ -134,7 +133,7 @@ export class RequestQueue {
   /** Without room the caller answers BUSY. Each `Source` has its own limits. */
   room(wanted: Wanted, source: Source): boolean {
     const queue = this.#clients.get(wanted.client);
-    const own = queue?.rooms[source] ?? { count: 0, bytes: 0 };
+    const own = queue?.fills[source] ?? { count: 0, bytes: 0 };
     // This concerns one client, and does not show that the queue is crowded.
     if (source === "client" && own.count >= DEBTOR_PENDING_MAX && this.#debts.owes(wanted.client)) return false;
     if (!this.#limits.fits(source, wanted.bytes, own) || (source === "client" && !this.#admits(wanted, queue))) {
@@ -407,7 +406,7 @@ export class RequestQueue {
     }
   }
 
-  voice(digest: Digest, replica: ReplicaId, kind: VoiceKind = "forwarded"): void {
+  addHolder(digest: Digest, replica: ReplicaId, kind: Holding = "forwarded"): void {
     const entry = this.#byDigest.get(digest);
     if (!entry) return;
     if (kind === "forwarded" && !entry.holders.has(replica)) entry.holders = new Set([...entry.holders, replica]);

@@ -44,7 +44,7 @@ export interface ContextOptions {
   /** See `Service.wakeMs`. */
   readonly wakeMs?: () => number | null;
   readonly executedMs?: () => number;
-  /** See founding.ts. */
+  /** See `Founding` in batching.ts. */
   readonly foundingUpgrades?: readonly Request[];
 }
 

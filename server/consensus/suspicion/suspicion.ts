@@ -5,9 +5,8 @@
 
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { LedInstance } from "../state/listener.ts";
-import { LeaderMonitor } from "./leader-monitor.ts";
+import { lowerMedian } from "../state/median.ts";
 import { type LeaderRecord, PROBATION_PATIENCE } from "./leader-record.ts";
-import { Patience, type PatienceOptions } from "./patience.ts";
 
 /** A proposal may be held for unproven requests for this part of T. By then the members have answered the ASK. */
 const UNPROVEN_SHARE = 1 / 4;
@@ -134,5 +133,108 @@ export class Suspicion {
     if (neglectedSinceUs === null || first === undefined) return false;
     if (this.#servedUs.length < SERVED_OTHERS || first < neglectedSinceUs) return false;
     return older(neglectedSinceUs, this.timeoutUs * NEGLECTED_SHARE);
+  }
+}
+
+const DOUBLINGS_MAX = 5;
+/** A member is *silent* after so many base values of T without a message, and so many missed STATUS. */
+const SILENT_TIMEOUTS = 4;
+const SILENT_HEARTBEATS = 8;
+
+export interface PatienceOptions {
+  /** Never counts as silent. */
+  readonly self: ReplicaId;
+  readonly requestTimeoutMs: number;
+  readonly statusIntervalMs: number;
+}
+
+/**
+ * T, the timeout for leaders, with exponential backoff (protocol section 5, "Timer"). It doubles after a regency
+ * without a decision, and halves with each decision. A longer T helps a slow leader but not a dead one, so a silent
+ * member gets the base value.
+ */
+export class Patience {
+  readonly #baseUs: number;
+  readonly #silentUs: number;
+  readonly #self: ReplicaId;
+  readonly #heardUs = new Map<ReplicaId, number>();
+  #firstLookUs: number | null = null;
+  #doublings = 0;
+  #decidedInRegency = true;
+
+  constructor(options: PatienceOptions) {
+    this.#self = options.self;
+    this.#baseUs = options.requestTimeoutMs * 1000;
+    const heartbeatsUs = SILENT_HEARTBEATS * options.statusIntervalMs * 1000;
+    this.#silentUs = Math.max(SILENT_TIMEOUTS * this.#baseUs, heartbeatsUs);
+  }
+
+  get timeoutUs(): number {
+    return this.#baseUs * 2 ** this.#doublings;
+  }
+
+  heard(replica: ReplicaId, nowUs: number): void {
+    this.#heardUs.set(replica, nowUs);
+  }
+
+  timeoutOfUs(replica: ReplicaId, nowUs: number): number {
+    this.#firstLookUs ??= nowUs;
+    const heardUs = this.#heardUs.get(replica) ?? this.#firstLookUs;
+    const silent = replica !== this.#self && nowUs - heardUs >= this.#silentUs;
+    return silent ? this.#baseUs : this.timeoutUs;
+  }
+
+  decided(): void {
+    this.#decidedInRegency = true;
+    if (this.#doublings > 0) this.#doublings--;
+  }
+
+  installed(): void {
+    if (!this.#decidedInRegency && this.#doublings < DOUBLINGS_MAX) this.#doublings++;
+    this.#decidedInRegency = false;
+  }
+}
+
+const WINDOW = 8;
+const SHARE_OF_TIMEOUT = 1 / 4;
+const TIMES_SUSTAINED = 4;
+const LEADERS_REMEMBERED = 5;
+
+/**
+ * Detects a leader that orders everything, but late (protocol section 5, "Slow leader"). Unlike throughput, the wait of
+ * requests for a proposal does not depend on the load. A leader is slow if its median delay exceeds T/4 and four times
+ * the median of the last few leaders, which one slow leader or odd client cannot move for long.
+ */
+export class LeaderMonitor {
+  readonly #baseUs: number;
+  #delays: number[] = [];
+  /** The median delays of earlier leaders. */
+  #sustained: number[] = [];
+
+  constructor(requestTimeoutMs: number) {
+    this.#baseUs = requestTimeoutMs * 1000;
+  }
+
+  /** `delayUs` is how much earlier the leader could have proposed. */
+  proposed(delayUs: number): void {
+    this.#delays.push(delayUs);
+    if (this.#delays.length > WINDOW) this.#delays.shift();
+  }
+
+  get slow(): boolean {
+    const median = this.#median;
+    if (median === null) return false;
+    const sustainedUs = lowerMedian(this.#sustained) ?? 0;
+    return median > Math.max(this.#baseUs * SHARE_OF_TIMEOUT, TIMES_SUSTAINED * sustainedUs);
+  }
+
+  leaderChanged(): void {
+    const median = this.#median;
+    if (median !== null) this.#sustained = [...this.#sustained, median].slice(-LEADERS_REMEMBERED);
+    this.#delays = [];
+  }
+
+  get #median(): number | null {
+    return this.#delays.length < WINDOW ? null : lowerMedian(this.#delays);
   }
 }

@@ -2,7 +2,7 @@
 import type { Mutation } from "./mutation.ts";
 
 const LEVEL = "server/service/level.ts";
-const FOUNDING = "server/consensus/ordering/founding.ts";
+const FOUNDING = "server/consensus/ordering/batching.ts";
 const VOTING = ["test/unit/consensus/ordering/levels.test.ts"];
 const EXECUTION = ["test/unit/service/level.test.ts"];
 const DIGESTS = ["test/unit/protocol/ordering/batch-digest.test.ts"];
@@ -137,7 +137,7 @@ export const LEVEL_BUGS: readonly Mutation[] = [
     rule: "9.4: an UPGRADE that cannot be decided is given up, whatever the clocks show",
     changes: [
       {
-        file: "server/consensus/queue/overdue-upgrades.ts",
+        file: "server/consensus/queue/overdue-requests.ts",
         find: " || nowUs - (seenUs ?? nowUs) > UPGRADE_VALID_MS * 1_000",
         replace: "",
       },

@@ -6,9 +6,9 @@ const LEADER_WATCH = "server/consensus/leader-change/leader-watch.ts";
 const OWN_MESSAGES = "server/consensus/ordering/own-messages.ts";
 const PERMISSION = "server/consensus/ordering/permission.ts";
 const CORE = "server/replica/core.ts";
-const LAST_BATCH = "server/consensus/ordering/last-batch.ts";
+const LAST_BATCH = "server/consensus/ordering/chain.ts";
 const ORDERING = "server/consensus/ordering/ordering.ts";
-const PATIENCE = "server/consensus/suspicion/patience.ts";
+const PATIENCE = "server/consensus/suspicion/suspicion.ts";
 const SHUTDOWN = "server/replica/shutdown.ts";
 const SYNCHRONIZATION = "server/consensus/leader-change/synchronization.ts";
 

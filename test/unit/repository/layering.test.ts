@@ -1,11 +1,11 @@
-/** The repository keeps its own rules: who may import whom, what the pure rooms may not know, and how long a file may be. */
+/** The repository keeps its own rules: who may import whom, what the pure folders may not know, and how long a file may be. */
 import { readdirSync, readFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { dirname, join, normalize, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 
 const root = join(import.meta.dirname, "../../..");
-const rooms = ["protocol", "files", "storage", "client", "cli", "server", "examples", "test"];
+const tops = ["protocol", "files", "storage", "client", "cli", "server", "examples", "test"];
 
 function sources(directory: string): string[] {
   return readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
@@ -13,7 +13,7 @@ function sources(directory: string): string[] {
     .map((entry) => relative(root, join(entry.parentPath, entry.name)));
 }
 
-const files = new Map(rooms.flatMap(sources).map((file) => [file, readFileSync(join(root, file), "utf8")]));
+const files = new Map(tops.flatMap(sources).map((file) => [file, readFileSync(join(root, file), "utf8")]));
 
 /** Specifiers of static and dynamic imports and re-exports. */
 function imports(text: string): string[] {
@@ -42,8 +42,8 @@ const layers = [
 const pure = ["server/consensus", "server/service", "server/recovery"];
 const shared = ["protocol", "files", "storage"];
 
-/** The room of a repository path: each folder of the server counts on its own, and so does its config.ts. */
-function roomOf(path: string): string {
+/** The layer of a repository path: each folder of the server counts on its own, and so does its config.ts. */
+function layerOf(path: string): string {
   const [first, second, third] = path.split("/");
   if (first !== "server") return first ?? "";
   if (path === "server/config.ts") return path;
@@ -57,9 +57,9 @@ const allowed: Record<string, readonly string[]> = {
   client: ["protocol", "files", "client"],
   "server/config.ts": [...shared, "server/ports"],
   ...Object.fromEntries(
-    layers.map((room, height) => [
-      room,
-      pure.includes(room) ? ["protocol", room] : [...shared, "server/config.ts", ...layers.slice(0, height + 1)],
+    layers.map((layer, height) => [
+      layer,
+      pure.includes(layer) ? ["protocol", layer] : [...shared, "server/config.ts", ...layers.slice(0, height + 1)],
     ]),
   ),
   server: [...shared, "server", "server/config.ts", ...layers],
@@ -70,27 +70,82 @@ const allowed: Record<string, readonly string[]> = {
     "server",
     "server/config.ts",
     "cli",
-    ...layers.filter((room) => !pure.includes(room)),
+    ...layers.filter((layer) => !pure.includes(layer)),
   ],
 };
 
 function violations(text: string, file: string): string[] {
-  const room = roomOf(file);
-  const rights = allowed[room];
+  const layer = layerOf(file);
+  const rights = allowed[layer];
   if (!rights) return [];
-  return imports(text)
-    .filter((specifier) => specifier.startsWith("."))
-    .map((specifier) => normalize(join(dirname(file), specifier)))
-    .filter((target) => !rights.includes(roomOf(target)))
+  return importedFiles(file, text)
+    .filter((target) => !rights.includes(layerOf(target)))
     .map((target) => `${file} imports ${target}`);
 }
 
+/** The sub-folders of these folders, from the top. Each may import those below it; loose files may import all. */
+const subFolders: Record<string, readonly string[]> = {
+  client: [
+    "kv",
+    "locking",
+    "leases",
+    "commands",
+    "admin",
+    "session",
+    "watch",
+    "requests",
+    "files",
+    "connections",
+    "transports",
+    "base",
+  ],
+  protocol: ["config", "gateway", "membership", "ordering", "store", "crypto", "base"],
+  "server/consensus": ["leader-change", "forwarding", "ordering", "suspicion", "queue", "state"],
+  "server/network": ["links", "gateway", "admin", "base"],
+  storage: ["directory", "state", "journal", "leveldb", "base"],
+  cli: [
+    "commands",
+    "ui",
+    "import",
+    "etcd",
+    "bench",
+    "view",
+    "snapshot",
+    "txn",
+    "running",
+    "local",
+    "cluster",
+    "input",
+    "terminal",
+  ],
+};
+
+function importedFiles(file: string, text: string): string[] {
+  return imports(text)
+    .filter((specifier) => specifier.startsWith("."))
+    .map((specifier) => normalize(join(dirname(file), specifier)));
+}
+
 describe("layering", () => {
+  it.each(Object.entries(subFolders))("the folders of %s import only downwards", (top, order) => {
+    const folderOf = (file: string): string => dirname(relative(top, file)).split("/")[0] as string;
+    const own = [...files].filter(([file]) => file.startsWith(`${top}/`));
+    expect(new Set(own.map(([file]) => folderOf(file)).filter((folder) => folder !== "."))).toEqual(new Set(order));
+    const upwards = own.flatMap(([file, text]) =>
+      importedFiles(file, text)
+        .filter(
+          (target) => target.startsWith(`${top}/`) && order.indexOf(folderOf(target)) < order.indexOf(folderOf(file)),
+        )
+        .map((target) => `${file} imports ${target}`),
+    );
+    expect(upwards).toEqual([]);
+  });
+
   it("finds imports of every form", () => {
     const text =
       'import a from "./a.ts";\nimport type {\n  B,\n} from "../b.ts";\nexport { c } from "./c.ts";\nconst d = await import("./d.ts");\nimport "./e.ts";';
     expect(imports(text)).toEqual(["./a.ts", "../b.ts", "./c.ts", "./d.ts", "./e.ts"]);
-    expect(violations('import { x } from "../storage/contract.ts";', "client/kv/kv.ts")).toHaveLength(1);
+    expect(violations('import { x } from "../storage/base/contract.ts";', "client/kv/kv.ts")).toHaveLength(1);
     expect(violations('import { x } from "../ports/clock.ts";', "server/consensus/ordering/ordering.ts")).toHaveLength(
       1,
     );
@@ -99,11 +154,11 @@ describe("layering", () => {
   });
 
   it("knows every folder of the server", () => {
-    const rooms = new Set([...files.keys()].map(roomOf).filter((room) => room.startsWith("server/")));
-    expect([...rooms].filter((room) => !(room in allowed))).toEqual([]);
+    const found = new Set([...files.keys()].map(layerOf).filter((layer) => layer.startsWith("server/")));
+    expect([...found].filter((layer) => !(layer in allowed))).toEqual([]);
   });
 
-  it("every import stays within its room's rights", () => {
+  it("every import stays within its layer's rights", () => {
     expect([...files].flatMap(([file, text]) => violations(text, file))).toEqual([]);
   });
 
@@ -117,16 +172,9 @@ describe("layering", () => {
     ).toEqual([]);
   });
 
-  it("no import cycles", () => {
+  it("no import cycles, also of types", () => {
     const graph = new Map(
-      [...files]
-        .filter(([file]) => !file.startsWith("test/"))
-        .map(([file, text]) => [
-          file,
-          imports(text.replace(/import type [^;]*;/g, ""))
-            .filter((specifier) => specifier.startsWith("."))
-            .map((specifier) => normalize(join(dirname(file), specifier))),
-        ]),
+      [...files].filter(([file]) => !file.startsWith("test/")).map(([file, text]) => [file, importedFiles(file, text)]),
     );
     const done = new Set<string>();
     const cycles: string[] = [];
@@ -141,7 +189,7 @@ describe("layering", () => {
   });
 });
 
-describe("the pure rooms", () => {
+describe("the pure folders", () => {
   const forbidden = [
     [/\bDate\b/, "the clock"],
     [/\bMath\.random\b/, "randomness"],

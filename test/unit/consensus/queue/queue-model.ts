@@ -165,13 +165,13 @@ export class QueueModel {
   #have(replica: number, request: Request): void {
     if (!this.#options.cautious) return;
     for (const from of this.#heard[replica]?.get(request.key) ?? []) {
-      this.#queues[replica]?.voice(request.digest, from, "named");
+      this.#queues[replica]?.addHolder(request.digest, from, "named");
     }
     this.#heard[replica]?.delete(request.key);
     for (const [other, queue] of this.#queues.entries()) {
       if (other === replica) continue;
       this.#at(this.#nowUs + MESSAGE_US, () => {
-        if (queue.authentic(request.digest)) queue.voice(request.digest, replica, "named");
+        if (queue.authentic(request.digest)) queue.addHolder(request.digest, replica, "named");
         else this.#heard[other]?.set(request.key, [...(this.#heard[other]?.get(request.key) ?? []), replica]);
         if (other === 0) this.#propose();
       });
@@ -266,7 +266,7 @@ export class QueueModel {
       const added = queue.add(request, ENVELOPE, 0, this.#nowUs, "replica");
       if (added) this.#have(this.#queues.indexOf(queue as RecordingQueue), request);
     }
-    queue.voice(request.digest, from);
+    queue.addHolder(request.digest, from);
   }
 
   #at(atUs: number, run: () => void): void {
