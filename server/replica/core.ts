@@ -1,7 +1,6 @@
 /**
- * The core of a replica, without I/O. It orders requests, catches up with the other replicas, and keeps the queue of pending requests. Its
- * only entry is the synchronous function `step(input) -> effects` (protocol section 4). Only the driver calls it, in real replicas
- * and in simulated ones.
+ * The core of a replica: it joins the parts of consensus/ and catching up, without I/O. Its only entry is the
+ * synchronous `step(input) -> effects` (protocol section 4), which the driver calls in real and simulated replicas.
  */
 
 import { assert, assertNever, type Rejection, reject } from "../../protocol/base/errors.ts";
@@ -38,31 +37,23 @@ import type { LogProgress } from "../recovery/log-progress.ts";
 import type { OtherHistory } from "../recovery/other-histories.ts";
 import { ProvenEnd } from "./proven-end.ts";
 
-/** The time between two calls of `#timers`. */
 const TIMERS_INTERVAL_US = 50_000;
 
 export interface CoreState {
   readonly view: number;
   readonly regency: number;
-  /** The regency that this replica asks for. It is above `regency` while this replica wants another leader. */
+  /** Above `regency` while this replica wants another leader. */
   readonly wantedRegency: number;
-  /** True if the SYNC of `regency` is verified, so that the leader of this regency may propose. */
   readonly synchronized: boolean;
   readonly leader: ReplicaId;
-  /** The number of leader turns that have ended since this replica started. */
   readonly handovers: number;
-  /**
-   * Members that failed recently as leaders. Until such a member has led for a while, it is replaced after a shorter time than other
-   * leaders.
-   */
   readonly onProbation: readonly ReplicaId[];
   readonly lastDecided: Position;
   readonly abstainingUntil: number;
   readonly holding: boolean;
   readonly catchingUp: boolean;
-  /** True if the journal was lost or is too old, and the votes that this replica forgot may still matter. */
+  /** See vote-recovery.ts, also for `heard`. */
   readonly forgotten: boolean;
-  /** True if enough other members have said what they remember of this replica's votes. Then this replica may vote. */
   readonly heard: boolean;
   readonly pendingRequests: number;
   readonly pendingBytes: number;
@@ -151,7 +142,6 @@ export class Core {
     this.#resume(start);
   }
 
-  /** Continues after the last record of the journal. Call this when all parts of the core exist. */
   #resume(start: Start): void {
     if (start.eraseCleanStop) this.#context.journal([{ type: "started" }], () => this.#onCleanStopErased());
     this.#ordering.resume(start);
@@ -180,17 +170,16 @@ export class Core {
     };
   }
 
-  /** How far this replica is with fetching missing batches from the logs of others. Null while only few batches are missing. */
+  /** Null while only few batches are missing. */
   get catchUpProgress(): LogProgress | null {
     return this.#catchUp.progress;
   }
 
-  /** Members whose decided batches differ from those of this replica. At least one of these members is correct. */
+  /** At least one of its members is correct. */
   get otherHistory(): OtherHistory | null {
     return this.#catchUp.otherHistory;
   }
 
-  /** The agreed time (the timestamp of the newest decided batch), and how far it differs from this replica's clock. */
   get time(): AgreedTime {
     return this.#ordering.chain.agreedTime;
   }
@@ -203,22 +192,17 @@ export class Core {
     return this.#ordering.chain.lastDecided.instance;
   }
 
-  /**
-   * True once a batch that ends the view is accepted or decided here. From then on, this replica refuses reads. The members of the next
-   * view may already have executed newer writes that this replica does not know.
-   */
+  /** A batch that ends the view is accepted or decided. Reads are refused: the next view may have newer writes. */
   get ending(): boolean {
     return this.#ordering.ending;
   }
 
-  /**
-   * True if this replica has executed everything that it had executed before it lost its journal. Also true if it did not lose its journal.
-   */
+  /** The state is at least as new as it was before a journal was lost. */
   get current(): boolean {
     return this.#voteRecovery.current;
   }
 
-  /** Returns the newest STATUS that a member sent. It is only a claim of that member. */
+  /** Only a claim of that member. */
   statusOf(replica: ReplicaId): MessageOf<"STATUS"> | undefined {
     return this.#catchUp.statusOf(replica);
   }
@@ -227,17 +211,14 @@ export class Core {
     return this.#regency.number;
   }
 
-  /** The leader of the running instance. */
   get leader(): ReplicaId {
     return this.#ordering.chain.leader;
   }
 
-  /** True if this replica is the leader and may propose. */
   get leads(): boolean {
     return this.#regency.isSynced && this.leader === this.#context.self;
   }
 
-  /** Takes one input and returns all its effects. It must not be called while another call still runs. */
   step(input: Input): readonly Effect[] {
     assert(!this.#stepping, "step is not re-entrant");
     this.#stepping = true;
@@ -273,7 +254,7 @@ export class Core {
         return;
       case "executed":
         if (this.#ordering.chain.executed(input)) {
-          // An UPGRADE was executed. All later instances had to wait for this, and now they can begin.
+          // Later instances have waited for this UPGRADE.
           this.#ordering.regencyOpened();
           this.#synchronization.progress();
         }
@@ -307,11 +288,7 @@ export class Core {
   }
 
   /**
-   * Stops the core, which sends nothing after this. The effect `stopping` contains the messages for the clean-stop record. These are this
-   * replica's PROPOSE and WRITE messages of unfinished ballots, and its SYNC if it has no accept record of the same regency yet.
-   *
-   * `messages` is null if no clean-stop record may be written. One reason: after a start, the core holds back its journal records for a
-   * while (`holdJournal`). During this time, the journal perhaps does not contain the regency of the new messages yet, and the clean-stop
+   * No clean-stop record is written while the journal is held: it may lack the regency of the new messages, and the
    * record of the previous stop must stay valid.
    */
   #stop(): void {
@@ -319,8 +296,7 @@ export class Core {
     const votes = this.#ordering.stop();
     const syncs = this.#synchronization.stop();
     const messages = votes && !this.#context.holdsJournal ? [...syncs, ...votes] : null;
-    // If one of the messages contains an UPGRADE, no clean-stop record is written. The reason: the next start may use an old release that
-    // knows no levels, and such a release could not read the UPGRADE.
+    // Nor with an UPGRADE, which a release without levels could not read at the next start.
     const upgrades = messages?.some((message) => "batch" in message && holdsUpgrade(message.batch));
     this.#context.emit({ type: "stopping", messages: upgrades ? null : messages });
   }
@@ -328,7 +304,7 @@ export class Core {
   #receive(from: ReplicaId, message: Message): Rejection | null {
     if (this.#serving.receive(from, message)) return null;
     if (!memberOf(this.#context.view, from)) return reject("ignore", "NOT_A_MEMBER");
-    // HISTORY and BATCH messages contain the proof of their batches, so the view of their sender does not matter.
+    // HISTORY and BATCH prove their batches, so the view of their sender does not matter.
     const ours = message.view === this.#context.view.id;
     if (!ours && message.type !== "HISTORY" && message.type !== "BATCH") return null;
     if (ours) this.#suspicion.heard(from, this.#context.nowUs);
@@ -379,50 +355,42 @@ export class Core {
         return null;
       case "MANIFEST":
       case "CHUNK":
-        // This message answers a request of a transfer that has already ended.
+        // For a transfer that has ended.
         return null;
       case "FETCH_BATCH":
       case "FETCH_HISTORY":
       case "FETCH_OFFER":
       case "FETCH_MANIFEST":
       case "FETCH_CHUNK":
-        // Already handled by `#serving`.
         return null;
       case "LINKS":
       case "FETCH_LINKS":
-        // Handled by the driver, which knows the chain of views.
+        // The driver knows the chain of views.
         return null;
       default:
         return assertNever(message);
     }
   }
 
-  /** Takes a fetched batch. If this replica is a synchronizer that waited for this batch, it can now continue. */
   #onBatch(message: MessageOf<"BATCH">): Rejection | null {
     const rejection = this.#ordering.chain.onBatch(message);
     if (!rejection) this.#synchronization.progress();
     return rejection;
   }
 
-  /** The time until which this replica is cautious as a leader (consensus/forwarding/caution.ts). */
   get cautiousUntilUs(): number {
     return this.#caution.untilUs;
   }
 
-  /** True if W other members have decided many more instances than this replica. */
+  /** W other members have decided many more instances. */
   get behind(): boolean {
     return this.#catchUp.behind;
   }
 
-  /** The instances and regencies in which this replica may have sent votes that it has forgotten. Null if it has forgotten no vote. */
   get forgotten(): Forgotten | null {
     return this.#voteRecovery.forgotten;
   }
 
-  /**
-   * What this replica can send to a replica that fetches data. This is the content of an OFFER, but without what this replica remembers of
-   * the other replica's votes.
-   */
   get offerFacts(): OfferFacts {
     return this.#serving.offerFacts;
   }
@@ -444,12 +412,11 @@ export class Core {
     this.#vouching.tick();
     this.#wakeTime.tick();
     this.#ordering.propose();
-    // Every tick sets the next timer. Otherwise, if a timer fires slightly too early and nothing is due yet, no other timer would follow.
+    // Every tick sets the next timer, or one that fires slightly early would be the last.
     this.#context.emit({ type: "wake", atUs: this.#statusAtUs + intervalUs });
     if (this.#waiting) this.#context.emit({ type: "wake", atUs: this.#timersAtUs + TIMERS_INTERVAL_US });
   }
 
-  /** True if something is unfinished, so that the timers must be checked. */
   get #waiting(): boolean {
     const { proposedSinceUs, permission } = this.#ordering;
     const { heard, forgotten } = this.#voteRecovery;
@@ -468,10 +435,7 @@ export class Core {
     this.#context.tell((part) => part.onTimers?.());
   }
 
-  /**
-   * Called when the clean-stop record (see `#stop`) is erased on disk. From then on, new votes may be sent. Before that, a crash would make
-   * the next start trust the record, which does not contain these votes.
-   */
+  /** From now on new votes may be sent. */
   #onCleanStopErased(): void {
     this.#ordering.permission.cleanStopErased();
     this.#ordering.progress();
