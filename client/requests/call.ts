@@ -38,8 +38,21 @@ export const LANE_KINDS: Readonly<Record<Lane, RequestKind>> = {
   administer: "administer",
 };
 
-/** The value of `InFlight.spared` if no member is left out. */
-export const NOBODY: readonly number[] = [];
+/** Who has got a request (router.ts). Members are given by their positions in the view. */
+export type Route =
+  /** All replicas had it from the beginning, so its latency shows how quick the cluster is. */
+  | { readonly type: "sample" }
+  /** All replicas got it after a shortcut had failed. */
+  | { readonly type: "fallback" }
+  | { readonly type: "leader"; readonly position: number }
+  /** An unordered read that all but the `spared` members have got. */
+  | { readonly type: "quorum"; readonly spared: readonly number[] }
+  /** A local read, which goes to `InFlight.replier`. */
+  | { readonly type: "one" };
+
+export const SAMPLE: Route = { type: "sample" };
+export const FALLBACK: Route = { type: "fallback" };
+export const ONE: Route = { type: "one" };
 
 /** The reply of one replica to a command. It is proven to come from this replica, but only a quorum of equal replies is an answer. */
 export interface ReplicaReply {
@@ -65,7 +78,7 @@ export interface Call {
    * How many milliseconds the call waits for its own answer. The time in which the cluster answers earlier calls does not count. If this is
    * 0, the call waits until `timeoutAt` (timeouts.ts).
    */
-  readonly patienceMs: number;
+  readonly ownMs: number;
   readonly settle: (result: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
   /**
@@ -114,12 +127,7 @@ export interface InFlight {
   /** The position of the member that must send the full result. With `everybody`, all members must send it. */
   replier: number;
   readonly everybody: boolean;
-  /** The position of the leader if the client sent the request only to the leader. -1 if the client sent the request to all replicas. */
-  askedAlone: number;
-  /** The positions of the members that have not got this unordered read, because a quorum of others has got it (read-quorum.ts). */
-  spared: readonly number[];
-  /** True if the first attempt went to all replicas. */
-  readonly toAllAtFirst: boolean;
+  route: Route;
   attempts: number;
   resendAt: number;
   /** The bytes besides `bytes` for which the replicas get time before the answer counts as late: earlier requests and large results. */
@@ -141,7 +149,7 @@ export interface CallOptions {
   readonly lane: Lane;
   readonly timeoutMs: number;
   /** True if the time in which the cluster answers earlier calls does not count towards `timeoutMs`. */
-  readonly patient?: boolean;
+  readonly extendable?: boolean;
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly target?: InFlight;
@@ -179,7 +187,7 @@ export class Calls {
       asked: lane,
       deadlineMs: options.deadlineMs ?? 0,
       timeoutAt: this.#clock.monotonicMs() + options.timeoutMs,
-      patienceMs: options.patient ? options.timeoutMs : 0,
+      ownMs: options.extendable ? options.timeoutMs : 0,
       settle,
       reject,
       target: options.target ?? null,

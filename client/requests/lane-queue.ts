@@ -6,7 +6,7 @@
 import { assert } from "../../protocol/base/errors.ts";
 import { CACHED_REPLY_BYTES_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../../protocol/base/limits.ts";
 import type { Call, Lane } from "./call.ts";
-import type { Patience } from "./timeouts.ts";
+import type { Timeouts } from "./timeouts.ts";
 
 /** The number of bytes that are reserved for the header of a request. */
 const HEADER_BYTES = 256;
@@ -110,7 +110,7 @@ export class LaneQueue {
   }
 
   /** Removes and returns the calls that have timed out. This method also removes settled calls, but does not return them. */
-  expired(now: number, patience: Patience): Call[] {
+  expired(now: number, timeouts: Timeouts): Call[] {
     if (now < this.#timeoutAt) return [];
     const expired: Call[] = [];
     const left: Call[] = [];
@@ -119,7 +119,7 @@ export class LaneQueue {
     for (let at = this.#head; at < this.#calls.length; at++) {
       const call = this.#calls[at] as Call;
       if (call.done) continue;
-      const end = patience.endOf(call);
+      const end = timeouts.endOf(call);
       if (now >= end) {
         expired.push(call);
         continue;

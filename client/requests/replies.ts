@@ -14,7 +14,7 @@ import { type Call, type InFlight, isUnordered, type ReplicaReply } from "./call
 import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";
 import { RepeatedResult } from "./repeated-result.ts";
 import type { Requests, RequestsOptions } from "./requests.ts";
-import { allowanceMs } from "./retry-policy.ts";
+import { allowanceMs } from "./router.ts";
 import { type EndStatus, judgeLocal, judgeOrdered, judgeUnordered, type Verdict } from "./verdict.ts";
 
 export interface RepliesOptions extends RequestsOptions {
@@ -52,8 +52,9 @@ export class Replies {
     if (reply.view > view.id) connection.onNamedView(reply.view);
     if (reply.view !== view.id) return;
     this.#tellObservers(entry, reply);
-    if (entry.askedAlone === position && reply.position === 0) {
-      this.#refusedAlone(entry);
+    // The leader has refused the request. The others may accept it; if the whole cluster is busy, W replicas will say so.
+    if (wasAskedAlone(entry, position) && reply.position === 0) {
+      this.#fallBack(entry);
       return;
     }
     entry.votes.add(position, reply);
@@ -62,8 +63,8 @@ export class Replies {
     else if (verdict.type !== "wait") {
       this.#actOn(entry, verdict);
       this.#requests.arm(this.#options.clock.monotonicMs());
-    } else if (entry.spared.length > 0 && entry.votes.count("OK", reply.resultDigest) < entry.votes.voters) {
-      this.#options.sender.askSpared(entry, this.#options.clock.monotonicMs());
+    } else if (entry.route.type === "quorum" && entry.votes.count("OK", reply.resultDigest) < entry.votes.voters) {
+      this.#fallBack(entry);
     }
   }
 
@@ -71,8 +72,7 @@ export class Replies {
    * Handles the replies of several members that the leader has collected. Each reply with a correct MAC counts as the reply of its member.
    */
   receiveCollected(position: number, { own, others }: CollectedReply): void {
-    const { replicas, sender, collector, clock } = this.#options;
-    const { view, connections } = replicas;
+    const { view, connections } = this.#options.replicas;
     const entry = this.#requests.answeredBy(own);
     if (entry === undefined || own.view !== view.id || !connections[position]?.vouchesFor(own)) return;
     entry.votes.add(position, own);
@@ -83,22 +83,16 @@ export class Replies {
     }
     const verdict = this.#judge(entry, own);
     if (verdict.type === "result") this.#answer(entry, verdict.result);
-    else if (entry.askedAlone === position) {
-      const now = clock.monotonicMs();
-      collector.failed(position, now - entry.sentAt);
-      sender.resend(entry, now);
-    }
+    else if (wasAskedAlone(entry, position)) this.#fallBack(entry);
   }
 
-  /**
-   * Handles a refusal by the leader if the client sent the request only to the leader. The client then sends the request to all replicas,
-   * because the others may accept it. If the whole cluster is busy, W replicas will say so.
-   */
-  #refusedAlone(entry: InFlight): void {
-    const { clock, collector, sender } = this.#options;
+  /** The replies on a shortcut cannot give the result, so all replicas get the request at once. */
+  #fallBack(entry: InFlight): void {
+    const { clock, router, sender } = this.#options;
     const now = clock.monotonicMs();
-    collector.failed(entry.askedAlone, now - entry.sentAt);
-    sender.resend(entry, now);
+    router.failed(entry, "bad", now);
+    if (entry.route.type === "quorum") sender.askSpared(entry, entry.route.spared, now);
+    else sender.resend(entry, now);
   }
 
   #judge(entry: InFlight, reply: Reply): Verdict {
@@ -113,7 +107,7 @@ export class Replies {
   #answer(entry: InFlight, result: Uint8Array): void {
     const { clock, calls: promises, sender } = this.#options;
     const now = clock.monotonicMs();
-    this.#requests.patience.served(entry, now);
+    this.#requests.timeouts.served(entry, now);
     const { calls, lane } = entry;
     if (lane === "resolve" || lane === "administer") {
       this.#requests.conclude(entry, { type: "unknown" });
@@ -121,8 +115,7 @@ export class Replies {
       return;
     }
     if (!isUnordered(lane)) sender.keysKnown = true;
-    this.#measure(entry, now);
-    if (!isUnordered(lane)) this.#requests.measured(entry, now - entry.sentAt);
+    this.#requests.measure(entry, now);
     const results = decoded(() => decodeResults(result));
     if (isRejection(results) || results.length !== calls.length) {
       const what = isRejection(results) ? results.code : "RESULT_COUNT";
@@ -140,24 +133,6 @@ export class Replies {
     }
   }
 
-  /**
-   * Records how long the answer took. `retry` uses the latency to decide how long the client waits before it sends a request again. Only a
-   * request that all replicas had from the beginning can make this wait longer, because only then can they see whether the leader is the
-   * reason.
-   */
-  #measure(entry: InFlight, now: number): void {
-    const { collector, readQuorum, retry } = this.#options;
-    const latencyMs = now - entry.sentAt;
-    if (entry.lane === "query") readQuorum.answered(entry, now);
-    if (entry.askedAlone >= 0) {
-      collector.answered(latencyMs);
-      retry.answeredAlone(latencyMs);
-    } else if (entry.toAllAtFirst && !isUnordered(entry.lane)) {
-      collector.sampled(latencyMs, entry.bytes.length + entry.otherBytes, now);
-      retry.answered(latencyMs, entry.attempts > 1);
-    } else retry.answered(null);
-  }
-
   /** Passes the reply to the callers that gave an `onReply` function. If that function throws, the call ends as if it had been aborted. */
   #tellObservers({ calls }: InFlight, reply: Reply): void {
     if (!calls.some(isObserved)) return;
@@ -173,7 +148,7 @@ export class Replies {
 
   /** Does what a verdict requires, for every verdict except "wait" and "result". */
   #actOn(entry: InFlight, verdict: Exclude<Verdict, { type: "wait" | "result" }>): void {
-    const { clock, opening, retry, sender } = this.#options;
+    const { clock, opening, congestion, sender } = this.#options;
     const requests = this.#requests;
     const now = clock.monotonicMs();
     switch (verdict.type) {
@@ -209,7 +184,7 @@ export class Replies {
         return;
       }
       case "busy":
-        entry.resendAt = retry.busy(now);
+        entry.resendAt = congestion.busy(now);
         entry.heldSince = Number.POSITIVE_INFINITY;
         if (entry.calls.every(({ asked }) => asked === "query")) requests.postpone(entry);
         return;
@@ -251,7 +226,7 @@ export class Replies {
    * gets a little more time. After that, the client asks all replicas for the full result.
    */
   #hurry(entry: InFlight, now: number): void {
-    const { replicas, retry, sender } = this.#options;
+    const { replicas, router, sender } = this.#options;
     if (entry.attempts > 1 || entry.everybody) return;
     const { replier, votes } = entry;
     const hopeless = votes.has(replier) || !replicas.connections[replier]?.ready;
@@ -262,8 +237,12 @@ export class Replies {
       return;
     }
     const largeMs = allowanceMs(this.#requests.queues[entry.lane].largeResultBytes(entry.calls.length));
-    entry.resendAt = Math.min(entry.resendAt, now + retry.bytesMissingDelayMs + largeMs);
+    entry.resendAt = Math.min(entry.resendAt, now + router.bytesMissingMs + largeMs);
   }
+}
+
+function wasAskedAlone({ route }: InFlight, position: number): boolean {
+  return route.type === "leader" && route.position === position;
 }
 
 function isObserved(call: Call): boolean {

@@ -21,17 +21,15 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
 import type { Replicas } from "../connections/replicas.ts";
-import { ByteWindow, IN_FLIGHT_BYTES_MAX } from "./byte-window.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
+import { type Congestion, IN_FLIGHT_BYTES_MAX } from "./congestion.ts";
 import { asExecuted, cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
 import { LaneQueue } from "./lane-queue.ts";
-import type { Collector } from "./leader-route.ts";
-import type { ReadQuorum } from "./read-route.ts";
 import { Outcomes, RequestTable } from "./request-table.ts";
-import { ALLOWED_BYTES_MAX, allowanceMs, type RetryPolicy } from "./retry-policy.ts";
+import { allowanceMs, OTHER_BYTES_MAX, type Router } from "./router.ts";
 import type { Sender } from "./sender.ts";
 import type { SessionOpening } from "./session-opening.ts";
-import { Patience } from "./timeouts.ts";
+import { Timeouts } from "./timeouts.ts";
 import { Unexecuted } from "./unexecuted.ts";
 
 const TICK_MS = 50;
@@ -48,10 +46,9 @@ export interface RequestsOptions {
   readonly calls: Calls;
   readonly replicas: Replicas;
   readonly sender: Sender;
-  readonly retry: RetryPolicy;
+  readonly congestion: Congestion;
   readonly opening: SessionOpening;
-  readonly collector: Collector;
-  readonly readQuorum: ReadQuorum;
+  readonly router: Router;
 }
 
 export class Requests {
@@ -65,18 +62,16 @@ export class Requests {
     administer: new LaneQueue("administer"),
   };
   readonly #allQueues = Object.values(this.queues);
-  readonly patience = new Patience();
+  readonly timeouts = new Timeouts();
   readonly unexecuted = new Unexecuted();
   readonly #clock: Clock;
   readonly #calls: Calls;
   readonly #replicas: Replicas;
   readonly #sender: Sender;
-  readonly #retry: RetryPolicy;
+  readonly #congestion: Congestion;
   readonly #opening: SessionOpening;
-  readonly #collector: Collector;
-  readonly #readQuorum: ReadQuorum;
+  readonly #router: Router;
   readonly #table = new RequestTable();
-  readonly #window = new ByteWindow();
   readonly #outcomes = new Outcomes();
   /** When a quorum first said that this session has expired. */
   #expiredAt: number | null = null;
@@ -93,10 +88,9 @@ export class Requests {
     this.#calls = options.calls;
     this.#replicas = options.replicas;
     this.#sender = options.sender;
-    this.#retry = options.retry;
+    this.#congestion = options.congestion;
     this.#opening = options.opening;
-    this.#collector = options.collector;
-    this.#readQuorum = options.readQuorum;
+    this.#router = options.router;
   }
 
   /** Queues a call. The client sends all queued calls in one request at the end of this turn of the event loop. */
@@ -116,8 +110,8 @@ export class Requests {
     this.#flushAskedAt = null;
     if (this.#closed) return;
     const now = this.#clock.monotonicMs();
-    this.patience.late(askedAt, now, now - askedAt);
-    if (!this.#retry.paused(now)) this.#sendWaiting(now);
+    this.timeouts.late(askedAt, now, now - askedAt);
+    if (!this.#congestion.paused(now)) this.#sendWaiting(now);
     this.arm(now);
   };
 
@@ -128,7 +122,7 @@ export class Requests {
   #sendWaiting(now: number): void {
     this.#keepWindowOpen();
     const { write, read, query, local, resolve, administer } = this.queues;
-    const { requestBytes } = this.#window;
+    const { requestBytes } = this.#congestion;
     // One connected replica is enough for local reads.
     while (!local.empty && this.#table.unordered.size < LOCAL_IN_FLIGHT_MAX && this.#replicas.readyCount > 0) {
       this.#dispatch("local", local.take(requestBytes), now);
@@ -148,7 +142,7 @@ export class Requests {
       sent = false;
       if (!write.empty && this.#writeRoom) sent = this.#dispatch("write", write.take(requestBytes), now);
       if (!read.empty && this.#orderedRoom) sent = this.#dispatch("read", read.take(requestBytes), now) || sent;
-      if (!query.empty && this.#table.unordered.size < this.#retry.window) {
+      if (!query.empty && this.#table.unordered.size < this.#congestion.requests) {
         sent = this.#dispatch("query", query.take(requestBytes), now) || sent;
       }
     }
@@ -156,7 +150,7 @@ export class Requests {
 
   /** Only writes wait for the byte window. So a client can still read while many of its large writes wait. */
   get #writeRoom(): boolean {
-    return this.#orderedRoom && this.#table.liveBytes < this.#window.bytes;
+    return this.#orderedRoom && this.#table.liveBytes < this.#congestion.bytes;
   }
 
   get #orderedRoom(): boolean {
@@ -164,7 +158,7 @@ export class Requests {
     return (
       !this.#opening.mustEnd &&
       windowUsed < SESSION_WINDOW &&
-      live < this.#retry.window &&
+      live < this.#congestion.requests &&
       liveBytes < IN_FLIGHT_BYTES_MAX
     );
   }
@@ -176,9 +170,9 @@ export class Requests {
       ? this.#table.nextUnordered(lane === "local")
       : this.#table.nextOrdered();
     const entry = this.#sender.build({ lane, calls, session: this.#opening.number, sequence, ackedBelow, now });
-    entry.otherBytes = Math.min(this.#otherBytes(lane), ALLOWED_BYTES_MAX);
+    entry.otherBytes = Math.min(this.#otherBytes(lane), OTHER_BYTES_MAX);
     entry.resendAt += allowanceMs(entry.otherBytes);
-    if ((lane === "write" || lane === "read") && this.#table.live === 0) this.patience.begin(now);
+    if ((lane === "write" || lane === "read") && this.#table.live === 0) this.timeouts.begin(now);
     this.#table.add(entry);
     this.#sender.transmit(entry, lane === "local" ? entry.replier : undefined);
     return true;
@@ -190,9 +184,16 @@ export class Requests {
     return (isUnordered(lane) ? 0 : this.#table.liveBytes) + this.queues[lane].largeResultBytes(this.#calls.pending);
   }
 
-  /** Call this when a write or an ordered read got its answer, before `conclude`. */
-  measured(entry: InFlight, latencyMs: number): void {
-    this.#window.answered(latencyMs, entry.bytes.length, this.#table.liveBytes);
+  /** Learns from the result of a write or a read. Must precede `conclude`. */
+  measure(entry: InFlight, now: number): void {
+    this.#router.answered(entry, now);
+    this.#congestion.answered();
+    if (isUnordered(entry.lane)) return;
+    this.#congestion.carried({
+      latencyMs: now - entry.sentAt,
+      bytes: entry.bytes.length,
+      inFlight: this.#table.liveBytes,
+    });
   }
 
   /**
@@ -241,7 +242,7 @@ export class Requests {
    */
   issueAgain(entry: InFlight): void {
     this.#table.remove(entry);
-    if (entry.lane === "read") this.#retry.pause(this.#clock.monotonicMs());
+    if (entry.lane === "read") this.#congestion.pause(this.#clock.monotonicMs());
     for (const call of entry.calls) this.queueAgain(call);
     this.#scheduleFlush();
   }
@@ -274,8 +275,7 @@ export class Requests {
     const executed = entry?.lane === "write" && entry.votes.countStatus("OK") >= this.#replicas.view.weakQuorum;
     this.#calls.reject(call, executed ? asExecuted(error) : error);
     if (!entry || entry.open > 0 || entry.abandoned) return;
-    if (entry.askedAlone >= 0) this.#collector.failed(entry.askedAlone, this.#clock.monotonicMs() - entry.sentAt);
-    if (entry.spared.length > 0) this.#readQuorum.failed(entry, this.#clock.monotonicMs());
+    this.#router.failed(entry, "givenUp", this.#clock.monotonicMs());
     if (entry.lane === "write") {
       this.#table.abandon(entry);
       if (entry.waiters.length > 0) this.#resolve(entry);
@@ -375,7 +375,7 @@ export class Requests {
   #newSession(watermark: number): void {
     const entries = this.#table.reset();
     this.#opening.begin(watermark, this.#replicas.clockCorrectionMs);
-    this.#retry.pause(this.#clock.monotonicMs());
+    this.#congestion.pause(this.#clock.monotonicMs());
     this.#sender.keysKnown = false;
     for (const entry of entries) {
       if (entry.lane !== "write") continue;
@@ -397,12 +397,13 @@ export class Requests {
    * all replicas, because the other leader perhaps does not order it any more.
    */
   leaderTold(): void {
-    if (!this.#collector.refresh()) return;
+    if (!this.#router.leader.refresh()) return;
     const now = this.#clock.monotonicMs();
-    const { position } = this.#collector;
+    const { position } = this.#router.leader;
     for (const entry of [...this.#table.ordered.values()]) {
-      const left = entry.askedAlone >= 0 && entry.askedAlone !== position && !entry.abandoned && entry.open > 0;
-      if (left) this.#sender.resend(entry, now);
+      const { route, abandoned, open } = entry;
+      if (route.type === "leader" && route.position !== position && !abandoned && open > 0)
+        this.#sender.resend(entry, now);
     }
   }
 
@@ -432,7 +433,7 @@ export class Requests {
    */
   viewChanged(): void {
     const now = this.#clock.monotonicMs();
-    this.#collector.refresh();
+    this.#router.leader.refresh();
     // The reports of former members prove nothing.
     this.unexecuted.reset();
     for (const { ready, member } of this.#replicas.connections) {
@@ -498,31 +499,30 @@ export class Requests {
   /** Handles time-outs and resends. It runs only while a caller waits. */
   readonly #tick = (): void => {
     const now = this.#clock.monotonicMs();
-    this.patience.late(this.#armedAt, now, now - this.#tickAt);
+    this.timeouts.late(this.#armedAt, now, now - this.#tickAt);
     this.#timer = null;
     this.#tickAt = Number.POSITIVE_INFINITY;
-    let repeats = Math.ceil(this.#retry.window);
-    this.patience.look(this.#table.ordered.values(), now);
+    let repeats = Math.ceil(this.#congestion.requests);
+    this.timeouts.look(this.#table.ordered.values(), now);
     for (const entry of this.#table.ordered.values()) {
       this.#expire(entry, now);
       if (entry.abandoned || entry.open === 0 || now < entry.resendAt) continue;
       if (repeats-- > 0) this.#repeat(entry, now);
-      else entry.resendAt = now + this.#retry.resendDelayMs(1, entry.bytes.length);
+      else entry.resendAt = now + this.#router.waitMs(entry, 1);
     }
     for (const entry of this.#table.unordered.values()) {
       this.#expire(entry, now);
       if (entry.open === 0 || now < entry.resendAt) continue;
-      if (entry.lane === "local") this.#sender.elsewhere(entry, now);
-      else if (entry.spared.length > 0) this.#sender.askSpared(entry, now);
-      else {
-        this.#readQuorum.timedOut(entry, now);
-        this.issueAgain(entry);
-      }
+      const { route } = entry;
+      this.#router.failed(entry, "late", now);
+      if (route.type === "one") this.#sender.elsewhere(entry, now);
+      else if (route.type === "quorum") this.#sender.askSpared(entry, route.spared, now);
+      else this.issueAgain(entry);
     }
     let waiting = false;
     for (const queue of this.#allQueues) {
       if (queue.empty) continue;
-      for (const call of queue.expired(now, this.patience)) {
+      for (const call of queue.expired(now, this.timeouts)) {
         this.#calls.reject(call, this.#timedOut(call, now));
       }
       waiting ||= !queue.empty;
@@ -532,11 +532,11 @@ export class Requests {
   };
 
   #timedOut(call: Call, now: number): QuorateError {
-    return timedOut(call, this.#replicas.reach, this.patience.blockedMs(now));
+    return timedOut(call, this.#replicas.reach, this.timeouts.blockedMs(now));
   }
 
   #repeat(entry: InFlight, now: number): void {
-    if (entry.askedAlone >= 0) this.#collector.late(entry.askedAlone, now - entry.sentAt);
+    this.#router.failed(entry, "late", now);
     if (entry.attempts === 1 && !entry.everybody && entry.votes.voters >= this.#replicas.view.quorum) {
       if (entry.votes.at(entry.replier)?.body !== "full") this.#replicas.suspect(entry.replier);
     }
@@ -547,6 +547,6 @@ export class Requests {
     for (const waiter of entry.waiters) {
       if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, this.#timedOut(waiter, now));
     }
-    for (const call of this.patience.overdue(entry, now)) this.giveUp(call, this.#timedOut(call, now));
+    for (const call of this.timeouts.overdue(entry, now)) this.giveUp(call, this.#timedOut(call, now));
   }
 }

@@ -19,15 +19,10 @@ import {
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Credentials } from "../connections/credentials.ts";
 import type { Replicas } from "../connections/replicas.ts";
-import { type Call, type InFlight, LANE_KINDS, type Lane, NOBODY } from "./call.ts";
-import type { Collector } from "./leader-route.ts";
+import { type Call, FALLBACK, type InFlight, LANE_KINDS, type Lane } from "./call.ts";
 import { Votes } from "./quorum.ts";
-import type { ReadQuorum } from "./read-route.ts";
-import type { RetryPolicy } from "./retry-policy.ts";
+import type { Router } from "./router.ts";
 import { ADVICE } from "./verdict.ts";
-
-/** If a replica does not answer a local read within this many milliseconds, the client asks another replica. */
-const LOCAL_MS_MAX = 250;
 
 /**
  * A request that the client sends to single replicas, for a watch. Each replica may answer it many times. Such a request is not in the
@@ -44,27 +39,21 @@ export class Sender {
   readonly #crypto: Crypto;
   #credentials: Credentials;
   readonly #replicas: Replicas;
-  readonly #retry: RetryPolicy;
-  readonly #collector: Collector;
-  readonly #readQuorum: ReadQuorum;
+  readonly #router: Router;
 
   constructor(options: {
     cluster: Cluster;
     crypto: Crypto;
     credentials: Credentials;
     replicas: Replicas;
-    retry: RetryPolicy;
-    collector: Collector;
-    readQuorum: ReadQuorum;
+    router: Router;
     signed: boolean;
   }) {
-    this.#collector = options.collector;
-    this.#readQuorum = options.readQuorum;
     this.#cluster = options.cluster;
     this.#crypto = options.crypto;
     this.#credentials = options.credentials;
     this.#replicas = options.replicas;
-    this.#retry = options.retry;
+    this.#router = options.router;
     this.signed = options.signed;
   }
 
@@ -104,8 +93,8 @@ export class Sender {
     const fields = { cluster, client, session, sequence, ackedBelow, kind: LANE_KINDS[lane], deadlineMs, commands };
     const bytes = encodeRequest(fields);
     const digest = this.#crypto.sha256(bytes);
-    const askedAlone = this.#collectorFor(lane, calls, now, bytes.length);
-    const spared = lane === "query" && !calls.some(wantsAll) ? this.#readQuorum.choose(calls, now) : NOBODY;
+    const provable = this.keysKnown && !this.signed;
+    const route = this.#router.choose({ lane, calls, bytes: bytes.length, provable }, now);
     const entry: InFlight = {
       lane,
       session,
@@ -118,14 +107,12 @@ export class Sender {
       votes: new Votes(view.n),
       sentAt: now,
       proof: this.#credentials.prove(digest, this.signed),
-      replier: this.#replicas.nextReplier(spared),
+      replier: this.#replicas.nextReplier(route.type === "quorum" ? route.spared : undefined),
       everybody: calls[0]?.everybody ?? false,
-      askedAlone,
-      spared,
-      toAllAtFirst: askedAlone < 0 && spared.length === 0,
+      route,
       attempts: 1,
       otherBytes: 0,
-      resendAt: now + this.#patienceMs(lane, bytes.length, spared),
+      resendAt: now + this.#router.waitMs({ lane, route, bytes }, 1),
       heldSince: now,
       timeoutAt: Number.POSITIVE_INFINITY,
       open: calls.length,
@@ -163,49 +150,30 @@ export class Sender {
     this.#replicas.connections[position]?.send(frame);
   }
 
-  /**
-   * Returns the position of the leader if the client should send the request only to the leader. Otherwise returns -1. If a call wants the
-   * reply of each replica, all replicas get the request.
-   */
-  #collectorFor(lane: Lane, calls: readonly Call[], now: number, bytes: number): number {
-    const alone = (lane === "write" || lane === "read") && this.keysKnown && !this.signed;
-    if (!alone || calls.some(wantsAll)) return -1;
-    return this.#collector.choose(now, bytes);
-  }
-
-  #patienceMs(lane: Lane, bytes: number, spared: readonly number[]): number {
-    if (lane === "local") return LOCAL_MS_MAX;
-    return lane === "query" ? this.#readQuorum.patienceMs(spared) : this.#retry.resendDelayMs(1, bytes);
-  }
-
-  /** Sends an unordered read to the members that have not got it yet. */
-  askSpared(entry: InFlight, now: number): void {
-    const { spared } = entry;
-    this.#readQuorum.failed(entry, now);
-    entry.spared = NOBODY;
-    entry.resendAt = now + this.#readQuorum.patienceMs(NOBODY);
+  /** Sends a read that only a quorum has got to the other members. */
+  askSpared(entry: InFlight, spared: readonly number[], now: number): void {
+    entry.route = FALLBACK;
+    entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
     for (const position of spared) this.transmit(entry, position);
   }
 
   /** Sends a local read to another replica. */
   elsewhere(entry: InFlight, now: number): void {
     entry.attempts++;
-    entry.resendAt = now + LOCAL_MS_MAX;
+    entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
     entry.votes.forget(ADVICE);
     entry.replier = this.#replicas.nextReplier();
     this.transmit(entry, entry.replier);
   }
 
-  /**
-   * Sends the request to every connected replica that is not `spared`, or only to the leader if `askedAlone` is the leader's position. If `only` is given, sends
-   * the request only to the replica at the position `only`.
-   */
+  /** Sends the request along its route, or `only` to the replica at that position. */
   transmit(entry: InFlight, only?: number): void {
-    if (entry.askedAlone >= 0 && only === undefined) {
+    const { route } = entry;
+    if (route.type === "leader" && only === undefined) {
       const options = { view: this.#cluster.view, keys: null, replier: COLLECTOR };
       const frame = frameWith(entry, options, { type: "vector", macs: entry.proof.macs });
-      if (this.#replicas.connections[entry.askedAlone]?.send(frame)) return;
-      entry.askedAlone = -1;
+      if (this.#replicas.connections[route.position]?.send(frame)) return;
+      entry.route = FALLBACK;
     }
     const retry = entry.attempts > 1 || only !== undefined;
     const keys = retry || !this.keysKnown ? this.#credentials.publicKeys : null;
@@ -217,25 +185,21 @@ export class Sender {
     const { connections } = this.#replicas;
     for (let position = 0; position < connections.length; position++) {
       const connection = connections[position];
-      if (!connection?.ready || (only === undefined ? entry.spared.includes(position) : only !== position)) continue;
-      connection.send(shared ?? signedFrame(entry, options, position));
+      const leftOut =
+        only === undefined ? route.type === "quorum" && route.spared.includes(position) : only !== position;
+      if (connection?.ready && !leftOut) connection.send(shared ?? signedFrame(entry, options, position));
     }
   }
 
   resend(entry: InFlight, now: number): void {
     entry.attempts++;
-    entry.askedAlone = -1;
-    entry.resendAt = now + this.#retry.resendDelayMs(entry.attempts, entry.bytes.length);
+    if (entry.route.type === "leader") entry.route = FALLBACK;
+    entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
     if (entry.heldSince === Number.POSITIVE_INFINITY) entry.heldSince = now;
     entry.votes.forget(ADVICE);
     if (this.signed && entry.proof.signature === null) entry.proof = this.#credentials.prove(entry.digest, true);
     this.transmit(entry);
   }
-}
-
-/** Returns true if the caller wants the reply of each replica. */
-function wantsAll(call: Call): boolean {
-  return call.everybody || call.onReply !== null;
 }
 
 interface FrameOptions {

@@ -8,7 +8,7 @@ import { type Call, type InFlight, isUnordered } from "./call.ts";
 
 const RECENT_MS = 200;
 
-export class Patience {
+export class Timeouts {
   /**
    * The time-outs of ordered calls count from this time: the time of the last answer to an ordered request. But if the client sends an
    * ordered request while no other one is unfinished, the time-outs count from that moment.
@@ -59,13 +59,13 @@ export class Patience {
   }
 
   /** Returns the time at which the call times out if the cluster answers no other request before that time. */
-  endOf({ timeoutAt, patienceMs, entry, lane }: Call): number {
-    const end = patienceMs === 0 ? timeoutAt : Math.max(timeoutAt, this.#countedFrom(entry, lane) + patienceMs);
+  endOf({ timeoutAt, ownMs, entry, lane }: Call): number {
+    const end = ownMs === 0 ? timeoutAt : Math.max(timeoutAt, this.#countedFrom(entry, lane) + ownMs);
     return end > this.#blocked.from ? Math.max(end, this.#blocked.graceUntil) : end;
   }
 
   /**
-   * Returns the time from which the call's `patienceMs` counts. Normally, this is the time at which the cluster last answered a request of
+   * Returns the time from which the call's `ownMs` counts. Normally, this is the time at which the cluster last answered a request of
    * the same kind, ordered or unordered. So a call does not time out while the cluster answers earlier requests. But if the call's own
    * request is the oldest one without an answer, answers to other requests do not give the call more time.
    */

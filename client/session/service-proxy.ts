@@ -223,7 +223,7 @@ export class ServiceProxy implements AsyncDisposable {
       lane: "write",
       timeoutMs: timeoutOf(timeoutMs),
       deadlineMs: deadlineOf(deadlineMs),
-      patient: options.timeoutMs === undefined,
+      extendable: options.timeoutMs === undefined,
       signal,
       onReply,
       everybody,
@@ -241,7 +241,7 @@ export class ServiceProxy implements AsyncDisposable {
     return await this.#session.submit(command, {
       lane,
       timeoutMs: timeoutOf(timeoutMs),
-      patient: options.timeoutMs === undefined && lane !== "local",
+      extendable: options.timeoutMs === undefined && lane !== "local",
       signal,
       crowdedOut,
       onReply,

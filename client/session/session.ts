@@ -20,13 +20,12 @@ import { Credentials } from "../connections/credentials.ts";
 import { type ReplicaState, Replicas } from "../connections/replicas.ts";
 import { ViewFollower, type ViewStore } from "../connections/view-follower.ts";
 import { type Call, type Caller, type CallOptions, Calls, type ReplicaReply } from "../requests/call.ts";
+import { Congestion } from "../requests/congestion.ts";
 import { interrupted } from "../requests/failures.ts";
 import { COMMAND_BYTES_MAX } from "../requests/lane-queue.ts";
-import { Collector } from "../requests/leader-route.ts";
-import { ReadQuorum } from "../requests/read-route.ts";
 import { Replies } from "../requests/replies.ts";
 import { Requests } from "../requests/requests.ts";
-import { RetryPolicy } from "../requests/retry-policy.ts";
+import { Router } from "../requests/router.ts";
 import { Sender } from "../requests/sender.ts";
 import { type SessionNumbers, SessionOpening } from "../requests/session-opening.ts";
 import type { Wanted } from "../watch/stream.ts";
@@ -64,7 +63,7 @@ export interface WaitOptions {
 export interface SubmitOptions extends WaitOptions {
   readonly lane: "write" | "read" | "query" | "local";
   /** True if the time in which the cluster answers earlier calls does not count towards `timeoutMs`. */
-  readonly patient?: boolean;
+  readonly extendable?: boolean;
   readonly deadlineMs?: number | undefined;
   /**
    * For reads only. Returns true if the reply has no room for the read's result, because earlier results of the same request fill the
@@ -125,29 +124,18 @@ export class Session {
     this.#calls = new Calls(clock, (call, signal) =>
       this.#requests.giveUp(call, interrupted(call, "ABORTED", signal.reason)),
     );
-    const retry = new RetryPolicy(clock);
-    const collector = new Collector(this.#replicas, clock);
-    const readQuorum = new ReadQuorum(this.#replicas);
-    this.#sender = new Sender({
-      cluster,
-      crypto,
-      credentials,
-      replicas: this.#replicas,
-      retry,
-      collector,
-      readQuorum,
-      signed,
-    });
+    const router = new Router(this.#replicas, clock);
+    const congestion = new Congestion(clock, router.latency);
+    this.#sender = new Sender({ cluster, crypto, credentials, replicas: this.#replicas, router, signed });
     const opening = new SessionOpening(clock, numbers);
     const parts = {
       clock,
       calls: this.#calls,
       replicas: this.#replicas,
       sender: this.#sender,
-      retry,
+      router,
+      congestion,
       opening,
-      collector,
-      readQuorum,
     };
     this.#requests = new Requests(parts);
     const replies = new Replies({ ...parts, crypto, requests: this.#requests });

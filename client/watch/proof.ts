@@ -1,10 +1,10 @@
 /**
  * Decides which changes of a watch are proven (docs/internals/store.md, "Watches"). This module uses neither time nor network.
  *
- * One member, the sender, sends the changes themselves. Every member, also the sender, sends reports (`Statement`). A report covers the
+ * One member, the sender, sends the changes themselves. Every member, also the sender, sends reports (`Report`). A report covers the
  * revisions after the member's last report, up to the revision that it names, and it contains a digest of all changes at these revisions.
  * This module computes the same digest from the changes that the sender sent. If the two digests are equal, the member has confirmed these
- * changes (`vouched`). The members need not report at the same revisions.
+ * changes (`confirmed`). The members need not report at the same revisions.
  *
  * Invariants:
  * 1. Changes are proven up to the revision that a quorum has confirmed. So these changes really happened, and no quorum can give an older
@@ -34,7 +34,7 @@ const DIGESTS_MAX = 32;
 const CHANGE_BYTES = 128;
 
 /** A member's report about changes. It covers the revisions after the member's last report, up to `upTo`. */
-export interface Statement {
+export interface Report {
   readonly upTo: number;
   /** The SHA-256 digest of the result that contains all changes in this report. */
   readonly digest: Digest;
@@ -44,7 +44,7 @@ export interface Statement {
  * What the sender reports: all changes after the revision `after`, up to `upTo`. The client has computed the digest from the bytes that it
  * received.
  */
-export interface Supply extends Statement {
+export interface Supply extends Report {
   readonly after: number;
   readonly changes: readonly WireChange[];
 }
@@ -56,12 +56,12 @@ interface Member {
    * - `absent`: the member was not asked, or it does not answer.
    */
   state: "absent" | "asked" | "contradicts";
-  vouched: number;
+  confirmed: number;
   /**
    * The member's reports that this module cannot check yet, because the sender has not sent all changes that they cover. The first of these
-   * reports covers the changes after `vouched`.
+   * reports covers the changes after `confirmed`.
    */
-  readonly waiting: Statement[];
+  readonly waiting: Report[];
 }
 
 /** Proven changes. There are no other changes up to the revision `upTo`. */
@@ -70,7 +70,7 @@ export interface Proven {
   readonly changes: readonly WireChange[];
 }
 
-export class Vouching {
+export class Proof {
   readonly #crypto: Pick<Crypto, "sha256">;
   readonly #view: View;
   readonly #members: readonly Member[];
@@ -91,7 +91,7 @@ export class Vouching {
     this.#sent = after;
     this.#proven = after;
     this.#taken = after;
-    this.#members = view.members.map(() => ({ state: "absent", vouched: after, waiting: [] }));
+    this.#members = view.members.map(() => ({ state: "absent", confirmed: after, waiting: [] }));
   }
 
   /** A quorum has confirmed all changes up to this revision. A member that is asked now confirms only changes after this revision. */
@@ -106,7 +106,7 @@ export class Vouching {
 
   /** True if a member has reported more than a quorum has confirmed. */
   get isAhead(): boolean {
-    return this.#members.some(({ vouched, waiting }) => vouched > this.#proven || waiting.length > 0);
+    return this.#members.some(({ confirmed, waiting }) => confirmed > this.#proven || waiting.length > 0);
   }
 
   /** Call this when the client has asked the member for the changes after `proven`. Answers to earlier requests do not count any more. */
@@ -123,7 +123,7 @@ export class Vouching {
     const member = this.#members[position];
     if (member === undefined) return;
     member.state = state;
-    member.vouched = this.#proven;
+    member.confirmed = this.#proven;
     member.waiting.length = 0;
     this.#forget();
   }
@@ -133,18 +133,18 @@ export class Vouching {
     return this.#members[position]?.state === "contradicts";
   }
 
-  /** Handles a member's next report (`Statement`). It contains a digest of all changes after the member's last report. */
-  state(position: number, statement: Statement): void {
+  /** Handles a member's next report (`Report`). It contains a digest of all changes after the member's last report. */
+  report(position: number, report: Report): void {
     const member = this.#members[position];
     if (member?.state !== "asked") return;
-    const last = member.waiting.at(-1)?.upTo ?? member.vouched;
+    const last = member.waiting.at(-1)?.upTo ?? member.confirmed;
     // A member that has nothing new may repeat its last revision.
-    if (statement.upTo === last) return;
-    if (statement.upTo < last || member.waiting.length >= WAITING_MAX) {
+    if (report.upTo === last) return;
+    if (report.upTo < last || member.waiting.length >= WAITING_MAX) {
       contradict(member);
       return;
     }
-    member.waiting.push(statement);
+    member.waiting.push(report);
     this.#judge(member);
     this.#advance();
   }
@@ -164,7 +164,7 @@ export class Vouching {
     // module need not compute the digest again.
     if (after === this.#sent) this.#keepDigest(nameOf(after, upTo), digest);
     this.#sent = Math.max(this.#sent, upTo);
-    this.state(position, supply);
+    this.report(position, supply);
     for (const member of this.#members) this.#judge(member);
     this.#advance();
   }
@@ -191,17 +191,17 @@ export class Vouching {
     // Example: a member has confirmed that nothing changed at the revisions 5 to 9, but the sender now sends a change with revision 7. So
     // the member contradicts the sender, and the member's confirmation counts only up to revision 6.
     for (const member of this.#members) {
-      if (member.vouched < from) continue;
+      if (member.confirmed < from) continue;
       contradict(member);
-      member.vouched = from - 1;
+      member.confirmed = from - 1;
     }
   }
 
   /** Compares the member's reports that are not checked yet with the changes that the sender has sent. */
   #judge(member: Member): void {
     for (let first = member.waiting[0]; first !== undefined; first = member.waiting[0]) {
-      if (this.#digestOf(member.vouched, first.upTo) === first.digest) {
-        member.vouched = first.upTo;
+      if (this.#digestOf(member.confirmed, first.upTo) === first.digest) {
+        member.confirmed = first.upTo;
         member.waiting.shift();
         continue;
       }
@@ -226,8 +226,8 @@ export class Vouching {
   }
 
   #advance(): void {
-    const vouched = this.#members.map((member) => member.vouched).sort((a, b) => b - a);
-    this.#proven = Math.max(this.#proven, vouched[this.#view.quorum - 1] ?? 0);
+    const confirmed = this.#members.map((member) => member.confirmed).sort((a, b) => b - a);
+    this.#proven = Math.max(this.#proven, confirmed[this.#view.quorum - 1] ?? 0);
   }
 
   /** Returns the proven changes that were not returned yet, or null if nothing new is proven. */
@@ -259,8 +259,8 @@ export class Vouching {
   makeRoom(): { readonly room: boolean; readonly behind: readonly number[] } {
     const behind: number[] = [];
     if (this.#bytes <= HELD_BYTES_MAX) return { room: true, behind };
-    for (const [position, { state, vouched }] of this.#members.entries()) {
-      if (state !== "asked" || vouched >= this.#taken) continue;
+    for (const [position, { state, confirmed }] of this.#members.entries()) {
+      if (state !== "asked" || confirmed >= this.#taken) continue;
       this.lost(position);
       behind.push(position);
     }
@@ -270,7 +270,7 @@ export class Vouching {
   /** Deletes changes that are not needed any more: they were returned, and all members that were asked have confirmed them. */
   #forget(): void {
     let needed = this.#taken;
-    for (const { state, vouched } of this.#members) if (state === "asked") needed = Math.min(needed, vouched);
+    for (const { state, confirmed } of this.#members) if (state === "asked") needed = Math.min(needed, confirmed);
     for (const change of this.#changes.splice(0, this.#indexAfter(needed))) this.#bytes -= bytesOf(change);
   }
 

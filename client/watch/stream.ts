@@ -1,7 +1,7 @@
 /**
  * A stream of changes from the replicas, for one or more watches of a session (docs/internals/store.md, "Watches"). The stream asks every connected
  * replica for the changes after the last delivered change. Only one replica, the sender, sends the changes in full; the others send
- * digests. Replicas answer one request many times. `vouching.ts` decides which changes are proven.
+ * digests. Replicas answer one request many times. `proof.ts` decides which changes are proven.
  *
  * If the sender fails, a new round begins: the next replica becomes the sender, and it sends the changes after the last delivered one. The
  * stream continues in the same way after a reconnect, a restart or a change of the view, so replicas need not remember it. Replicas that do
@@ -25,7 +25,7 @@ import type { Clock, Scheduled } from "../base/ports.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import type { LoneRequest } from "../requests/sender.ts";
 import { endOfWatch } from "./ending.ts";
-import { type Proven, Vouching } from "./proof.ts";
+import { Proof, type Proven } from "./proof.ts";
 
 /** When a correct replica knows of changes, the sender must send them within this time. The time doubles with each failure. */
 const LATE_MS = 200;
@@ -86,7 +86,7 @@ export class Stream {
   readonly #options: StreamOptions;
   #after: number;
   /** The object that decides which changes are proven. Null while the stream asks no replica for changes. */
-  #vouching: Vouching | null = null;
+  #proof: Proof | null = null;
   #asked: Asked[] = [];
   /** The ids of the members of this view that have reported. */
   readonly #answered = new Set<number>();
@@ -144,7 +144,7 @@ export class Stream {
     this.#drop(position);
     asked.attempts = 0;
     const { connections } = this.#options.replicas;
-    if (this.#vouching === null) return;
+    if (this.#proof === null) return;
     if (position === this.#sender || !connections[this.#sender]?.ready) this.#begin();
     else this.#ask(position);
     this.#schedule();
@@ -157,8 +157,8 @@ export class Stream {
   /** Handles a verified reply of the member at `position`. */
   receive(position: number, reply: Reply): void {
     const asked = this.#asked[position];
-    const vouching = this.#vouching;
-    if (vouching === null || asked?.request?.digest !== reply.requestDigest) return;
+    const proof = this.#proof;
+    if (proof === null || asked?.request?.digest !== reply.requestDigest) return;
     if (reply.status !== "OK") {
       this.#declined(position, reply);
       return;
@@ -170,17 +170,17 @@ export class Stream {
     }
     this.#answered.add(reply.replica);
     const digest = reply.resultDigest;
-    if (position === this.#sender && result !== null) vouching.supply(position, { ...result, digest });
-    else vouching.state(position, { upTo: reply.position, digest });
+    if (position === this.#sender && result !== null) proof.supply(position, { ...result, digest });
+    else proof.report(position, { upTo: reply.position, digest });
     // After a normal answer, the stream gives the member more time before it asks the member again. A member that contradicts the sender
     // gets no more time, so the stream soon asks it again. This makes sense, because perhaps the sender was wrong, or somebody repairs the
     // member.
-    if (!vouching.contradicts(position)) {
+    if (!proof.contradicts(position)) {
       asked.attempts = 0;
       asked.end = null;
       asked.againAt = this.#now + SILENCE_MS_MAX;
     }
-    this.#deliver(vouching);
+    this.#deliver(proof);
   }
 
   get #now(): number {
@@ -201,8 +201,8 @@ export class Stream {
     return isRejection(read) ? null : read;
   }
 
-  #deliver(vouching: Vouching): void {
-    const proven = vouching.take();
+  #deliver(proof: Proof): void {
+    const proven = proof.take();
     if (proven !== null) {
       this.#after = proven.upTo;
       this.#rounds = 0;
@@ -210,13 +210,13 @@ export class Stream {
       this.#options.onProven(proven);
       if (this.#over) return;
     }
-    const { room, behind } = vouching.makeRoom();
-    if (!room || vouching.contradicts(this.#sender) || vouching.missing === Number.POSITIVE_INFINITY) {
+    const { room, behind } = proof.makeRoom();
+    if (!room || proof.contradicts(this.#sender) || proof.missing === Number.POSITIVE_INFINITY) {
       this.#replaceSender();
       return;
     }
     for (const position of behind) this.#ask(position);
-    this.#judgeSender(vouching);
+    this.#judgeSender(proof);
     this.#schedule();
   }
 
@@ -224,7 +224,7 @@ export class Stream {
    * If a correct replica knows changes that the sender has not sent, the sender must send them before `#lateAt`. This method sets that
    * time, and removes it when the sender has sent the changes.
    */
-  #judgeSender({ sent, missing }: Vouching): void {
+  #judgeSender({ sent, missing }: Proof): void {
     if (this.#due > 0 && (sent >= this.#due || missing === 0)) {
       this.#due = 0;
       this.#late = Math.max(0, this.#late - LATE_PER_ANSWER);
@@ -290,20 +290,20 @@ export class Stream {
    * the history does not contain these changes any more, but some replicas have sent them before. If all replicas are asked again for the
    * same changes, all correct ones give the same answer.
    */
-  #lacksQuorum(vouching: Vouching): boolean {
+  #lacksQuorum(proof: Proof): boolean {
     const { view, connections } = this.#options.replicas;
     if (!this.#asked.some(({ end }) => end !== null)) return false;
     const answering = this.#asked.filter(({ end, attempts }, position) => {
       return end === null && attempts === 0 && connections[position]?.ready;
     });
-    const isStuck = vouching.isAhead && this.#now >= this.#deliveredAt + UNANSWERED_MS;
+    const isStuck = proof.isAhead && this.#now >= this.#deliveredAt + UNANSWERED_MS;
     return answering.length < view.quorum || isStuck;
   }
 
   /** Gives up the request to a replica that does not answer it. If this replica was the sender, another replica becomes the sender. */
   #giveUp(position: number): void {
     this.#drop(position);
-    this.#vouching?.lost(position);
+    this.#proof?.lost(position);
     if (position === this.#sender) this.#replaceSender();
     else this.#schedule();
   }
@@ -337,7 +337,7 @@ export class Stream {
     if (this.#over) return;
     const { crypto, replicas, post, wanted } = this.#options;
     const { view, connections } = replicas;
-    this.#vouching = new Vouching({ crypto, view, after: this.#after });
+    this.#proof = new Proof({ crypto, view, after: this.#after });
     this.#sender = replicas.nextReplier();
     const request = post.build({ type: "watch", after: this.#after, ...wanted });
     for (const [position, { ready }] of connections.entries()) if (ready) this.#ask(position, request);
@@ -346,12 +346,12 @@ export class Stream {
 
   #ask(position: number, request?: LoneRequest): void {
     const { post, wanted } = this.#options;
-    const vouching = this.#vouching;
+    const proof = this.#proof;
     const asked = this.#asked[position];
-    if (vouching === null || asked === undefined) return;
+    if (proof === null || asked === undefined) return;
     if (asked.request) this.#unwatch([position], asked.request);
-    vouching.asked(position);
-    asked.request = request ?? post.build({ type: "watch", after: vouching.proven, ...wanted });
+    proof.asked(position);
+    asked.request = request ?? post.build({ type: "watch", after: proof.proven, ...wanted });
     const pauseMs = Math.min(SILENCE_MS_MAX, UNANSWERED_MS * 2 ** asked.attempts);
     asked.againAt = this.#now + (position === this.#sender ? Math.max(pauseMs, this.#lateMs) : pauseMs);
     asked.attempts++;
@@ -365,7 +365,7 @@ export class Stream {
       if (request) requests.set(request, [...(requests.get(request) ?? []), position]);
     }
     for (const [request, positions] of requests) this.#unwatch(positions, request);
-    this.#vouching = null;
+    this.#proof = null;
     this.#due = 0;
     this.#roundAt = Number.POSITIVE_INFINITY;
     this.#timer?.scheduled.cancel();
@@ -386,7 +386,7 @@ export class Stream {
     if (this.#over) return;
     const { clock, replicas } = this.#options;
     let at = this.#roundAt;
-    if (this.#vouching !== null) {
+    if (this.#proof !== null) {
       if (this.#due > 0) at = Math.min(at, this.#lateAt);
       for (const [position, { againAt }] of this.#asked.entries()) {
         if (replicas.connections[position]?.ready) at = Math.min(at, againAt);
@@ -404,7 +404,7 @@ export class Stream {
       this.#begin();
       return;
     }
-    if (this.#vouching === null) {
+    if (this.#proof === null) {
       // The timer of a pause may fire a little too early. Then wait for the rest of the pause.
       this.#schedule();
       return;
@@ -422,7 +422,7 @@ export class Stream {
         this.#replaceSender();
         return;
       }
-      if (this.#lacksQuorum(this.#vouching)) {
+      if (this.#lacksQuorum(this.#proof)) {
         this.#begin();
         return;
       }

@@ -93,7 +93,7 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: COLLECTOR,
-        find: "if (!doubts && this.#sinceSample < SAMPLED && now - this.#sampledMs < pauseMs) {",
+        find: "if (!doubts && this.#sinceSample < SAMPLED && now - this.#sampledAt < pauseMs) {",
         replace: "if (now >= 0) {",
       },
     ],
@@ -125,7 +125,14 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
   {
     name: "refusing-is-no-fault",
     rule: "3: a leader that takes no request alone is not asked alone",
-    changes: [{ file: CLIENT_REPLIES, find: "collector.failed(entry.askedAlone, now - entry.sentAt);", replace: "" }],
+    changes: [
+      {
+        file: CLIENT_REPLIES,
+        find: "reply.position === 0) {\n      this.#fallBack(entry);",
+        replace:
+          "reply.position === 0) {\n      this.#options.sender.resend(entry, this.#options.clock.monotonicMs());",
+      },
+    ],
     suite: "unit",
     tests: CLIENT_TESTS,
   },
@@ -134,9 +141,9 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     rule: "3: a client learns how long answers take from samples, even if it sent them again",
     changes: [
       {
-        file: CLIENT_REPLIES,
-        find: "retry.answered(latencyMs, entry.attempts > 1);",
-        replace: "retry.answered(entry.attempts > 1 ? null : latencyMs);",
+        file: "client/requests/router.ts",
+        find: "this.latency.sampled(latencyMs, entry.attempts > 1);",
+        replace: "if (entry.attempts === 1) this.latency.sampled(latencyMs);",
       },
     ],
     suite: "unit",
@@ -145,21 +152,21 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
   {
     name: "single-faults-cost-nothing",
     rule: "3: the time that a fault of the leader costs counts as its latency",
-    changes: [{ file: COLLECTOR, find: "this.#recentMs += lostMs;", replace: "" }],
+    changes: [{ file: COLLECTOR, find: "conduct.answersMs += lostMs;", replace: "" }],
     suite: "unit",
     tests: CLIENT_TESTS,
   },
   {
     name: "slow-samples-are-accepted-at-once",
     rule: "3: a client accepts a slow cluster only after the replicas have seen eight of its requests",
-    changes: [{ file: COLLECTOR, find: "if (++this.#slowSamples < SLOW_SAMPLES_MAX) return;", replace: "" }],
+    changes: [{ file: COLLECTOR, find: "if (++conduct.slowSamples < SLOW_SAMPLES_MAX) return;", replace: "" }],
     suite: "unit",
     tests: CLIENT_TESTS,
   },
   {
     name: "delays-ask-for-no-sample",
     rule: "3: when the delays of the leader add up, the next request is a sample",
-    changes: [{ file: COLLECTOR, find: " || this.#recentDelayMs(this.#allMs) >= DELAY_MS_MAX;", replace: ";" }],
+    changes: [{ file: COLLECTOR, find: " || this.#conduct.delayMs(this.#sampleMs) >= DELAY_MS_MAX;", replace: ";" }],
     suite: "unit",
     tests: CLIENT_TESTS,
   },
@@ -169,7 +176,7 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: COLLECTOR,
-        find: "if (delayMs <= 0) this.#faults = Math.max(0, this.#faults - this.#recentLate);",
+        find: "if (delayMs <= 0) conduct.faults = Math.max(0, conduct.faults - conduct.late);",
         replace: "",
       },
     ],

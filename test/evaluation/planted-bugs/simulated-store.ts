@@ -8,8 +8,8 @@ function world(name: string, rule: string, change: Mutation["changes"][number]):
 export const SIMULATED_STORE_BUGS: readonly Mutation[] = [
   world("one-member-proves-a-change", "watches: a quorum proves each change", {
     file: "client/watch/proof.ts",
-    find: "vouched[this.#view.quorum - 1]",
-    replace: "vouched[0]",
+    find: "confirmed[this.#view.quorum - 1]",
+    replace: "confirmed[0]",
   }),
   world("the-first-comparison-decides", "transactions: all comparisons must hold", {
     file: "server/service/store/transaction.ts",

@@ -1,10 +1,10 @@
 /** Planted bugs in what clients believe about watches (docs/internals/store.md, "Watches"). */
 import type { Mutation } from "./mutation.ts";
 
-const VOUCHING = "client/watch/proof.ts";
+const PROOF = "client/watch/proof.ts";
 const SHARED_STREAM = "client/watch/shared-stream.ts";
 const TESTS = {
-  vouching: ["test/unit/client/watch/proof.test.ts"],
+  proof: ["test/unit/client/watch/proof.test.ts"],
   watch: ["test/unit/client/watch/watch.test.ts"],
   sharing: ["test/unit/client/watch/sharing.test.ts"],
 } as const;
@@ -12,33 +12,33 @@ const TESTS = {
 export const CLIENT_WATCH_BUGS: readonly Mutation[] = [
   {
     name: "watch-believes-a-weak-quorum",
-    rule: "a change is delivered when a quorum vouches for it",
+    rule: "a change is delivered when a quorum has confirmed it",
     changes: [
-      { file: VOUCHING, find: "vouched[this.#view.quorum - 1]", replace: "vouched[this.#view.weakQuorum - 1]" },
+      { file: PROOF, find: "confirmed[this.#view.quorum - 1]", replace: "confirmed[this.#view.weakQuorum - 1]" },
     ],
     suite: "unit",
-    tests: TESTS.vouching,
+    tests: TESTS.proof,
   },
   {
     name: "watch-forgets-that-nothing-happened",
-    rule: "a member that stated an interval without a change does not vouch for a change in it",
-    changes: [{ file: VOUCHING, find: "if (member.vouched < from) continue;", replace: "if (from > 0) continue;" }],
+    rule: "a member that reported an interval without a change does not confirm a change in it",
+    changes: [{ file: PROOF, find: "if (member.confirmed < from) continue;", replace: "if (from > 0) continue;" }],
     suite: "unit",
-    tests: TESTS.vouching,
+    tests: TESTS.proof,
   },
   {
-    name: "watch-skips-statements-that-do-not-fit",
-    rule: "a member vouches up to the end of its statements without a gap",
+    name: "watch-skips-reports-that-do-not-fit",
+    rule: "a member confirms changes up to the end of its reports without a gap",
     changes: [
       {
-        file: VOUCHING,
+        file: PROOF,
         find: "if (first.upTo <= this.#sent) contradict(member);\n      return;",
         replace:
-          "if (first.upTo > this.#sent) return;\n      member.waiting.shift();\n      member.vouched = first.upTo;",
+          "if (first.upTo > this.#sent) return;\n      member.waiting.shift();\n      member.confirmed = first.upTo;",
       },
     ],
     suite: "unit",
-    tests: TESTS.vouching,
+    tests: TESTS.proof,
   },
   {
     name: "one-replica-ends-a-watch",
@@ -66,7 +66,7 @@ export const CLIENT_WATCH_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "client/watch/stream.ts",
-        find: "if (this.#lacksQuorum(this.#vouching)) {",
+        find: "if (this.#lacksQuorum(this.#proof)) {",
         replace: "if (this.#over) {",
       },
     ],

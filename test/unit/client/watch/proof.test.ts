@@ -4,7 +4,7 @@
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type Statement, Vouching } from "../../../../client/watch/proof.ts";
+import { Proof, type Report } from "../../../../client/watch/proof.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { faultsTolerated, type Mode, type View, viewOf } from "../../../../protocol/ordering/view.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
@@ -34,7 +34,7 @@ function changeAt(revision: number, key: string, value = `${revision}`): WireCha
   };
 }
 
-function statementOf(after: number, upTo: number, changes: readonly WireChange[]): Statement {
+function reportOf(after: number, upTo: number, changes: readonly WireChange[]): Report {
   const result = encodeResults([encodeStoreResult({ type: "changes", after, upTo, changes: [...changes] })]);
   return { upTo, digest: crypto.sha256(result) };
 }
@@ -86,7 +86,7 @@ interface Member {
   readonly lies: boolean;
   /** What it has executed. */
   executed: number;
-  /** Where its next statement begins. */
+  /** Where its next report begins. */
   at: number;
 }
 
@@ -97,7 +97,7 @@ class Run {
   readonly #history: readonly WireChange[];
   readonly #lie: readonly WireChange[];
   readonly #members: readonly Member[];
-  #vouching: Vouching;
+  #proof: Proof;
   #sender = 0;
   delivered = 0;
   /** What went wrong, or null. */
@@ -112,24 +112,24 @@ class Run {
     this.#members = view.members.map((_, at) => {
       return { lies: (at + first) % view.n < view.f, executed: 0, at: 0 };
     });
-    this.#vouching = this.#ask();
+    this.#proof = this.#ask();
   }
 
   /** Everybody is asked anew, from where delivery stands. */
-  #ask(): Vouching {
-    const vouching = new Vouching({ crypto, view: this.#view, after: this.delivered });
-    for (const position of this.#members.keys()) this.#askOne(vouching, position);
-    return vouching;
+  #ask(): Proof {
+    const proof = new Proof({ crypto, view: this.#view, after: this.delivered });
+    for (const position of this.#members.keys()) this.#askOne(proof, position);
+    return proof;
   }
 
-  #askOne(vouching: Vouching, position: number): void {
-    vouching.asked(position);
-    (this.#members[position] as Member).at = vouching.proven;
+  #askOne(proof: Proof, position: number): void {
+    proof.asked(position);
+    (this.#members[position] as Member).at = proof.proven;
   }
 
   #nextSender(): void {
     this.#sender = (this.#sender + 1) % this.#view.n;
-    this.#vouching = this.#ask();
+    this.#proof = this.#ask();
   }
 
   /** A correct member states what happened up to a place of its choice. */
@@ -148,22 +148,22 @@ class Run {
 
   #say(position: number, member: Member, { upTo, changes }: { upTo: number; changes: WireChange[] }): void {
     const after = member.at;
-    const statement = statementOf(after, upTo, changes);
+    const report = reportOf(after, upTo, changes);
     member.at = upTo;
-    if (position === this.#sender) this.#vouching.supply(position, { ...statement, after, changes });
-    else this.#vouching.state(position, statement);
+    if (position === this.#sender) this.#proof.supply(position, { ...report, after, changes });
+    else this.#proof.report(position, report);
     this.#deliver();
-    if (this.#vouching.contradicts(this.#sender) || this.#vouching.missing === Number.POSITIVE_INFINITY) {
+    if (this.#proof.contradicts(this.#sender) || this.#proof.missing === Number.POSITIVE_INFINITY) {
       this.#nextSender();
     }
   }
 
   #deliver(): void {
-    const proven = this.#vouching.take();
+    const proven = this.#proof.take();
     if (proven === null) return;
     const { changes, upTo } = proven;
     const happened = within(this.#history, this.delivered, upTo);
-    if (statementOf(0, 0, changes).digest !== statementOf(0, 0, happened).digest) this.fault ??= "not what happened";
+    if (reportOf(0, 0, changes).digest !== reportOf(0, 0, happened).digest) this.fault ??= "not what happened";
     const last = changes.at(-1)?.revision ?? 0;
     const old = this.#members.filter(({ lies, executed }) => lies || executed < last).length;
     if (old >= this.#view.quorum && last > 0) this.fault ??= "a later read can miss it";
@@ -178,7 +178,7 @@ class Run {
       if (member.lies) this.#lieOnce(position, member);
       else if (this.#dice.below(3) === 0) member.executed = Math.min(NEWEST, member.executed + this.#dice.below(9));
       else this.#speak(position, member, 12);
-      if (this.#dice.below(40) === 0) this.#askOne(this.#vouching, this.#dice.below(this.#view.n));
+      if (this.#dice.below(40) === 0) this.#askOne(this.#proof, this.#dice.below(this.#view.n));
       if (this.#dice.below(60) === 0) this.#nextSender();
     }
   }
@@ -217,12 +217,12 @@ describe("a watch with liars", () => {
   });
 
   test("members that reported no change do not confirm one that the sender invents later", () => {
-    const vouching = new Vouching({ crypto, view: viewWith(4, "bft"), after: 0 });
-    for (const position of [0, 1, 2]) vouching.asked(position);
-    for (const position of [1, 2]) vouching.state(position, statementOf(0, 9, []));
+    const proof = new Proof({ crypto, view: viewWith(4, "bft"), after: 0 });
+    for (const position of [0, 1, 2]) proof.asked(position);
+    for (const position of [1, 2]) proof.report(position, reportOf(0, 9, []));
     const changes = [changeAt(7, "invented")];
-    vouching.supply(0, { ...statementOf(0, 9, changes), after: 0, changes });
-    expect(vouching.take()).toEqual({ upTo: 6, changes: [] });
+    proof.supply(0, { ...reportOf(0, 9, changes), after: 0, changes });
+    expect(proof.take()).toEqual({ upTo: 6, changes: [] });
   });
 
   test("with W in place of Q a later read can miss a change", () => {
@@ -243,18 +243,18 @@ describe("how much is held", () => {
   const large = Array.from({ length: 20 }, (_, at) => changeAt(at + 1, "k", "x".repeat(MIB)));
 
   /** Members that say everything up to the revisions here, change by change. The first one sends. */
-  function heard(upTos: readonly number[]): Vouching {
-    const vouching = new Vouching({ crypto, view, after: 0 });
-    for (const position of upTos.keys()) vouching.asked(position);
+  function heard(upTos: readonly number[]): Proof {
+    const proof = new Proof({ crypto, view, after: 0 });
+    for (const position of upTos.keys()) proof.asked(position);
     for (const [position, last] of upTos.entries()) {
       for (let upTo = 1; upTo <= last; upTo++) {
         const changes = within(large, upTo - 1, upTo);
-        const statement = statementOf(upTo - 1, upTo, changes);
-        if (position === 0) vouching.supply(0, { ...statement, after: upTo - 1, changes });
-        else vouching.state(position, statement);
+        const report = reportOf(upTo - 1, upTo, changes);
+        if (position === 0) proof.supply(0, { ...report, after: upTo - 1, changes });
+        else proof.report(position, report);
       }
     }
-    return vouching;
+    return proof;
   }
 
   test("a member that is 16 MiB behind has to be asked again", () => {

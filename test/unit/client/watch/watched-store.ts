@@ -1,6 +1,6 @@
 /**
  * A small store with a history that the fake replicas serve to watches: each replica has executed it up to a revision of its own, and cuts its
- * statements where the test wants. It knows the commands that `Kv.watch` needs, and no others.
+ * reports where the test wants. It knows the commands that `Kv.watch` needs, and no others.
  */
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
@@ -33,7 +33,7 @@ export class WatchedStore {
   readonly executed = new Map<number, number>();
   /** Replicas that say nothing about watches. */
   readonly mute = new Set<number>();
-  /** Where a replica's next statement ends, if it does not say all at once. */
+  /** Where a replica's next report ends, if it does not say all at once. */
   cut: (replica: FakeReplica, after: number, newest: number) => number = (_, __, newest) => newest;
   cursors: Cursor[] = [];
   /** Watches that were begun and ended, at all replicas together. */

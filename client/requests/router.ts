@@ -1,0 +1,95 @@
+/**
+ * Chooses who gets a request (`Route`) and how long the client waits for them, and learns from each answer and failure (protocol section 3).
+ * A route never decides which answer is accepted, so it can cost time, but cannot make a result wrong.
+ *
+ * Invariants:
+ * 1. A request that fails on a shortcut (`leader` or `quorum`) goes to all replicas, and never takes a shortcut again.
+ * 2. Shortcuts are measured against samples, which no single replica can delay unseen. leader-route.ts and read-route.ts bound what a faulty
+ *    replica can cost on each.
+ */
+import type { Clock } from "../base/ports.ts";
+import type { Replicas } from "../connections/replicas.ts";
+import { type Call, type InFlight, isUnordered, type Lane, ONE, type Route, SAMPLE } from "./call.ts";
+import { Latency } from "./latency.ts";
+import { LeaderRoute } from "./leader-route.ts";
+import { ReadRoute } from "./read-route.ts";
+
+const RESEND_MS_MIN = 200;
+const RESEND_MS_MAX = 5_000;
+/** How long a local read waits before it goes to another replica. */
+const LOCAL_MS = 250;
+const BYTES_MISSING_MS_MIN = 50;
+/** Replicas need time to copy, hash and write bytes. */
+const BYTES_PER_MS = 1_024;
+/** Bounds the bytes that count besides those of the request, so that a lying replica cannot cause a long wait. */
+export const OTHER_BYTES_MAX = 1024 * 1024;
+
+/** The time that the replicas get for bytes besides those of the request: at most about a second. */
+export function allowanceMs(bytes: number): number {
+  return Math.floor(Math.min(bytes, OTHER_BYTES_MAX) / BYTES_PER_MS);
+}
+
+export class Router {
+  /** Of ordered requests. */
+  readonly latency = new Latency(1 / 8);
+  readonly leader: LeaderRoute;
+  readonly #reads: ReadRoute;
+  readonly #clock: Clock;
+
+  constructor(replicas: Replicas, clock: Clock) {
+    this.#clock = clock;
+    this.leader = new LeaderRoute(replicas, this.latency);
+    this.#reads = new ReadRoute(replicas);
+  }
+
+  /** `provable` says that the followers can check the request when it comes in a proposal: it is not signed, and they know the keys. */
+  choose(request: { lane: Lane; calls: readonly Call[]; bytes: number; provable: boolean }, now: number): Route {
+    const { lane, calls, bytes, provable } = request;
+    if (lane === "local") return ONE;
+    if (calls.some(wantsAll)) return SAMPLE;
+    if (lane === "query") return this.#reads.choose(calls, now);
+    return (lane === "write" || lane === "read") && provable ? this.leader.choose(bytes, now) : SAMPLE;
+  }
+
+  /** How long the latest attempt may take. Ordered requests back off exponentially, with jitter. */
+  waitMs({ lane, route, bytes }: Pick<InFlight, "lane" | "route" | "bytes">, attempts: number): number {
+    if (lane === "local") return LOCAL_MS;
+    if (lane === "query") return this.#reads.waitMs(route);
+    const firstMs = this.latency.waitMs(RESEND_MS_MIN) + Math.floor(bytes.length / BYTES_PER_MS);
+    return Math.min(RESEND_MS_MAX, firstMs * 2 ** Math.min(attempts - 1, 16)) * (0.75 + this.#clock.random() / 2);
+  }
+
+  /** How long the client waits for the full result once a quorum agrees on its digest. */
+  get bytesMissingMs(): number {
+    return Math.max(BYTES_MISSING_MS_MIN, this.latency.usualMs);
+  }
+
+  answered(entry: InFlight, now: number): void {
+    const { lane, route } = entry;
+    if (lane === "query") this.#reads.answered(entry, now);
+    if (isUnordered(lane)) return;
+    const latencyMs = now - entry.sentAt;
+    this.latency.heard(latencyMs);
+    if (route.type === "leader") {
+      this.leader.answered(latencyMs);
+      this.latency.undercut(latencyMs);
+    } else if (route.type === "sample") {
+      this.latency.sampled(latencyMs, entry.attempts > 1);
+      this.leader.sampled(latencyMs, entry.bytes.length + entry.otherBytes, now);
+    }
+  }
+
+  /** The route has not given the result: its replies were `bad` or `late`, or the callers have `givenUp`. */
+  failed(entry: InFlight, why: "bad" | "late" | "givenUp", now: number): void {
+    const { route, lane, sentAt } = entry;
+    if (route.type === "leader")
+      this.leader.failed(route.position, { lostMs: now - sentAt, late: why === "late" }, now);
+    else if (route.type === "quorum") this.#reads.failed(now - sentAt);
+    else if (lane === "query" && why === "late") this.#reads.timedOut(entry, now);
+  }
+}
+
+/** The caller wants the reply of each replica. */
+function wantsAll(call: Call): boolean {
+  return call.everybody || call.onReply !== null;
+}

@@ -1,0 +1,145 @@
+/** How much a session has in flight (protocol section 3, "Bytes in flight"), against fake replicas in fake time. */
+import { describe, expect, test } from "vitest";
+import { Congestion } from "../../../../client/requests/congestion.ts";
+import { Latency } from "../../../../client/requests/latency.ts";
+import { behaviours, FakeClock } from "../fake-replicas.ts";
+import { answerOf, connected } from "../fixture.ts";
+import { ordered, requestsOf } from "../received.ts";
+
+const KIB = 1_024;
+const VALUE = "x".repeat(60 * KIB);
+
+function newWindow(): { congestion: Congestion; latency: Latency } {
+  const latency = new Latency(1 / 8);
+  return { congestion: new Congestion(new FakeClock(), latency), latency };
+}
+
+/** Answers a full window this many times, and returns the size of the window in KiB. */
+function afterRounds({ congestion, latency }: ReturnType<typeof newWindow>, rounds: number, latencyMs: number): number {
+  for (let round = 0; round < rounds; round++) {
+    latency.heard(latencyMs);
+    congestion.carried({ latencyMs, bytes: congestion.bytes, inFlight: congestion.bytes });
+  }
+  return congestion.bytes / KIB;
+}
+
+describe("the byte window", () => {
+  test("grows up to 16 MiB while answers are quick, and shrinks down to 256 KiB while they are slow", () => {
+    const window = newWindow();
+    expect(afterRounds(window, 1, 10)).toBe(384);
+    expect(afterRounds(window, 20, 10)).toBe(16 * KIB);
+    expect(window.congestion.requestBytes).toBe(KIB * KIB);
+    expect(afterRounds(window, 1, 300)).toBe(8 * KIB);
+    expect(afterRounds(window, 20, 300)).toBe(256);
+  });
+
+  test("grows on a long way to the replicas, but not if answers take nearly a second", () => {
+    expect(afterRounds(newWindow(), 20, 600)).toBe(16 * KIB);
+    expect(afterRounds(newWindow(), 20, 800)).toBe(256);
+  });
+
+  test("does not grow while the client does not make use of it", () => {
+    const { congestion } = newWindow();
+    for (let at = 0; at < 1_000; at++) congestion.carried({ latencyMs: 10, bytes: 64 * KIB, inFlight: 64 * KIB });
+    expect(congestion.bytes).toBe(256 * KIB);
+  });
+});
+
+describe("the window of requests", () => {
+  test("half as many after each BUSY, once per pause, at least one; one more for as many as were answered", () => {
+    const { congestion } = newWindow();
+    expect(congestion.requests).toBe(64);
+    let now = 1_000;
+    for (const left of [32, 16, 8, 4, 2, 1, 1]) {
+      now = congestion.busy(now) + 1;
+      expect(congestion.requests).toBe(left);
+    }
+    const until = congestion.busy(now);
+    congestion.answered();
+    const { requests } = congestion;
+    if (until > now) congestion.busy(now);
+    expect(congestion.requests, "during a pause").toBe(requests);
+    for (let answers = 0; answers < 400; answers++) congestion.answered();
+    expect(congestion.requests).toBeGreaterThan(20);
+    for (let answers = 0; answers < 4_000; answers++) congestion.answered();
+    expect(congestion.requests).toBe(64);
+  });
+
+  test("a session that was told BUSY has half as many requests in flight", async () => {
+    const { clock, cluster, kv } = await connected();
+    for (const replica of cluster.replicas) replica.behaviour = behaviours.says("BUSY");
+    const first = kv.put("a", "0");
+    await clock.settle();
+    for (const replica of cluster.replicas) replica.behaviour = null;
+    await answerOf(clock, first, 1_000);
+    const before = ordered(cluster).length;
+    cluster.paused = true;
+    const puts: Promise<unknown>[] = [];
+    for (let at = 0; at < 100; at++) {
+      puts.push(kv.put(`k${at}`, ""));
+      await clock.settle();
+    }
+    // One answer since: a little more than half, and so one more.
+    expect(ordered(cluster).length - before).toBe(33);
+    cluster.resume();
+    await answerOf(clock, Promise.all(puts));
+  });
+});
+
+describe("a client with large values", () => {
+  test.each([
+    { bytes: 100, leastMs: 200 * 0.75, mostMs: 200 * 1.25 },
+    { bytes: KIB * 1_000, leastMs: 1_200 * 0.75, mostMs: 1_200 * 1.25 },
+  ])("sends $bytes bytes again after 200 ms and a millisecond for each KiB", async ({ bytes, leastMs, mostMs }) => {
+    const { clock, cluster, kv } = await connected();
+    for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+    kv.put("a", "x".repeat(bytes)).catch(() => undefined);
+    await clock.advance(leastMs - 1);
+    expect(cluster.replica(0).received).toHaveLength(1);
+    await clock.advance(mostMs - leastMs + 51);
+    expect(cluster.replica(0).received).toHaveLength(2);
+  });
+
+  test("keeps most writes back while nothing is answered, but sends ordered reads", async () => {
+    const { clock, cluster, kv } = await connected();
+    for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+    const puts = Promise.all(Array.from({ length: 40 }, (_, at) => kv.put(`k${at}`, VALUE)));
+    await clock.advance(10);
+    const read = kv.get("k0", { ordered: true });
+    await clock.advance(10);
+    expect(ordered(cluster).map(({ request }) => request.commands.length)).toEqual([2, 2, 2, 1]);
+    for (const replica of cluster.replicas) replica.behaviour = null;
+    await answerOf(clock, Promise.all([puts, read]), 5_000);
+    expect(cluster.faults).toEqual([]);
+  });
+
+  test("gives a small write the time that the large ones before it need", async () => {
+    const { clock, cluster, kv } = await connected();
+    for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+    const puts = Promise.all([kv.put("large", "x".repeat(250 * KIB)), kv.put("small", "v")]);
+    await clock.advance(320);
+    expect(cluster.replica(0).received).toHaveLength(2);
+    await clock.advance(300);
+    expect(cluster.replica(0).received).toHaveLength(4);
+    for (const replica of cluster.replicas) replica.behaviour = null;
+    await answerOf(clock, puts, 5_000);
+  });
+
+  test("waits longer for large results before it orders a read, but not much longer than a second", async () => {
+    const { clock, cluster, kv } = await connected();
+    await answerOf(clock, kv.put("a", VALUE));
+    await answerOf(clock, kv.get("a"));
+    for (const replica of cluster.replicas) {
+      replica.behaviour = behaviours.silent;
+      replica.received.length = 0;
+    }
+    const reads = Promise.all(Array.from({ length: 100 }, () => kv.get("a")));
+    const kinds = () => new Set(requestsOf(cluster).map(({ request }) => request.kind));
+    await clock.advance(1_000);
+    expect(kinds()).toEqual(new Set(["unordered"]));
+    await clock.advance(250);
+    expect(kinds()).toEqual(new Set(["unordered", "ordered"]));
+    for (const replica of cluster.replicas) replica.behaviour = null;
+    await answerOf(clock, reads, 10_000);
+  });
+});
