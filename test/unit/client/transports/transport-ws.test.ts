@@ -10,15 +10,19 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { type WebSocket, WebSocketServer } from "ws";
 import type { ChannelClosed } from "../../../../client/base/ports.ts";
 import { webSockets } from "../../../../client/transports/transport-ws.ts";
-import { OPCODES } from "../../../../client/transports/websocket-frames.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import type { Member } from "../../../../protocol/ordering/view.ts";
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
 import { madeCertificate } from "../../network/certificates.ts";
-import { serverFrame } from "./server-frame.ts";
 
 const PATIENT = { timeout: 60_000 };
 const GREETING = Buffer.from("hello");
+const OPCODES = { BINARY: 2, CLOSE: 8, PING: 9 } as const;
+
+/** A WebSocket frame of a server, with a payload of at most 125 bytes. */
+function serverFrame(opcode: number, payload: Uint8Array): Uint8Array {
+  return Uint8Array.of(0x80 | opcode, payload.length, ...payload);
+}
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -115,7 +119,7 @@ test.for([
   async ([, scheme, start], { skip }) => {
     if (start === uwsServer && noUws !== null) skip(noUws);
     const port = await start();
-    const sizes = [1, 125, 126, 2_048, 2_049, 65_535, 65_536, 1_000_000, FRAME_BYTES_MAX, 3];
+    const sizes = [1, 125, 126, 65_535, 65_536, 1_000_000, FRAME_BYTES_MAX, 3];
     const exchange = async (): Promise<void> => {
       const { channel, frames, received, ended } = dial(port, scheme);
       channel.send(Uint8Array.of(1));
@@ -144,21 +148,46 @@ describe("an open channel", () => {
     expect(Buffer.from(frames[0] ?? []).toString()).toBe("\x01ping");
   });
 
-  test("counts the bytes that a server does not read, and keeps only one answer to its pings", async () => {
+  test("counts the bytes that a server does not read, and ends if answers to its pings pile up", async () => {
     let server: net.Socket | undefined;
     const port = await rawServer((socket, accepting) => {
       server = socket.pause();
       socket.write(Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)]));
     });
-    const { channel, received } = dial(port);
+    const { channel, received, ended } = dial(port);
     await received(1);
     for (let count = 0; count < 8; count++) channel.send(new Uint8Array(FRAME_BYTES_MAX));
-    const queued = channel.queuedBytes;
-    expect(queued).toBeGreaterThan(FRAME_BYTES_MAX);
-    const pings = Array.from({ length: 1_000 }, () => serverFrame(OPCODES.PING, new Uint8Array(100)));
-    server?.write(Buffer.concat([...pings, serverFrame(OPCODES.BINARY, GREETING)]));
+    expect(channel.queuedBytes).toBeGreaterThan(FRAME_BYTES_MAX);
+    server?.write(Buffer.concat(Array(1_000).fill(serverFrame(OPCODES.PING, new Uint8Array(100)))));
+    expect(await ended()).toMatchObject({ code: 1006 });
+  });
+
+  test("counts the bytes of a message until it is complete, and not those of pings", async () => {
+    const frame = serverFrame(OPCODES.BINARY, GREETING);
+    let server: net.Socket | undefined;
+    const port = await rawServer((socket, accepting) => {
+      server = socket;
+      socket.write(Buffer.concat([Buffer.from(accepting), frame]));
+    });
+    const { channel, received } = dial(port);
+    await received(1);
+    const ponged = new Promise((resolve) => server?.once("data", resolve));
+    server?.write(serverFrame(OPCODES.PING, GREETING));
+    await ponged;
+    expect(channel.arrivingBytes).toBe(0);
+    server?.write(frame.subarray(0, 4));
+    await expect.poll(() => channel.arrivingBytes, PATIENT).toBe(4);
+    server?.write(frame.subarray(4));
     await received(2);
-    expect(channel.queuedBytes).toBeLessThan(queued + 200);
+    expect(channel.arrivingBytes).toBe(0);
+  });
+
+  test("ends after a close frame, even if the server keeps the connection open", async () => {
+    const port = await rawServer((socket, accepting) => {
+      socket.allowHalfOpen = true;
+      socket.write(Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.CLOSE, Uint8Array.of(3, 233))]));
+    });
+    expect(await dial(port).ended()).toEqual({ code: 1001, reason: "" });
   });
 
   test("reports no frame after it was closed", async () => {
@@ -208,7 +237,7 @@ describe("opening", () => {
     ["closed the connection at once", (socket) => socket.resetAndDestroy()],
     ["Unexpected server response: 404", (socket) => socket.write("HTTP/1.1 404 Not Found\r\n\r\n")],
     ["Expected HTTP/", (socket) => socket.write("SSH-2.0\r\n")],
-    ["Invalid response status", (socket) => socket.write("HTTP/1.1 fine\r\n\r\n")],
+    ["Parse Error", (socket) => socket.write("HTTP/1.1 fine\r\n\r\n")],
     ["Header overflow", (socket) => socket.write(`HTTP/1.1 101 ${"x".repeat(20_000)}`)],
     ["Invalid Upgrade header", (socket, accepting) => socket.write(accepting.replace("WebSocket", "h2c"))],
     [
