@@ -1,8 +1,7 @@
 /**
  * The admin port of a replica. GET (or HEAD) /livez, /readyz (alias /health) and /ready answer every caller. `AdminAccess` decides who may
  * read /metrics, /status, /cluster.json and /snapshot/…. POST /sealed takes an encrypted GET for any of these paths. POST /invitation takes an invitation:
- * with it, administrators allow a replica that will become a member to fetch the state. Answers are never cached. The port runs on
- * uWebSockets.js or, where uWebSockets.js has no binary, on node:http. Both give the same answers and pass the same test suite.
+ * with it, administrators allow a replica that will become a member to fetch the state. Answers are never cached.
  */
 import { createServer } from "node:http";
 import { concat, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
@@ -10,14 +9,6 @@ import type { SignedGet } from "../../../protocol/gateway/admin-request.ts";
 import { SEALED_PATH } from "../../../protocol/gateway/sealed-request.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
 import { socketBudget } from "../base/socket-budget.ts";
-import {
-  boundConnections,
-  type Implementation,
-  listenUws,
-  type Uws,
-  type UwsResponse,
-  uwsFor,
-} from "../gateway/uws.ts";
 import type { AccessRequest, AdminAccess } from "./admin-access.ts";
 
 export interface HealthCheck {
@@ -62,8 +53,6 @@ export interface SnapshotAnswer {
 
 export interface AdminOptions {
   readonly listen: ListenAddress;
-  /** The server library; "auto" by default. Here, "ws" means node:http. */
-  readonly implementation?: Implementation;
   readonly routes: AdminRoutes;
   /** Decides who may read what. Without `access`, everybody may read everything here, and the port takes no encrypted requests. */
   readonly access?: AdminAccess;
@@ -96,17 +85,6 @@ const JSON_TYPE = "application/json; charset=utf-8";
 const BYTES = "application/octet-stream";
 /** The largest body that is accepted. Every invitation is smaller. */
 const BODY_BYTES_MAX = 16 * 1024;
-const REASONS: Readonly<Record<number, string>> = {
-  200: "OK",
-  204: "No Content",
-  400: "Bad Request",
-  401: "Unauthorized",
-  403: "Forbidden",
-  404: "Not Found",
-  405: "Method Not Allowed",
-  500: "Internal Server Error",
-  503: "Service Unavailable",
-};
 
 function headersOf(answer: Answer): Record<string, string> {
   const headers: Record<string, string> = {
@@ -226,14 +204,14 @@ function callerOf(address: string, header: (name: string) => unknown): string {
   return PROXY_HEADERS.some(header) ? "" : address;
 }
 
-/** Collects a copy of a request's body. A body that is too large counts as empty. */
+/** Collects a request's body. A body that is too large counts as empty. */
 class Body {
   #chunks: Uint8Array[] = [];
   #bytes = 0;
 
   add(chunk: Uint8Array): void {
     this.#bytes += chunk.length;
-    if (this.#bytes <= BODY_BYTES_MAX) this.#chunks.push(Uint8Array.from(chunk));
+    if (this.#bytes <= BODY_BYTES_MAX) this.#chunks.push(chunk);
     else this.#chunks = [];
   }
 
@@ -242,79 +220,27 @@ class Body {
   }
 }
 
-async function openUws(uws: Uws, options: AdminOptions): Promise<Admin> {
-  const app = uws.App();
-  boundConnections(app, options.socketsMax ?? socketBudget().admin, () => options.onFull?.());
-  app.any("/*", (response, request) => {
-    let aborted = false;
-    response.onAborted(() => {
-      aborted = true;
-    });
-    const asked = {
-      method: request.getMethod().toUpperCase(),
-      path: request.getUrl(),
-      query: request.getQuery() ?? "",
-      authorization: request.getHeader("authorization"),
-      remote: callerOf(Buffer.from(response.getRemoteAddressAsText()).toString("latin1"), (name) =>
-        request.getHeader(name),
-      ),
-      sealed: false,
-    };
-    const answer = (body: Uint8Array): void => {
-      void answerTo(options, { ...asked, body }).then((made) => {
-        if (!aborted) sendUws(response, made, asked.method);
-      });
-    };
-    if (asked.method !== "POST") {
-      answer(EMPTY);
-      return;
-    }
-    const body = new Body();
-    response.onData((chunk, isLast) => {
-      body.add(new Uint8Array(chunk));
-      if (isLast) answer(body.bytes);
-    });
-  });
-  const listener = await listenUws(uws, app, { listen: options.listen, setting: options.setting ?? "adminPort" });
-  return {
-    port: listener.port,
-    async close() {
-      listener.stop();
-      app.close();
-    },
-  };
-}
-
-function sendUws(response: UwsResponse, answer: Answer, method: string): void {
-  response.cork(() => {
-    response.writeStatus(`${answer.status} ${REASONS[answer.status] ?? ""}`);
-    for (const [name, value] of Object.entries(headersOf(answer))) response.writeHeader(name, value);
-    if (method === "HEAD") response.endWithoutBody(Buffer.byteLength(answer.body));
-    else response.end(answer.body);
-  });
-}
-
 const REQUEST_MS_MAX = 10_000;
+/** By default Node looks for late requests only every 30 s, and until then silent callers would keep their sockets. */
+const TIMEOUTS = { headersTimeout: REQUEST_MS_MAX, requestTimeout: REQUEST_MS_MAX, connectionsCheckingInterval: 2_000 };
 
-async function openNode(options: AdminOptions): Promise<Admin> {
-  const server = createServer(
-    { headersTimeout: REQUEST_MS_MAX, requestTimeout: REQUEST_MS_MAX },
-    (request, response) => {
-      const body = new Body();
-      request.on("data", (chunk: Uint8Array) => body.add(chunk));
-      const { method = "", headers, socket } = request;
-      const remote = callerOf(socket.remoteAddress ?? "", (name) => headers[name]);
-      const caller = { authorization: headers.authorization ?? "", remote };
-      const asked = { method, ...partsOf(request.url ?? ""), ...caller, sealed: false };
-      request.on("end", () => {
-        void answerTo(options, { ...asked, body: body.bytes }).then((answer) => {
-          // The length is set here, because Node.js does not add it to an answer to HEAD.
-          const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
-          response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
-        });
+/** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
+export async function openAdmin(options: AdminOptions): Promise<Admin> {
+  const server = createServer(TIMEOUTS, (request, response) => {
+    const body = new Body();
+    request.on("data", (chunk: Uint8Array) => body.add(chunk));
+    const { method = "", headers, socket } = request;
+    const remote = callerOf(socket.remoteAddress ?? "", (name) => headers[name]);
+    const caller = { authorization: headers.authorization ?? "", remote };
+    const asked = { method, ...partsOf(request.url ?? ""), ...caller, sealed: false };
+    request.on("end", () => {
+      void answerTo(options, { ...asked, body: body.bytes }).then((answer) => {
+        // The length is set here, because Node.js does not add it to an answer to HEAD.
+        const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
+        response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
       });
-    },
-  );
+    });
+  });
   server.maxConnections = options.socketsMax ?? socketBudget().admin;
   server.on("drop", () => options.onFull?.());
   const port = await listening(server, { listen: options.listen, setting: options.setting ?? "adminPort" });
@@ -326,13 +252,4 @@ async function openNode(options: AdminOptions): Promise<Admin> {
       await closed;
     },
   };
-}
-
-/**
- * Opens the admin port.
- * @throws QuorateError PORT_IN_USE, CONFIG_INVALID; Error if `implementation` is "uws", and uWebSockets.js cannot be loaded on this machine
- */
-export async function openAdmin(options: AdminOptions): Promise<Admin> {
-  const uws = await uwsFor(options.implementation ?? "auto");
-  return uws ? openUws(uws, options) : openNode(options);
 }

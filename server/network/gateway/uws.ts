@@ -31,23 +31,12 @@ export interface UwsResponse {
   writeStatus(status: string): UwsResponse;
   writeHeader(name: string, value: string): UwsResponse;
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;
-  /** Ends an answer to HEAD. Such an answer contains the length of the answer to GET, but no body. */
-  endWithoutBody(length: number): UwsResponse;
-  onAborted(handler: () => void): UwsResponse;
-  /** Receives the chunks of the body. Each chunk is valid only during the call. */
-  onData(handler: (chunk: ArrayBuffer, isLast: boolean) => void): UwsResponse;
-  cork(send: () => void): UwsResponse;
   upgrade<Data>(data: Data, key: string, protocol: string, extensions: string, context: unknown): void;
   /** Closes the connection immediately. */
   close(): UwsResponse;
-  getRemoteAddressAsText(): ArrayBuffer;
 }
 
 export interface UwsRequest {
-  getMethod(): string;
-  getUrl(): string;
-  /** Returns the query string, or undefined if the URL has no question mark. */
-  getQuery(): string | undefined;
   getHeader(lowerCaseName: string): string;
 }
 
@@ -82,7 +71,7 @@ export interface Uws {
   readonly DISABLED: number;
 }
 
-/** The server library for the gateway and the admin port. "auto" uses uWebSockets.js where its binary loads. */
+/** The server library for the gateway. "auto" uses uWebSockets.js where its binary loads. */
 export type Implementation = "uws" | "ws" | "auto";
 
 /**

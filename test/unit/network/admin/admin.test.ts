@@ -1,8 +1,322 @@
-import { describe, test } from "vitest";
-import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
-import { adminContract } from "./admin-contract.ts";
+/** The admin port (server/network/admin/admin.ts). */
+import { request as httpRequest } from "node:http";
+import { connect } from "node:net";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { adminGet } from "../../../../cli/cluster/admin-port.ts";
+import { type Digest, sameBytes } from "../../../../protocol/base/bytes.ts";
+import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { sealRequest } from "../../../../protocol/gateway/sealed-request.ts";
+import { type Admin, type AdminRoutes, type Health, openAdmin } from "../../../../server/network/admin/admin.ts";
+import { AdminAccess, type AdminAccessOptions } from "../../../../server/network/admin/admin-access.ts";
+import { freePort } from "../free-port.ts";
+import { until } from "../links/tcp-harness.ts";
 
-const noUws = await whyNoUws();
-if (noUws === null) adminContract("uws");
-else describe.skip(`admin: uws, which does not run here: ${noUws}`, () => test("the contract", () => undefined));
-adminContract("ws");
+/** How long something may take that takes a moment, on a machine that stands still now and then. */
+const PATIENCE_MS = 20_000;
+const GOOD: Health = { ok: true, checks: [{ name: "journal", ok: true, detail: "synced" }] };
+const BAD: Health = {
+  ok: false,
+  checks: [
+    { name: "journal", ok: true },
+    { name: "quorum", ok: false, detail: "2 of 4 connected" },
+  ],
+};
+
+describe("admin", () => {
+  let admin: Admin;
+  let health: Health;
+  let metrics: () => Promise<string>;
+  let errors: unknown[];
+
+  beforeEach(async () => {
+    health = GOOD;
+    metrics = async () => "quorate_view 0\n";
+    errors = [];
+    const routes: AdminRoutes = {
+      livez: () => ({ ok: true, checks: [] }),
+      readyz: () => health,
+      metrics: () => metrics(),
+      status: async () => ({ replica: 1, decided: 5 }),
+    };
+    const listen = { host: "127.0.0.1", port: 0 };
+    admin = await openAdmin({ listen, routes, onError: (error) => errors.push(error) });
+  });
+  afterEach(() => admin.close());
+
+  const get = async (path: string, method = "GET") => {
+    const response = await fetch(`http://127.0.0.1:${admin.port}${path}`, { method });
+    return { response, status: response.status, text: await response.text() };
+  };
+
+  test("healthy: 200 and ok, with every check when verbose", async () => {
+    for (const path of ["/livez", "/readyz", "/health"]) {
+      expect(await get(path)).toMatchObject({ status: 200, text: "ok\n" });
+    }
+    expect((await get("/readyz?verbose")).text).toBe("[+]journal ok\n    synced\nreadyz passed\n");
+  });
+
+  test("not ready: 503 and what failed, while it lives", async () => {
+    health = BAD;
+    const failed = "[-]quorum failed\n    2 of 4 connected\nreadyz failed\n";
+    expect(await get("/readyz")).toMatchObject({ status: 503, text: failed });
+    expect(await get("/health")).toMatchObject({ status: 503, text: failed });
+    expect(await get("/readyz?verbose")).toMatchObject({ status: 503, text: `[+]journal ok\n${failed}` });
+    expect((await get("/livez")).status).toBe(200);
+  });
+
+  test("HEAD is answered like GET, without the body", async () => {
+    const head = await get("/livez", "HEAD");
+    expect(head).toMatchObject({ status: 200, text: "" });
+    expect(head.response.headers.get("content-length")).toBe("3");
+    health = BAD;
+    expect(await get("/readyz", "HEAD")).toMatchObject({ status: 503, text: "" });
+    expect((await get("/livez")).text).toBe("ok\n");
+  });
+
+  test("metrics are text, status is JSON, nothing is cached", async () => {
+    const metricsAnswer = await get("/metrics");
+    expect(metricsAnswer.text).toBe("quorate_view 0\n");
+    expect(metricsAnswer.response.headers.get("content-type")).toBe("text/plain; version=0.0.4; charset=utf-8");
+    const status = await get("/status");
+    expect(JSON.parse(status.text)).toEqual({ replica: 1, decided: 5 });
+    expect(status.response.headers.get("content-type")).toBe("application/json; charset=utf-8");
+    for (const { response } of [metricsAnswer, status]) {
+      expect(response.headers.get("cache-control")).toBe("no-store");
+    }
+  });
+
+  test("other paths are 404, other methods 405", async () => {
+    for (const path of ["/", "/livez/", "/readyz/x", "/metrics%20", "/__proto__"]) {
+      expect((await get(path)).status, path).toBe(404);
+    }
+    for (const method of ["POST", "PUT", "DELETE", "OPTIONS"]) {
+      const { status, response } = await get("/status", method);
+      expect([status, response.headers.get("allow")]).toEqual([405, "GET, HEAD"]);
+    }
+  });
+
+  test("snapshots: bytes as they are, with their status; nothing without the route", async () => {
+    expect((await get("/snapshot/offer")).status).toBe(404);
+    await admin.close();
+    const body = Uint8Array.from({ length: 3_000_000 }, (_, index) => index);
+    const asked: object[] = [];
+    let status: 200 | 401 | 503 = 200;
+    const routes: AdminRoutes = {
+      livez: () => GOOD,
+      readyz: () => GOOD,
+      metrics,
+      status: async () => ({}),
+      async snapshot(request) {
+        const { path, query, authorization } = request;
+        asked.push({ path, query, authorization });
+        return { status, body };
+      },
+    };
+    admin = await openAdmin({ listen: { host: "127.0.0.1", port: 0 }, routes });
+    const url = `http://127.0.0.1:${admin.port}/snapshot/chunk`;
+    const response = await fetch(`${url}?instance=1&root=00&index=2`, { headers: { authorization: "Quorate x" } });
+    expect(response.headers.get("content-type")).toBe("application/octet-stream");
+    expect(Buffer.compare(Buffer.from(await response.arrayBuffer()), body)).toBe(0);
+    await get("/snapshot/offer");
+    expect(asked).toEqual([
+      { path: "/snapshot/chunk", query: "instance=1&root=00&index=2", authorization: "Quorate x" },
+      { path: "/snapshot/offer", query: "", authorization: "" },
+    ]);
+    status = 401;
+    expect((await get("/snapshot/log")).response.headers.get("www-authenticate")).toBe("Quorate");
+    status = 503;
+    expect((await get("/snapshot/manifest")).response.headers.get("retry-after")).toBe("1");
+    for (const path of ["/snapshot", "/snapshot/", "/snapshot/other"]) expect((await get(path)).status).toBe(404);
+    const refused = await get("/snapshot/offer", "POST");
+    expect([refused.status, refused.response.headers.get("allow")]).toEqual([405, "GET"]);
+  });
+
+  describe("with access rules", () => {
+    const [replica, client, stranger] = [1, 2, 3].map(() => newIdentity(nodeCrypto)) as [Identity, Identity, Identity];
+    const cluster: Digest = "c".repeat(32);
+    const address = { id: 1, host: "127.0.0.1", boxKey: replica.boxKey };
+
+    async function openWith(rules: Partial<AdminAccessOptions>, remote?: string): Promise<void> {
+      await admin.close();
+      const access = new AdminAccess({
+        crypto: nodeCrypto,
+        cluster,
+        replica: 1,
+        keys: () => replica,
+        nowMs: Date.now,
+        access: "local",
+        token: null,
+        knows: ({ signKey }) => sameBytes(signKey, client.signKey),
+        ...rules,
+      });
+      if (remote !== undefined) comeFrom(access, remote);
+      const routes: AdminRoutes = {
+        livez: () => GOOD,
+        readyz: () => GOOD,
+        metrics,
+        status: async () => ({ replica: 1 }),
+        snapshot: async () => ({ status: 200, body: new Uint8Array(3_000_000).fill(7) }),
+      };
+      admin = await openAdmin({ listen: { host: "127.0.0.1", port: 0 }, routes, access });
+    }
+
+    /** Lets every request of the test count as one from another machine. */
+    function comeFrom(access: AdminAccess, remote: string): void {
+      const status = access.refusesStatus.bind(access);
+      const snapshot = access.refusesSnapshot.bind(access);
+      access.refusesStatus = (request) => status({ ...request, remote });
+      access.refusesSnapshot = (request) => snapshot({ ...request, remote });
+    }
+
+    const asked = (path: string, as: Identity | null, secret = false) =>
+      adminGet({ ...address, adminPort: admin.port }, path, {
+        asker: as && { cluster, keys: as, sign: nodeCrypto.signer(as.signSeed) },
+        secret,
+        timeoutMs: PATIENCE_MS,
+        bytesMax: 4_000_000,
+      });
+
+    test("this machine reads everything without a key", async () => {
+      await openWith({});
+      for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(200);
+    });
+
+    test("a proxy on this machine does not make its callers local", async () => {
+      await openWith({});
+      for (const name of ["forwarded", "x-forwarded-for", "x-real-ip"]) {
+        const answer = await fetch(`http://127.0.0.1:${admin.port}/status`, { headers: { [name]: "192.0.2.9" } });
+        expect(answer.status, name).toBe(403);
+      }
+    });
+
+    test("from elsewhere only health checks answer everybody; the others need a known key, or the token", async () => {
+      await openWith({ token: "0123456789abcdef" }, "10.0.0.9");
+      for (const path of ["/livez", "/readyz", "/health"]) expect((await get(path)).status).toBe(200);
+      for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(403);
+      const url = `http://127.0.0.1:${admin.port}/metrics`;
+      const monitor = (token: string) => fetch(url, { headers: { authorization: `Bearer ${token}` } });
+      expect((await monitor("0123456789abcdef")).status).toBe(200);
+      expect((await monitor("0123456789abcdeg")).status).toBe(403);
+      const status = await asked("/status", client);
+      expect(status.problem === null && JSON.parse(Buffer.from(status.bytes).toString())).toEqual({ replica: 1 });
+      expect(await asked("/status", stranger)).toMatchObject({ status: 403 });
+      expect(await asked("/status", null)).toMatchObject({ status: 403 });
+    });
+
+    test("a snapshot comes encrypted, and never in plain to a client that was told that the replica cannot encrypt", async () => {
+      await openWith({ access: "all" }, "10.0.0.9");
+      const chunk = await asked("/snapshot/chunk?index=1", client, true);
+      expect(chunk.problem === null && chunk.bytes.length).toBe(3_000_000);
+      expect((await get("/snapshot/chunk?index=1")).status).toBe(200);
+      expect((await get("/snapshot/chunk?index=1&unsealed")).status).toBe(403);
+      await openWith({ access: "all", mustEncrypt: () => true }, "10.0.0.9");
+      expect((await get("/snapshot/chunk?index=1")).status).toBe(403);
+      expect(await asked("/snapshot/chunk?index=1", client, true)).toMatchObject({ problem: null });
+    });
+
+    test("a replica that does not know encrypted requests gets a signed one, which says that it is not encrypted", async () => {
+      await admin.close();
+      const seen: string[] = [];
+      const snapshot: AdminRoutes["snapshot"] = async ({ query, authorization }) => {
+        seen.push(query);
+        return { status: authorization === "" ? 401 : 200, body: new Uint8Array(1) };
+      };
+      const routes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}), snapshot };
+      admin = await openAdmin({ listen: { host: "127.0.0.1", port: 0 }, routes });
+      expect(await asked("/snapshot/chunk?index=1", client, true)).toMatchObject({ problem: null });
+      expect(await asked("/snapshot/offer", client, true)).toMatchObject({ problem: null });
+      expect(seen).toEqual(["index=1&unsealed", "unsealed"]);
+    });
+
+    test("garbage and requests for another replica are refused", async () => {
+      await openWith({});
+      const post = (body: Uint8Array) =>
+        fetch(`http://127.0.0.1:${admin.port}/sealed`, { method: "POST", body }).then(({ status }) => status);
+      const request = { path: "/status", authorization: "" };
+      const to = { cluster, replica: 1, boxKey: replica.boxKey };
+      const { message } = sealRequest(nodeCrypto, to, request);
+      const changed = message.map((byte, index) => (index === 40 ? byte ^ 1 : byte));
+      const other = sealRequest(nodeCrypto, { ...to, replica: 2 }, request).message;
+      const wrong = [new Uint8Array(0), new Uint8Array(64), message.subarray(0, 50), changed, other];
+      for (const body of wrong) expect(await post(body)).toBe(400);
+      expect(await post(message)).toBe(200);
+      expect((await get("/sealed")).status).toBe(405);
+    });
+  });
+
+  test("a route that throws is a 500 without the reason, which goes to onError", async () => {
+    metrics = () => Promise.reject(new Error("secret detail"));
+    const answer = await get("/metrics");
+    expect(answer.status).toBe(500);
+    expect(answer.text).not.toContain("secret");
+    expect(errors).toMatchObject([{ message: "secret detail" }]);
+    expect((await get("/livez")).status).toBe(200);
+  });
+
+  test("a caller that leaves before the answer harms nobody", async () => {
+    let answer: (text: string) => void = () => undefined;
+    let asked: () => void = () => undefined;
+    const waiting = new Promise<void>((resolve) => {
+      asked = resolve;
+    });
+    metrics = () => {
+      asked();
+      return new Promise((resolve) => {
+        answer = resolve;
+      });
+    };
+    const request = httpRequest({ host: "127.0.0.1", port: admin.port, path: "/metrics" });
+    request.on("error", () => undefined);
+    request.end();
+    await waiting;
+    request.destroy();
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    answer("late");
+    expect((await get("/livez")).status).toBe(200);
+    expect(errors).toEqual([]);
+  });
+
+  test("connections are bounded, and there is room again when some go", async () => {
+    await admin.close();
+    const routes: AdminRoutes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };
+    let turnedAway = 0;
+    admin = await openAdmin({
+      listen: { host: "127.0.0.1", port: 0 },
+      routes,
+      socketsMax: 3,
+      onFull: () => turnedAway++,
+    });
+    let closed = 0;
+    const silent = Array.from({ length: 8 }, () => connect({ host: "127.0.0.1", port: admin.port }));
+    for (const socket of silent)
+      socket
+        .resume()
+        .on("error", () => undefined)
+        .on("close", () => closed++);
+    await until(() => closed === 5, "the others to be closed");
+    expect(turnedAway).toBe(5);
+    for (const socket of silent) socket.destroy();
+    const answered = () =>
+      get("/livez").then(
+        ({ status }) => status,
+        () => 0,
+      );
+    await expect.poll(answered, { timeout: PATIENCE_MS }).toBe(200);
+  });
+
+  test("a port in use is PORT_IN_USE, and closing frees it", async () => {
+    const port = await freePort();
+    const listen = { host: "127.0.0.1", port };
+    const routes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };
+    await admin.close();
+    admin = await openAdmin({ listen, routes });
+    await expect(openAdmin({ listen, routes })).rejects.toMatchObject({
+      code: "PORT_IN_USE",
+      message: expect.stringContaining(`port ${port} is in use`),
+    });
+    await admin.close();
+    admin = await openAdmin({ listen, routes });
+    expect(admin.port).toBe(port);
+  });
+});
