@@ -27,7 +27,6 @@ import {
   REQUEST_COMMANDS_MAX,
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
-import { encodeWritten } from "../base/put-codec.ts";
 import { carriesLargeValue } from "./large-values.ts";
 
 // These limits are higher than the limits of the service. So if a key or value is too large, the service answers with an error code, and
@@ -103,8 +102,7 @@ export type ResultOf<T extends Result["type"]> = Extract<Result, { type: T }>;
 export const encodeCommand = (command: Command): Uint8Array => encode(commandSchema, command);
 /** Decodes a command of level 0 or 1. @throws Malformed */
 export const decodeCommand = (input: Uint8Array): Command => decode(commandSchema, input);
-export const encodeResult = (result: Result): Uint8Array =>
-  result.type === "written" ? encodeWritten(result) : encode(resultSchema, result);
+export const encodeResult = (result: Result): Uint8Array => encode(resultSchema, result);
 /** Decodes a result of level 0 or 1. @throws Malformed */
 export const decodeResult = (input: Uint8Array): Result => decode(resultSchema, input);
 

@@ -17,7 +17,6 @@ import {
   TXN_LIST_MAX,
   WATCH_RANGES_MAX,
 } from "../base/limits.ts";
-import { decodePut, decodeWritten, encodePut } from "../base/put-codec.ts";
 import { COMMANDS, condition, key, RESULTS, value } from "./commands.ts";
 import { carriesLargeValue } from "./large-values.ts";
 
@@ -153,15 +152,12 @@ const RESULT_ITEMS_MAX = 8 * REVISION_CHANGES_MAX;
 export type StoreResult = Infer<typeof storeResultSchema>;
 export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, { type: T }>;
 
-export const encodeStoreCommand = (command: StoreCommand): Uint8Array =>
-  command.type === "put" ? encodePut(command) : encode(storeCommandSchema, command);
+export const encodeStoreCommand = (command: StoreCommand): Uint8Array => encode(storeCommandSchema, command);
 /** Decodes a command of any level. @throws Malformed */
-export const decodeStoreCommand = (input: Uint8Array): StoreCommand =>
-  decodePut(input) ?? decode(storeCommandSchema, input);
+export const decodeStoreCommand = (input: Uint8Array): StoreCommand => decode(storeCommandSchema, input);
 export const encodeStoreResult = (result: StoreResult): Uint8Array => encode(storeResultSchema, result);
 /** Decodes a result of `STORE_LEVEL` or of an earlier level. @throws Malformed */
-export const decodeStoreResult = (input: Uint8Array): StoreResult =>
-  decodeWritten(input) ?? decode(storeResultSchema, input, RESULT_ITEMS_MAX);
+export const decodeStoreResult = (input: Uint8Array): StoreResult => decode(storeResultSchema, input, RESULT_ITEMS_MAX);
 
 /** The level from which replicas execute a command that level 1 does not have. */
 export function levelOfStoreCommand(command: StoreCommand): number {
