@@ -24,7 +24,6 @@ import { QuorateError } from "../base/errors.ts";
 import type { Crypto, MacKey, SealedParts, SealedWith, Signer } from "./contract.ts";
 import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
 import { PIECE_BYTES, piecesOf } from "./pieces.ts";
-import { stocked } from "./stocked-stream.ts";
 
 const BLOCK_BYTES = 64;
 const HASH_BYTES = 32;
@@ -200,7 +199,7 @@ export const nodeCrypto: Crypto = {
 
   keyStream(key) {
     const cipher = createCipheriv("aes-256-ctr", key, new Uint8Array(16));
-    return stocked((data) => cipher.update(data));
+    return (data) => cipher.update(data);
   },
 
   seal(used, data) {

@@ -181,7 +181,7 @@ test("the two implementations derive the same frame keys, and the key stream con
   );
 });
 
-test("a key stream that is taken in advance is the same stream, whatever the lengths of the frames are", () => {
+test("both implementations give the same key stream, whatever the lengths of the frames are", () => {
   const length = fc.oneof({ arbitrary: fc.nat(600), weight: 9 }, { arbitrary: fc.nat(5_000), weight: 1 });
   fc.assert(
     fc.property(fc.array(length, { minLength: 40, maxLength: 80 }), (lengths) => {
