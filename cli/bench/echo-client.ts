@@ -53,6 +53,7 @@ export class EchoClient {
       onCollected: () => undefined,
       onLeaderTold: () => undefined,
       onLinks: () => "nothing" as const,
+      onAddresses: () => undefined,
       onFault: () => undefined,
     };
     const { view } = cluster;

@@ -14,22 +14,16 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, type ErrorCode, isRejection } from "../../protocol/base/errors.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { COLLECTOR_ASKED, type CollectorHint, collectorHintIn } from "../../protocol/gateway/capabilities.ts";
+import { type CollectorHint, encodeFetchLinks, encodeSignal, type Links } from "../../protocol/gateway/capabilities.ts";
 import {
   CLOSE_CODES,
   type CollectedReply,
   decodeGatewayFrame,
-  encodeFetchLinks,
   type Hello,
-  type Links,
   type Reply,
 } from "../../protocol/gateway/client-frames.ts";
-import { GCM_OFFERED } from "../../protocol/gateway/gcm-offer.ts";
-import { timeIn } from "../../protocol/gateway/hello-time.ts";
-import { LARGE_ANSWERS_ACCEPTED } from "../../protocol/gateway/large-answers.ts";
-import { ADDRESSES_ASKED } from "../../protocol/membership/address-list.ts";
+import { timeIn } from "../../protocol/gateway/client-handshake.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { LARGE_VALUES_READ } from "../../protocol/store/large-values.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
 import type { Credentials } from "./credentials.ts";
 import { Heartbeat } from "./heartbeat.ts";
@@ -54,6 +48,7 @@ export interface ConnectionFault {
   readonly definite: boolean;
 }
 
+const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
 /** The fault of a replica whose address leads to a replica of another cluster. */
 export const FOREIGN: ConnectionFault = mismatch("it belongs to another cluster");
@@ -75,6 +70,7 @@ export interface ConnectionEvents {
    * the connection may be closed.
    */
   onLinks(links: Links): LinksVerdict;
+  onAddresses(list: Uint8Array): void;
   onFault(position: number, fault: ConnectionFault): void;
 }
 
@@ -254,7 +250,7 @@ export class Connection {
     if (!this.#ready || this.#channel === null || now < this.#addressesAgainAt) return;
     this.#addressesAgainAt = now + ADDRESSES_PAUSE_MS;
     this.#addressesAwaited = true;
-    this.#channel.send(encodeFetchLinks(ADDRESSES_ASKED));
+    this.#channel.send(encodeSignal("ASK_ADDRESSES"));
   }
 
   /** If the replica names a newer view than this client knows, asks the replica for the view links that lead to it. */
@@ -345,8 +341,7 @@ export class Connection {
       this.#punish(`it sent a malformed frame (${frame.code})`);
       return;
     }
-    if (frame.type === "LINKS" && this.#heartbeat?.take(frame)) return;
-    this.#heartbeat?.heard();
+    if (frame.type !== "NOTICE") this.#heartbeat?.heard();
     switch (frame.type) {
       case "REPLY":
         if (this.#ready) this.#options.events.onReply(this.#place.position, frame);
@@ -358,11 +353,28 @@ export class Connection {
       case "LINKS":
         this.#onLinks(frame);
         return;
+      case "ADDRESSES":
+        this.#onAddresses(frame.list);
+        return;
+      case "LEADER":
+        this.collectorHint = frame.hint;
+        this.#options.events.onLeaderTold();
+        return;
+      case "PONG":
+        if (this.#heartbeat) this.#heartbeat.onPong(frame.serves);
+        else this.#punish(UNEXPECTED);
+        return;
+      case "NOTICE":
+        if (this.#heartbeat) this.#heartbeat.onNotice(frame.frameBytes);
+        else this.#punish(UNEXPECTED);
+        return;
+      case "UNKNOWN_CAPABILITY":
+        return;
       case "HELLO":
         this.#greet(channel, frame);
         return;
       case "WELCOME":
-        if (!this.#greeted || this.#ready || this.#probe) this.#punish("it sent an unexpected frame");
+        if (!this.#greeted || this.#ready || this.#probe) this.#punish(UNEXPECTED);
         else if (channel.encrypted) this.#welcomed(channel);
         else this.#askForProof(channel);
         return;
@@ -383,9 +395,9 @@ export class Connection {
     this.#timer?.cancel();
     this.#timer = null;
     this.#clusterTimeMs = this.#greetedTimeMs;
-    channel.send(encodeFetchLinks(LARGE_ANSWERS_ACCEPTED));
-    channel.send(encodeFetchLinks(LARGE_VALUES_READ));
-    channel.send(encodeFetchLinks(COLLECTOR_ASKED));
+    channel.send(encodeSignal("CAN_LARGE_ANSWERS"));
+    channel.send(encodeSignal("CAN_LARGE_VALUES"));
+    channel.send(encodeSignal("ASK_LEADER"));
     this.#heartbeat = new Heartbeat(channel, (events) => this.#options.transport.open(this.dialled, events));
     this.#options.events.onReady(this.#place.position);
   }
@@ -421,20 +433,18 @@ export class Connection {
     this.#fail(fault);
   }
 
+  #onAddresses(list: Uint8Array | null): void {
+    if (!this.#addressesAwaited) {
+      this.#punish(UNEXPECTED);
+      return;
+    }
+    this.#addressesAwaited = false;
+    if (list) this.#options.events.onAddresses(list);
+  }
+
   #onLinks(links: Links): void {
-    if ([LARGE_ANSWERS_ACCEPTED, LARGE_VALUES_READ, GCM_OFFERED].includes(links.fromView)) return;
-    if (links.fromView === COLLECTOR_ASKED) {
-      this.collectorHint = collectorHintIn(links);
-      this.#options.events.onLeaderTold();
-      return;
-    }
-    if (links.fromView === ADDRESSES_ASKED && this.#addressesAwaited) {
-      this.#addressesAwaited = false;
-      this.#options.events.onLinks(links);
-      return;
-    }
     if (!this.#linksAwaited) {
-      this.#punish("it sent an unexpected frame");
+      this.#punish(UNEXPECTED);
       return;
     }
     this.#linksAwaited = false;

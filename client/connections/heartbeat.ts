@@ -6,8 +6,7 @@
  */
 
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX } from "../../protocol/base/limits.ts";
-import { encodeFetchLinks, type Links } from "../../protocol/gateway/client-frames.ts";
-import { BLIND_PING, frameBytesIn, NOTICE, PING, SLOW_BYTES, servesIn } from "../../protocol/gateway/pings.ts";
+import { encodeSignal, SLOW_BYTES } from "../../protocol/gateway/capabilities.ts";
 import type { Channel, ChannelEvents } from "../base/ports.ts";
 
 /** A channel that is not quiet gets a ping this often, so that the gateway hears of a client that only receives. */
@@ -55,19 +54,15 @@ export class Heartbeat {
     this.#announcedBytes = 0;
   }
 
-  /** Returns false if the frame is neither the answer to a ping nor a notice. */
-  take(frame: Links): boolean {
-    if (frame.fromView === NOTICE) {
-      this.#announcedBytes = frameBytesIn(frame);
-      // Otherwise a notice proves too little: the other direction may be dead.
-      this.#heard ||= this.#announcedBytes > 0 || this.#uploads;
-      return true;
-    }
-    if (frame.fromView !== PING && frame.fromView !== BLIND_PING) return false;
-    this.heard();
-    this.serves = servesIn(frame);
+  onNotice(frameBytes: number): void {
+    this.#announcedBytes = frameBytes;
+    // Otherwise a notice proves too little: the other direction may be dead.
+    this.#heard ||= frameBytes > 0 || this.#uploads;
+  }
+
+  onPong(serves: boolean | null): void {
+    this.serves = serves;
     this.#confirmedBytes = this.#pings.shift() ?? this.#confirmedBytes;
-    return true;
   }
 
   /** Must run every `stepMs`. Returns false if the channel is dead. */
@@ -108,7 +103,7 @@ export class Heartbeat {
   #ping(): void {
     this.#unpingedMs = 0;
     if (this.#pings.length < PINGS_MAX) this.#pings.push(this.#sentBytes);
-    this.#channel.send(encodeFetchLinks(this.#blind ? BLIND_PING : PING));
+    this.#channel.send(encodeSignal(this.#blind ? "BLIND_PING" : "PING"));
   }
 
   #beginTest(sinceMs: number): void {

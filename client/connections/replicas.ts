@@ -8,7 +8,8 @@ import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { CLIENT_LOOK_MS } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { CollectedReply, Links, Reply } from "../../protocol/gateway/client-frames.ts";
+import type { Links } from "../../protocol/gateway/capabilities.ts";
+import type { CollectedReply, Reply } from "../../protocol/gateway/client-frames.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { afterAwake } from "../base/blocked.ts";
 import type { Clock, Scheduled, Transport } from "../base/ports.ts";
@@ -53,6 +54,7 @@ export interface ReplicasEvents {
   onCollected(position: number, reply: CollectedReply): void;
   onLeaderTold(): void;
   onLinks(links: Links): LinksVerdict;
+  onAddresses(list: Uint8Array): void;
   /** Called when the client cannot use a replica for a while. */
   onFault(position: number): void;
 }

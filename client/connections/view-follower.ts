@@ -10,9 +10,8 @@
 
 import { isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Links } from "../../protocol/gateway/client-frames.ts";
+import type { Links } from "../../protocol/gateway/capabilities.ts";
 import {
-  ADDRESSES_ASKED,
   decodeAddressFile,
   encodeAddressFile,
   type KnownAddresses,
@@ -112,7 +111,6 @@ export class ViewFollower {
   }
 
   take({ fromView, links }: Links): LinksVerdict {
-    if (fromView === ADDRESSES_ASKED) return this.#takeList(links);
     if (fromView !== this.view.id || links.length === 0) return "nothing";
     const chain = followed(this.#crypto, this.#chain, links);
     if (isRejection(chain)) return "invalid";
@@ -126,13 +124,12 @@ export class ViewFollower {
    * Handles a list of addresses from a replica. An old list, or one that this client cannot verify yet, does not mean that the replica
    * lies.
    */
-  #takeList([bytes]: readonly Uint8Array[]): LinksVerdict {
-    const list = bytes === undefined ? this.#list : takenList(this.#crypto, this.known, bytes);
-    if (list === null || !replaces(list, this.#list)) return "nothing";
+  takeAddresses(bytes: Uint8Array): void {
+    const list = takenList(this.#crypto, this.known, bytes);
+    if (list === null || !replaces(list, this.#list)) return;
     this.#list = list;
     const file = encodeAddressFile(this.#chain, list);
     this.#keep((store) => store.saveAddresses?.(file));
-    return "advanced";
   }
 
   #save(): void {

@@ -7,8 +7,12 @@
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type CollectedReply, REPLY_STATUSES, type Reply } from "../../protocol/gateway/client-frames.ts";
-import { isExpiryReport } from "../../protocol/gateway/expiry-report.ts";
+import {
+  type CollectedReply,
+  isExpiryReport,
+  REPLY_STATUSES,
+  type Reply,
+} from "../../protocol/gateway/client-frames.ts";
 import { decodeResults, type Resolution } from "../../protocol/store/commands.ts";
 import { type Call, type InFlight, isUnordered, type ReplicaReply } from "./call.ts";
 import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";

@@ -1,6 +1,6 @@
 /**
  * Knows which writes of an expired session were never executed, so that the client may send them again in a new session (protocol
- * section 3, "Expired sessions"). Silence proves nothing; only the reports of replicas count (protocol/gateway/expiry-report.ts).
+ * section 3, "Expired sessions"). Silence proves nothing; only the reports of replicas count (protocol/gateway/client-frames.ts).
  *
  * A report *clears* a write if the write was first sent after the report's connection was open, and has a higher sequence than any that the
  * replica executed since then. Invariant: a write that W members have cleared is never executed. One of them is correct: it would have seen

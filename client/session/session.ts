@@ -115,6 +115,7 @@ export class Session {
         onCollected: (position, reply) => replies.receiveCollected(position, reply),
         onLeaderTold: () => this.#requests.leaderTold(),
         onLinks: (links) => this.#views.take(links),
+        onAddresses: (list) => this.#views.takeAddresses(list),
         onFault: (position) => {
           this.#requests.disconnected(position);
           this.#watches.disconnected(position);

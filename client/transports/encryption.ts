@@ -8,15 +8,15 @@ import { isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { FrameLock } from "../../protocol/crypto/frame-lock.ts";
 import { NOISE_NK, NoiseHandshake } from "../../protocol/crypto/noise.ts";
-import { decodeGatewayFrame, encodeFetchLinks, frameTypeOf, type Hello } from "../../protocol/gateway/client-frames.ts";
+import { encodeSignal } from "../../protocol/gateway/capabilities.ts";
+import { decodeGatewayFrame, frameTypeOf } from "../../protocol/gateway/client-frames.ts";
 import {
   CLIENT_HANDSHAKE,
+  encryptsIn,
   GATEWAY_HANDSHAKE,
   handshakeFrame,
   handshakePrologue,
 } from "../../protocol/gateway/client-handshake.ts";
-import { GCM_OFFERED } from "../../protocol/gateway/gcm-offer.ts";
-import { encryptsIn } from "../../protocol/gateway/hello-time.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 
@@ -87,9 +87,13 @@ class EncryptedChannel implements Channel {
       return frameTypeOf(bytes) === "LINKS" ? bytes : BROKEN;
     }
     const hello = frameTypeOf(bytes) === "HELLO" ? decodeGatewayFrame(bytes) : null;
-    if (hello && !isRejection(hello)) {
-      const { cluster, nonce } = hello as Hello;
-      if (encryptsIn(this.#crypto, cluster, nonce)) this.#prologue = handshakePrologue(cluster, bytes);
+    if (
+      hello &&
+      !isRejection(hello) &&
+      hello.type === "HELLO" &&
+      encryptsIn(this.#crypto, hello.cluster, hello.nonce)
+    ) {
+      this.#prologue = handshakePrologue(hello.cluster, bytes);
     }
     return bytes;
   }
@@ -98,7 +102,7 @@ class EncryptedChannel implements Channel {
     const welcome = handshake.read(bytes.subarray(1));
     if (welcome === null) return BROKEN;
     this.#lock = new FrameLock(this.#crypto, handshake.keys());
-    this.send(encodeFetchLinks(GCM_OFFERED));
+    this.send(encodeSignal("CAN_GCM"));
     for (const frame of this.#waiting.splice(0)) this.send(frame);
     return welcome;
   }

@@ -214,7 +214,7 @@ export const WATCH_RANGES_MAX = 1_024;
 export const WATCH_RANGES_TOTAL_MAX = 100_000;
 /**
  * How many changes one answer to a watch may have. Only an answer with a single revision may have more, and only if the client has said
- * that it accepts such answers (protocol/gateway/large-answers.ts).
+ * that it accepts such answers (CAN_LARGE_ANSWERS).
  */
 export const WATCH_CHANGES_MAX = 16_384;
 /** How many changes one revision may have. */

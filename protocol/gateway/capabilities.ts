@@ -1,48 +1,152 @@
 /**
- * A hint with which a gateway tells clients whether its replica is the leader (protocol section 3, "One answer for all"). To get
- * the hint, a client asks for view links with a special value instead of the number of a view. The answer contains the hint in the place of
- * a view link. The gateway sends the hint again whenever the hint changes. Older gateways do not know the special value and have no view
- * link for it, so their answer is empty.
+ * FETCH_LINKS, LINKS, and the frames that travel in their form (protocol section 2). A gateway closes the connection for a frame type that
+ * it does not know, but it answers FETCH_LINKS for an unknown view with an empty LINKS. So each later frame has a number that no view
+ * reaches in the place of the view, and a gateway's frame has its content in the place of the first view link. Only this file knows that.
+ *
+ * A further capability should be a bit in one new frame for all of them, and not another number.
  */
+import { Malformed } from "../base/errors.ts";
+import { Reader, readU32, Writer } from "../base/layout.ts";
+import { FRAME_BYTES_MAX, LINK_BYTES_MAX, LINKS_PER_ANSWER_MAX } from "../base/limits.ts";
 
-import { decoded, isRejection } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
-import type { Links } from "./client-frames.ts";
+export const LINKS = 4;
+export const FETCH_LINKS = 19;
 
-/** A client asks for the hint with a FETCH_LINKS frame that has this value in the place of the number of a view. */
-export const COLLECTOR_ASKED = 0xffff_fffe;
+/** A *signal* is a client's frame that has nothing but its name. A gateway's answer has the number of its signal. */
+const SIGNALS = {
+  /** Answered with ADDRESSES. */
+  ASK_ADDRESSES: 0xffff_ffff,
+  /** Answered with LEADER, now and whenever the hint changes (section 3, "One answer for all"). */
+  ASK_LEADER: 0xffff_fffe,
+  /** The client reads answers to watches with more than `WATCH_CHANGES_MAX` changes. */
+  CAN_LARGE_ANSWERS: 0xffff_fffc,
+  /** The client opens frames with AES-GCM. This is its first encrypted frame. */
+  CAN_GCM: 0xffff_fffb,
+  /** Answered with PONG. Browsers cannot send the pings of WebSocket. */
+  PING: 0xffff_fffa,
+  /** The ping of a client that sees a frame only when all of it has arrived. The gateway then announces large frames with NOTICE. */
+  BLIND_PING: 0xffff_fff9,
+  /** The client reads the values that level 6 allows. */
+  CAN_LARGE_VALUES: 0xffff_fff0,
+} as const;
+const NOTICE = 0xffff_fff8;
 
-const COLLECTS = 1;
-const FULL = 2;
+export type SignalName = keyof typeof SIGNALS;
+export type PingName = "PING" | "BLIND_PING";
+export type Signal = { [Name in SignalName]: { readonly type: Name } }[SignalName];
+
+const SIGNAL_OF: ReadonlyMap<number, Signal> = new Map(
+  Object.entries(SIGNALS).map(([type, number]) => [number, { type } as Signal]),
+);
+
+/** On a slow line, more bytes than this may take longer than a client waits for a PONG. */
+export const SLOW_BYTES = 16 * 1024;
+
+/** Asks for the view link from `fromView` to the next view, and for all later ones. */
+export interface FetchLinks {
+  readonly type: "FETCH_LINKS";
+  readonly fromView: number;
+}
+
+export interface Links {
+  readonly type: "LINKS";
+  readonly fromView: number;
+  /** At most `LINKS_PER_ANSWER_MAX` encoded view links. The first one leads from `fromView` to the next view. */
+  readonly links: readonly Uint8Array[];
+}
 
 export interface CollectorHint {
   readonly view: number;
   readonly regency: number;
-  /** True if the sender of the hint is the leader and collects replies at the moment. */
+  /** The sender is the leader, and collects replies at the moment. */
   readonly collects: boolean;
-  /**
-   * True if the sender of the hint refuses commands that add keys. Then clients send requests with such commands to all replicas, because a
-   * request only fails if a quorum refuses it.
-   */
+  /** The sender refuses commands that add keys. Clients send these to all replicas then, because only a quorum's refusal ends a request. */
   readonly full: boolean;
 }
 
-export function encodeCollectorHint({ view, regency, collects, full }: CollectorHint): Uint8Array {
-  const flags = (collects ? COLLECTS : 0) | (full ? FULL : 0);
-  return new Writer(9).u32(view).u32(regency).u8(flags).finish();
+/** A gateway's frames in the form of LINKS. A field is null if the gateway has nothing to say, or is too old to know the signal. */
+export type SignalAnswer =
+  | { readonly type: "ADDRESSES"; readonly list: Uint8Array | null }
+  | { readonly type: "LEADER"; readonly hint: CollectorHint | null }
+  /** `serves`: the replica answers reads, and has links to enough members for a quorum. */
+  | { readonly type: "PONG"; readonly serves: boolean | null }
+  /** Sent unasked to a client that pings: the size of the next frame, or 0 as a sign of life. */
+  | { readonly type: "NOTICE"; readonly frameBytes: number }
+  /** An older gateway's empty answer to a `CAN_` signal. A gateway that knows the capability does not answer. */
+  | { readonly type: "UNKNOWN_CAPABILITY" };
+
+const HINT_BYTES = 9;
+const COLLECTS = 1;
+const FULL = 2;
+
+const writer = new Writer(1024);
+
+export function encodeFetchLinks(fromView: number): Uint8Array {
+  return writer.reset().u8(FETCH_LINKS).u32(fromView).finish();
 }
 
-/**
- * Returns the hint in a gateway's answer: whether this replica is the leader and collects replies, and whether it refuses commands that add
- * keys. Returns null if the answer has no valid hint.
- */
-export function collectorHintIn({ links: [hint] }: Links): CollectorHint | null {
-  if (!hint) return null;
-  const read = decoded(() => {
-    const reader = new Reader(hint);
-    const [view, regency, flags] = [reader.u32(), reader.u32(), reader.u8()];
-    reader.end();
-    return { view, regency, collects: (flags & COLLECTS) !== 0, full: (flags & FULL) !== 0 };
-  });
-  return isRejection(read) ? null : read;
+export function encodeSignal(name: SignalName): Uint8Array {
+  return encodeFetchLinks(SIGNALS[name]);
+}
+
+/** Encodes as many of `links` as fit into one answer. */
+export function encodeLinks(fromView: number, links: readonly Uint8Array[]): Uint8Array {
+  const some = links.slice(0, LINKS_PER_ANSWER_MAX);
+  writer.reset().u8(LINKS).u32(fromView).u8(some.length);
+  for (const link of some) writer.bytes(link);
+  return writer.finish();
+}
+
+export function encodeAddresses(list: Uint8Array | null): Uint8Array {
+  return encodeLinks(SIGNALS.ASK_ADDRESSES, list ? [list] : []);
+}
+
+export function encodeLeader(hint: CollectorHint | null): Uint8Array {
+  if (!hint) return encodeLinks(SIGNALS.ASK_LEADER, []);
+  const flags = (hint.collects ? COLLECTS : 0) | (hint.full ? FULL : 0);
+  return encodeLinks(SIGNALS.ASK_LEADER, [new Writer(HINT_BYTES).u32(hint.view).u32(hint.regency).u8(flags).finish()]);
+}
+
+export function encodePong(ping: PingName, serves: boolean): Uint8Array {
+  return encodeLinks(SIGNALS[ping], [Uint8Array.of(Number(serves))]);
+}
+
+export function encodeNotice(frameBytes: number): Uint8Array {
+  return encodeLinks(NOTICE, [new Writer(4).u32(frameBytes).finish()]);
+}
+
+/** Reads what follows the frame type `FETCH_LINKS`. @throws Malformed */
+export function readFetchLinks(reader: Reader): FetchLinks | Signal {
+  const fromView = reader.u32();
+  reader.end();
+  return SIGNAL_OF.get(fromView) ?? { type: "FETCH_LINKS", fromView };
+}
+
+/** Reads what follows the frame type `LINKS`. @throws Malformed */
+export function readLinks(reader: Reader): Links | SignalAnswer {
+  const fromView = reader.u32();
+  const count = reader.u8();
+  if (count > LINKS_PER_ANSWER_MAX) throw new Malformed("FRAME_LINKS");
+  const links: Uint8Array[] = [];
+  for (let index = 0; index < count; index++) links.push(reader.bytes(LINK_BYTES_MAX));
+  reader.end();
+  const [content] = links;
+  switch (fromView) {
+    case SIGNALS.ASK_ADDRESSES:
+      return { type: "ADDRESSES", list: content ?? null };
+    case SIGNALS.ASK_LEADER:
+      return { type: "LEADER", hint: content?.length === HINT_BYTES ? readHint(new Reader(content)) : null };
+    case SIGNALS.PING:
+    case SIGNALS.BLIND_PING:
+      return { type: "PONG", serves: content ? content[0] === 1 : null };
+    case NOTICE:
+      return { type: "NOTICE", frameBytes: content?.length === 4 ? Math.min(readU32(content, 0), FRAME_BYTES_MAX) : 0 };
+    default:
+      return SIGNAL_OF.has(fromView) ? { type: "UNKNOWN_CAPABILITY" } : { type: "LINKS", fromView, links };
+  }
+}
+
+function readHint(reader: Reader): CollectorHint {
+  const [view, regency, flags] = [reader.u32(), reader.u32(), reader.u8()];
+  return { view, regency, collects: (flags & COLLECTS) !== 0, full: (flags & FULL) !== 0 };
 }

@@ -9,21 +9,26 @@
  *
  * The MAC of a reply is computed over the bytes of the reply's header.
  */
+
 import { allocate, type Digest, EMPTY } from "../base/bytes.ts";
 import { decoded, Malformed, type Rejection } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
-import {
-  ENVELOPE_BYTES_MAX,
-  LINK_BYTES_MAX,
-  LINKS_PER_ANSWER_MAX,
-  REQUEST_BYTES_MAX,
-  WIRE_VERSION,
-} from "../base/limits.ts";
+import { ENVELOPE_BYTES_MAX, REQUEST_BYTES_MAX, WIRE_VERSION } from "../base/limits.ts";
 import type { Crypto, MacKey } from "../crypto/contract.ts";
 import { equalMacs } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { AUTHENTICATOR_BYTES, REQUEST_KINDS, type RequestKind, SIGNATURE_BYTES } from "../ordering/request.ts";
 import { writeTag } from "../ordering/view.ts";
+import {
+  FETCH_LINKS,
+  type FetchLinks,
+  LINKS,
+  type Links,
+  readFetchLinks,
+  readLinks,
+  type Signal,
+  type SignalAnswer,
+} from "./capabilities.ts";
 
 export const NONCE_BYTES = 32;
 const MAC_BYTES = 32;
@@ -31,11 +36,9 @@ const MAC_BYTES = 32;
 const HELLO = 1;
 const WELCOME = 2;
 const REPLY = 3;
-const LINKS = 4;
 const COLLECTED_REPLY = 5;
 const AUTH = 17;
 const REQUEST = 18;
-const FETCH_LINKS = 19;
 
 /** The WebSocket close codes. They say why a gateway closed a connection. */
 export const CLOSE_CODES = {
@@ -152,18 +155,8 @@ export interface Welcome {
   readonly type: "WELCOME";
 }
 
-/** Asks for the view link from `fromView` to the next view, and for all later view links. */
-export interface FetchLinks {
-  readonly type: "FETCH_LINKS";
-  readonly fromView: number;
-}
-
-export interface Links {
-  readonly type: "LINKS";
-  readonly fromView: number;
-  /** At most `LINKS_PER_ANSWER_MAX` encoded view links. The first one leads from `fromView` to the next view. */
-  readonly links: readonly Uint8Array[];
-}
+export type GatewayFrame = Hello | Welcome | Reply | CollectedReply | Links | SignalAnswer;
+export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal;
 
 const FRAME_TYPES = { [HELLO]: "HELLO", [WELCOME]: "WELCOME", [LINKS]: "LINKS", [AUTH]: "AUTH" } as const;
 
@@ -174,28 +167,6 @@ export function frameTypeOf(frame: Uint8Array): "HELLO" | "WELCOME" | "LINKS" | 
 }
 
 const writer = new Writer(1024);
-
-export function encodeFetchLinks(fromView: number): Uint8Array {
-  return writer.reset().u8(FETCH_LINKS).u32(fromView).finish();
-}
-
-/** Encodes as many of `links` as fit into one answer. The first one must lead from `fromView` to the next view. */
-export function encodeLinks(fromView: number, links: readonly Uint8Array[]): Uint8Array {
-  const some = links.slice(0, LINKS_PER_ANSWER_MAX);
-  writer.reset().u8(LINKS).u32(fromView).u8(some.length);
-  for (const link of some) writer.bytes(link);
-  return writer.finish();
-}
-
-function readLinks(reader: Reader): Links {
-  const fromView = reader.u32();
-  const count = reader.u8();
-  if (count > LINKS_PER_ANSWER_MAX) throw new Malformed("FRAME_LINKS");
-  const links: Uint8Array[] = [];
-  for (let index = 0; index < count; index++) links.push(reader.bytes(LINK_BYTES_MAX));
-  reader.end();
-  return { type: "LINKS", fromView, links };
-}
 
 export function encodeHello(hello: Omit<Hello, "type">): Uint8Array {
   writer.reset().u8(HELLO).u8(WIRE_VERSION).rawLatin1(hello.cluster).u32(hello.replica).u32(hello.view);
@@ -317,6 +288,25 @@ export function verifyReply(
   return equalMacs(reply.mac, replyMac(crypto, key, macInputFor(ids).u32(reply.replica).raw(reply.header)));
 }
 
+const NO_REQUEST = "\0".repeat(32) as Digest;
+
+type ExpiryReport = Pick<ReplyFields, "requestDigest" | "status" | "position">;
+
+/**
+ * The report that a replica sends before each SESSION_EXPIRED (section 3, "Expired sessions"): since this connection was opened, it has
+ * executed no request of the session with a sequence above `executedUpTo`, which is 0 if it has executed none.
+ *
+ * A report is a reply that belongs to no request, so released clients drop it. The SDK of level 5 takes silence for the proof that nothing
+ * was executed, unless a reply with another status than SESSION_EXPIRED came. So a report of an execution has the status ACKED.
+ */
+export function expiryReport(executedUpTo: number): ExpiryReport {
+  return { requestDigest: NO_REQUEST, status: executedUpTo > 0 ? "ACKED" : "SESSION_EXPIRED", position: executedUpTo };
+}
+
+export function isExpiryReport({ requestDigest }: ExpiryReport): boolean {
+  return requestDigest === NO_REQUEST;
+}
+
 function member<T>(values: readonly T[], index: number): T {
   const value = values[index];
   if (value === undefined) throw new Malformed("FRAME_ENUM");
@@ -393,7 +383,7 @@ function readCollectedReply(reader: Reader, bytes: Uint8Array): CollectedReply {
 }
 
 /** Decodes a frame that a gateway sent to a client. Byte strings in the result are not copied: they share the memory of `bytes`. */
-export function decodeGatewayFrame(bytes: Uint8Array): Hello | Welcome | Reply | CollectedReply | Links | Rejection {
+export function decodeGatewayFrame(bytes: Uint8Array): GatewayFrame | Rejection {
   return decoded(() => {
     const reader = new Reader(bytes);
     const type = reader.u8();
@@ -419,7 +409,7 @@ export function decodeGatewayFrame(bytes: Uint8Array): Hello | Welcome | Reply |
 }
 
 /** Decodes a frame that a client sent to a gateway. Byte strings in the result are not copied: they share the memory of `bytes`. */
-export function decodeClientFrame(bytes: Uint8Array): Auth | RequestFrame | FetchLinks | Rejection {
+export function decodeClientFrame(bytes: Uint8Array): ClientFrame | Rejection {
   return decoded(() => {
     const reader = new Reader(bytes);
     const type = reader.u8();
@@ -428,11 +418,7 @@ export function decodeClientFrame(bytes: Uint8Array): Auth | RequestFrame | Fetc
       if (reader.left > REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
       return { type: "REQUEST", envelope, request: reader.raw(reader.left) };
     }
-    if (type === FETCH_LINKS) {
-      const fromView = reader.u32();
-      reader.end();
-      return { type: "FETCH_LINKS", fromView };
-    }
+    if (type === FETCH_LINKS) return readFetchLinks(reader);
     if (type !== AUTH) throw new Malformed("FRAME_TYPE");
     if (reader.u8() !== WIRE_VERSION) throw new Malformed("WIRE_VERSION");
     const auth: Auth = {

@@ -29,12 +29,6 @@ import { type Member, memberOf, type ReplicaId, type View, writeTag } from "../o
 import { type Address, readAddress, sameAddress, writeAddress } from "./reconfiguration.ts";
 import { decodeChain, encodeChain, type ViewChain } from "./view-chain.ts";
 
-/**
- * A program that wants the address list sends a request for view links, with this value as the number of the view. Releases that do not
- * know address lists answer that they have no view link from this view.
- */
-export const ADDRESSES_ASKED = 0xffff_ffff;
-
 export interface AddressList {
   /** The number of the view whose members the list names. `viewDigest` is the digest of this view. */
   readonly view: number;

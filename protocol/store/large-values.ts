@@ -4,9 +4,6 @@
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
 
-/** A client says that it reads large values by asking for view links with this number. Older gateways send an empty answer. */
-export const LARGE_VALUES_READ = 0xffff_fff0;
-
 /** The code says nothing about the outcome, because a transaction with such a result was executed. */
 export const UNREADABLE_VALUE = {
   type: "refused",

@@ -1,6 +1,6 @@
 /** Connects the gateway, the port for clients, with the running replica (replica/driver.ts) for one view. */
 
-import { ADDRESSES_ASKED, encodeAddressList } from "../../protocol/membership/address-list.ts";
+import { encodeAddressList } from "../../protocol/membership/address-list.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ServerConfig } from "../config.ts";
 import type { ConnectionAlarm } from "../health/connection-alarm.ts";
@@ -27,7 +27,7 @@ export function gatewayOptions(
   const { faults, view, views, listen, keys, connections, plainClients, certificate } = at;
   const { cluster, replica: self } = config;
   const list = config.addresses?.list;
-  const addresses = list ? [encodeAddressList(list)] : [];
+  const addresses = list ? encodeAddressList(list) : null;
   return {
     crypto: serverCrypto,
     cluster: cluster.id,
@@ -50,7 +50,8 @@ export function gatewayOptions(
         replica.authenticity.keyring.connected(connection, keys);
       },
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
-      links: (fromView) => (fromView === ADDRESSES_ASKED ? addresses : views.encodedFrom(fromView)),
+      links: (fromView) => views.encodedFrom(fromView),
+      addresses: () => addresses,
       serves: () => {
         const peers = at.peers();
         const linked = view.members.filter(({ id }) => id === self || peers.includes(id));

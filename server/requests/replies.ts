@@ -5,13 +5,13 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   encodeCollectedReply,
   encodeReply,
+  expiryReport,
   macOfReply,
   type Reply,
   type ReplyBody,
   type ReplyFields,
   type ReplyStatus,
 } from "../../protocol/gateway/client-frames.ts";
-import { expiryReport } from "../../protocol/gateway/expiry-report.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { asksCollector, COLLECTOR, EVERYBODY, type Request } from "../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";

@@ -118,9 +118,11 @@ export interface GatewayEvents {
    * AUTH. Without this function, clients get no view links.
    */
   links?(fromView: number): readonly Uint8Array[];
+  /** The encoded list of addresses, or null if the replica has none. */
+  addresses?(): Uint8Array | null;
   /** Returns what clients are told about the leader. Without this function they send every request to all replicas. */
   collector?(): CollectorHint;
-  /** What the answer to a ping says (protocol/gateway/pings.ts). True by default. */
+  /** What a PONG says. True by default. */
   serves?(): boolean;
   onClosed(connection: ClientConnection): void;
   onFault(fault: { code: string; remote: string }): void;

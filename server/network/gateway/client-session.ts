@@ -4,8 +4,9 @@
  * may take, how many connections may be open, and how many unread bytes may be queued. The WebSocket servers only move bytes
  * (carrier.ts).
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { isRejection, QuorateError } from "../../../protocol/base/errors.ts";
+import { assertNever, isRejection, QuorateError } from "../../../protocol/base/errors.ts";
 import {
   CLIENT_FRAME_BYTES_MAX,
   CONNECTION_QUEUE_BYTES_MAX,
@@ -19,22 +20,27 @@ import {
 import { type Crypto, equalMacs } from "../../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type Identity, publicKeysFrom, sharedMacKey } from "../../../protocol/crypto/identity.ts";
-import { COLLECTOR_ASKED, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
+import {
+  encodeAddresses,
+  encodeLeader,
+  encodeLinks,
+  encodeNotice,
+  encodePong,
+  type FetchLinks,
+  type PingName,
+  type Signal,
+  SLOW_BYTES,
+} from "../../../protocol/gateway/capabilities.ts";
 import {
   type Auth,
   authStatement,
   CLOSE_CODES,
   decodeClientFrame,
   encodeHello,
-  encodeLinks,
   encodeWelcome,
   NONCE_BYTES,
 } from "../../../protocol/gateway/client-frames.ts";
-import { GCM_OFFERED } from "../../../protocol/gateway/gcm-offer.ts";
-import { nonceAt } from "../../../protocol/gateway/hello-time.ts";
-import { LARGE_ANSWERS_ACCEPTED } from "../../../protocol/gateway/large-answers.ts";
-import { BLIND_PING, encodeNotice, encodePong, PING, SLOW_BYTES } from "../../../protocol/gateway/pings.ts";
-import { LARGE_VALUES_READ } from "../../../protocol/store/large-values.ts";
+import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
 import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
 import { FloodGuard } from "./flood-guard.ts";
@@ -132,16 +138,19 @@ export interface ClientSessionsOptions {
   readonly time?: SessionTime;
 }
 
+/** The frames that the gateway answers itself. */
+type Question = FetchLinks | Exclude<Signal, { type: `CAN_${string}` }>;
+
 const WELCOME = encodeWelcome();
 const STILL_HERE = encodeNotice(0);
 /** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
 const QUIET_LOOKS_MAX = 3;
 /**
- * On average, each connection gets at most one answer with view links in this time. But the gateway may send up to `LINKS_AT_ONCE_MAX`
+ * On average, each connection gets at most one answer with view links in this time. But the gateway may send up to `ANSWERS_AT_ONCE_MAX`
  * answers without a pause between them. Further requests for view links are dropped.
  */
-const LINKS_MS_MIN = 250;
-const LINKS_AT_ONCE_MAX = 8;
+const ANSWER_MS_MIN = 250;
+const ANSWERS_AT_ONCE_MAX = 8;
 /**
  * The reason that a client without encryption gets when administrators have forbidden connections without encryption. Clients of the first
  * release show it to their user. A WebSocket can send at most 123 bytes as the reason for closing.
@@ -168,15 +177,15 @@ export class ClientSession implements ClientConnection, Receiver {
   acceptsLargeAnswers = false;
   readsLargeValues = false;
   /** The kind of ping that this client sends, or null. */
-  ping: number | null = null;
+  ping: PingName | null = null;
   quietLooks = 0;
   /** Null if the gateway cannot encrypt. */
   encryption: GatewayEncryption | null = null;
   /**
-   * Limits how often this client gets view links. Each answer with view links moves this time forward by `LINKS_MS_MIN`. While the time is
+   * Limits how often this client gets view links. Each answer with view links moves this time forward by `ANSWER_MS_MIN`. While the time is
    * too far in the future, the gateway drops requests for view links.
    */
-  linksPaidMs = 0;
+  answersPaidMs = 0;
   readonly together: ((send: () => void) => void) | null;
   readonly #owner: ClientSessions;
   readonly #carrier: Carrier;
@@ -211,7 +220,7 @@ export class ClientSession implements ClientConnection, Receiver {
   }
 
   send(frame: Uint8Array): boolean {
-    if (this.ping === BLIND_PING && frame.length > SLOW_BYTES) this.send(encodeNotice(frame.length));
+    if (this.ping === "BLIND_PING" && frame.length > SLOW_BYTES) this.send(encodeNotice(frame.length));
     if (this.closed) return false;
     this.quietLooks = 0;
     if (this.#carrier.send(this.encryption?.sent(frame) ?? frame)) {
@@ -264,22 +273,37 @@ export class ClientSession implements ClientConnection, Receiver {
   }
 
   /** Handles a frame that is not encrypted any more. Null stands for a frame that could not be decrypted. */
-  decrypted(frame: Uint8Array | null): void {
+  decrypted(bytes: Uint8Array | null): void {
     if (this.closed) return;
-    if (frame === null) {
+    if (bytes === null) {
       this.fail(this.authenticated ? "BAD_FRAME" : "UNAUTHENTICATED", "FRAME_MAC");
       return;
     }
-    const decoded = decodeClientFrame(frame);
-    if (isRejection(decoded)) this.fail("BAD_FRAME", decoded.code);
-    else if (decoded.type === "FETCH_LINKS" && decoded.fromView === LARGE_ANSWERS_ACCEPTED)
-      this.acceptsLargeAnswers = true;
-    else if (decoded.type === "FETCH_LINKS" && decoded.fromView === LARGE_VALUES_READ) this.readsLargeValues = true;
-    else if (decoded.type === "FETCH_LINKS" && decoded.fromView === GCM_OFFERED) this.encryption?.acceptGcm();
-    else if (decoded.type === "FETCH_LINKS") this.#owner.answerLinks(this, decoded.fromView);
-    else if (decoded.type === "AUTH") this.#owner.auth(this, decoded);
-    else if (this.authenticated) this.#owner.request(this, decoded.envelope, decoded.request);
-    else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
+    const frame = decodeClientFrame(bytes);
+    if (isRejection(frame)) {
+      this.fail("BAD_FRAME", frame.code);
+      return;
+    }
+    switch (frame.type) {
+      case "REQUEST":
+        if (this.authenticated) this.#owner.request(this, frame.envelope, frame.request);
+        else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
+        return;
+      case "AUTH":
+        this.#owner.auth(this, frame);
+        return;
+      case "CAN_GCM":
+        this.encryption?.acceptGcm();
+        return;
+      case "CAN_LARGE_ANSWERS":
+        this.acceptsLargeAnswers = true;
+        return;
+      case "CAN_LARGE_VALUES":
+        this.readsLargeValues = true;
+        return;
+      default:
+        this.#owner.answer(this, frame);
+    }
   }
 
   gone(fault: string | null): void {
@@ -406,34 +430,38 @@ export class ClientSessions implements Receivers<ClientSession> {
     }
   }
 
-  /**
-   * Answers a ping, or a request for view links or for information about the leader (`COLLECTOR_ASKED`). Every client may send such a request, even
-   * before AUTH, because a client that knows only an old view perhaps does not know the keys of the current members.
-   */
-  answerLinks(session: ClientSession, fromView: number): void {
+  /** Anybody may ask, even before AUTH: a client that knows only an old view may not know the keys of the current members. */
+  answer(session: ClientSession, question: Question): void {
     const nowMs = this.#time.nowMs();
-    const paidMs = Math.max(session.linksPaidMs, nowMs) + LINKS_MS_MIN;
-    if (paidMs - nowMs > LINKS_MS_MIN * LINKS_AT_ONCE_MAX) {
+    const paidMs = Math.max(session.answersPaidMs, nowMs) + ANSWER_MS_MIN;
+    if (paidMs - nowMs > ANSWER_MS_MIN * ANSWERS_AT_ONCE_MAX) {
       this.fault("LINKS_RATE", session.remote);
       return;
     }
-    session.linksPaidMs = paidMs;
-    if (fromView === PING || fromView === BLIND_PING) {
-      session.ping = fromView;
-      session.send(encodePong(fromView, this.events.serves?.() ?? true));
-      return;
+    session.answersPaidMs = paidMs;
+    switch (question.type) {
+      case "FETCH_LINKS":
+        session.send(encodeLinks(question.fromView, this.events.links?.(question.fromView) ?? []));
+        return;
+      case "ASK_ADDRESSES":
+        session.send(encodeAddresses(this.events.addresses?.() ?? null));
+        return;
+      case "ASK_LEADER":
+        session.followsLeader = true;
+        this.#tellLeader(session);
+        return;
+      case "PING":
+      case "BLIND_PING":
+        session.ping = question.type;
+        session.send(encodePong(question.type, this.events.serves?.() ?? true));
+        return;
+      default:
+        assertNever(question);
     }
-    if (fromView === COLLECTOR_ASKED) {
-      session.followsLeader = true;
-      this.#tellLeader(session);
-      return;
-    }
-    session.send(encodeLinks(fromView, this.events.links?.(fromView) ?? []));
   }
 
   #tellLeader(session: ClientSession): void {
-    const hint = this.events.collector?.();
-    session.send(encodeLinks(COLLECTOR_ASKED, hint ? [encodeCollectorHint(hint)] : []));
+    session.send(encodeLeader(this.events.collector?.() ?? null));
   }
 
   /** Called when the information about the leader has changed. Sends it to every client that asked for it. */

@@ -246,7 +246,7 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
     rule: "3: a report of an execution has the status ACKED",
     changes: [
       {
-        file: "protocol/gateway/expiry-report.ts",
+        file: "protocol/gateway/client-frames.ts",
         find: 'executedUpTo > 0 ? "ACKED" : "SESSION_EXPIRED"',
         replace: '"SESSION_EXPIRED"',
       },

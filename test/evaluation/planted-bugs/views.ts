@@ -472,8 +472,8 @@ export const VIEW_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: CLIENT_SESSION,
-        find: 'else if (decoded.type === "FETCH_LINKS") this',
-        replace: 'else if (decoded.type === "FETCH_LINKS" && this.authenticated) this',
+        find: "this.#owner.answer(this, frame);",
+        replace: "if (this.authenticated) this.#owner.answer(this, frame);",
       },
     ],
     suite: "unit",
@@ -485,7 +485,7 @@ export const VIEW_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: CLIENT_SESSION,
-        find: "if (paidMs - nowMs > LINKS_MS_MIN * LINKS_AT_ONCE_MAX) {",
+        find: "if (paidMs - nowMs > ANSWER_MS_MIN * ANSWERS_AT_ONCE_MAX) {",
         replace: "if (paidMs < nowMs) {",
       },
     ],

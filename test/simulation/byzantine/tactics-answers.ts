@@ -1,13 +1,15 @@
 /** Lies of a replica to its clients. It has the keys of the connection and of its own replies, so these lies are authentic. */
+
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
-import { Writer } from "../../../protocol/base/layout.ts";
-import { COLLECTOR_ASKED, collectorHintIn, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { LINK_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { encodeLeader, encodeLinks, LINKS } from "../../../protocol/gateway/capabilities.ts";
 import {
   type CollectedReply,
   decodeGatewayFrame,
   encodeCollectedReply,
-  encodeLinks,
+  type GatewayFrame,
   REPLY_BODIES,
   REPLY_STATUSES,
   type Reply,
@@ -19,7 +21,7 @@ import type { Liar, Tactic } from "./tactic.ts";
 const LATE_US_MAX = 3_000_000;
 const HOUR_MS = 3_600_000;
 
-function opened({ frame }: Answer): Exclude<ReturnType<typeof decodeGatewayFrame>, { action: string }> | null {
+function opened({ frame }: Answer): GatewayFrame | null {
   const read = decodeGatewayFrame(frame);
   return isRejection(read) ? null : read;
 }
@@ -121,16 +123,20 @@ export function falseHints({ others, random }: Liar): Tactic {
   return {
     toldTimeMs: (timeMs) => timeMs + offMs,
     answer(answer) {
-      const links = opened(answer);
-      if (links?.type !== "LINKS") return null;
-      const hint = links.fromView === COLLECTOR_ASKED ? collectorHintIn(links) : null;
+      if (answer.frame[0] !== LINKS) return null;
+      const frame = opened(answer);
+      const hint = frame?.type === "LEADER" ? frame.hint : null;
       if (!hint) {
-        const forged = random.pick([[], links.links.slice(1), links.links.map((link) => flipped(link, random))]);
-        return [{ ...answer, frame: encodeLinks(links.fromView, forged) }];
+        // This also forges the other frames that have the form of LINKS.
+        const reader = new Reader(answer.frame.subarray(1));
+        const fromView = reader.u32();
+        const links = Array.from({ length: reader.u8() }, () => reader.bytes(LINK_BYTES_MAX));
+        const forged = random.pick([[], links.slice(1), links.map((link) => flipped(link, random))]);
+        return [{ ...answer, frame: encodeLinks(fromView, forged) }];
       }
       const regency = hint.regency + random.below(2 * others.length + 2);
-      const lie = encodeCollectorHint({ ...hint, regency, collects: random.chance(0.8), full: random.chance(0.2) });
-      return [{ ...answer, frame: encodeLinks(COLLECTOR_ASKED, [lie]) }];
+      const lie = encodeLeader({ ...hint, regency, collects: random.chance(0.8), full: random.chance(0.2) });
+      return [{ ...answer, frame: lie }];
     },
   };
 }

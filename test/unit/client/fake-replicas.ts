@@ -2,12 +2,13 @@
  * An in-memory cluster without consensus: one sequencer executes requests in the order they arrive, every fake replica
  * answers through the real frames, checks the real MACs, and can be made faulty. Time is the test's: `FakeClock`.
  */
+
 import type { Channel, ChannelEvents, Clock, Scheduled, Transport } from "../../../client/base/ports.ts";
 import { ADVICE } from "../../../client/requests/verdict.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
-import { Writer } from "../../../protocol/base/layout.ts";
+import { readU32, Writer } from "../../../protocol/base/layout.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { LARGE_RESULT_BYTES } from "../../../protocol/base/limits.ts";
 import type { MacKey } from "../../../protocol/crypto/contract.ts";
@@ -19,24 +20,28 @@ import {
   sharedMacKey,
 } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
-import { COLLECTOR_ASKED, type CollectorHint, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
+import {
+  type CollectorHint,
+  encodeAddresses,
+  encodeLeader,
+  encodeLinks,
+  encodePong,
+} from "../../../protocol/gateway/capabilities.ts";
 import {
   authStatement,
   CLOSE_CODES,
   decodeClientFrame,
   encodeCollectedReply,
   encodeHello,
-  encodeLinks,
   encodeReply,
   encodeWelcome,
+  expiryReport,
   macOfReply,
   type ReplyBody,
   type ReplyFields,
   type ReplyStatus,
 } from "../../../protocol/gateway/client-frames.ts";
-import { expiryReport } from "../../../protocol/gateway/expiry-report.ts";
-import { nonceAt } from "../../../protocol/gateway/hello-time.ts";
-import { BLIND_PING, encodePong, PING } from "../../../protocol/gateway/pings.ts";
+import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
 import { type Cluster, type ClusterFile, clusterOf } from "../../../protocol/membership/cluster.ts";
 import { type DecidedBatch, nextView, reconfigurationResult } from "../../../protocol/membership/next-view.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
@@ -198,6 +203,8 @@ export class FakeReplica {
   view: View;
   /** The links it serves. */
   links: (fromView: number) => readonly Uint8Array[];
+  /** The encoded list of addresses it serves. */
+  addresses: Uint8Array | null = null;
   /** How often it was asked for links. */
   fetches = 0;
   silentAboutLinks = false;
@@ -441,8 +448,8 @@ export class FakeCluster implements Transport {
   #tellLeader({ events, replica }: FakeConnection): void {
     const regency = this.regency ?? 0;
     const honest = { view: replica.view.id, regency, collects: this.leader === replica, full: false };
-    const hint = encodeCollectorHint({ ...honest, ...replica.hint });
-    events.onFrame(encodeLinks(COLLECTOR_ASKED, this.regency === null ? [] : [hint]));
+    const hint = { ...honest, ...replica.hint };
+    events.onFrame(encodeLeader(this.regency === null ? null : hint));
   }
 
   /** Requests that wait are lost, as if they had never arrived. */
@@ -517,19 +524,26 @@ export class FakeCluster implements Transport {
       this.faults.push(frame.code);
       return;
     }
-    if (frame.type === "FETCH_LINKS" && frame.fromView === COLLECTOR_ASKED) {
+    if (frame.type === "ASK_LEADER") {
       connection.followsLeader = true;
       if (!replica.silentAboutLinks) this.#tellLeader(connection);
       return;
     }
-    if (frame.type === "FETCH_LINKS" && (frame.fromView === PING || frame.fromView === BLIND_PING)) {
-      connection.events.onFrame(encodePong(frame.fromView, replica.serves));
+    if (frame.type === "PING" || frame.type === "BLIND_PING") {
+      connection.events.onFrame(encodePong(frame.type, replica.serves));
       return;
     }
     if (frame.type === "FETCH_LINKS") {
       replica.fetches++;
       if (!replica.silentAboutLinks)
         connection.events.onFrame(encodeLinks(frame.fromView, replica.links(frame.fromView)));
+      return;
+    }
+    if (frame.type !== "AUTH" && frame.type !== "REQUEST") {
+      // Capabilities get the empty answer of an older gateway.
+      const answer =
+        frame.type === "ASK_ADDRESSES" ? encodeAddresses(replica.addresses) : encodeLinks(readU32(bytes, 1), []);
+      if (!replica.silentAboutLinks) connection.events.onFrame(answer);
       return;
     }
     if (frame.type === "AUTH") {

@@ -7,8 +7,12 @@ import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import { CACHED_REPLY_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { type CollectedReply, decodeGatewayFrame, type Reply } from "../../../protocol/gateway/client-frames.ts";
-import { isExpiryReport } from "../../../protocol/gateway/expiry-report.ts";
+import {
+  type CollectedReply,
+  decodeGatewayFrame,
+  isExpiryReport,
+  type Reply,
+} from "../../../protocol/gateway/client-frames.ts";
 import { COLLECTOR, decodeRequest, EVERYBODY, type Request } from "../../../protocol/ordering/request.ts";
 import { RequestQueue } from "../../../server/consensus/queue/request-queue.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
-import { COLLECTOR_ASKED, encodeCollectorHint } from "../../../protocol/gateway/capabilities.ts";
-import { encodeCollectedReply, encodeLinks, encodeReply } from "../../../protocol/gateway/client-frames.ts";
+import { encodeLeader } from "../../../protocol/gateway/capabilities.ts";
+import { encodeCollectedReply, encodeReply } from "../../../protocol/gateway/client-frames.ts";
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import { certificateChecks } from "../../../protocol/ordering/certificate.ts";
 import { encodeMessage, type Message, type StopData } from "../../../protocol/ordering/messages.ts";
@@ -57,7 +57,7 @@ const frames = [
     mac,
     [0, 1].map((replica) => ({ replica, mac: utf8(mac) })),
   ),
-  encodeLinks(COLLECTOR_ASKED, [encodeCollectorHint({ view: 0, regency: 0, collects: false, full: false })]),
+  encodeLeader({ view: 0, regency: 0, collects: false, full: false }),
 ];
 
 /** A guild of replica 3 alone, which has heard of the genesis. */

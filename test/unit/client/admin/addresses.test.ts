@@ -1,12 +1,7 @@
 /** A client and lists of addresses (protocol section 7, "Addresses without a quorum"). */
 import { expect, test } from "vitest";
 import { ViewFollower, type ViewStore } from "../../../../client/connections/view-follower.ts";
-import {
-  ADDRESSES_ASKED,
-  encodeAddressFile,
-  encodeAddressList,
-  signAddressList,
-} from "../../../../protocol/membership/address-list.ts";
+import { encodeAddressFile, encodeAddressList, signAddressList } from "../../../../protocol/membership/address-list.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { addressOf } from "../../protocol/view-fixture.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
@@ -30,7 +25,7 @@ test("a client that reaches one replica is handed the list, finds the others, an
   const moved = [1, 2, 3];
   move(cluster, moved);
   const list = listOf(cluster, moved);
-  cluster.replica(0).links = (from) => (from === ADDRESSES_ASKED ? [encodeAddressList(list)] : []);
+  cluster.replica(0).addresses = encodeAddressList(list);
   const saved: Uint8Array[] = [];
   const views: ViewStore = {
     load: () => null,
@@ -64,14 +59,11 @@ test("a list is no view: nothing is adopted, and an older one is no news", () =>
   const chain = ViewChain.of(cluster.world.genesis);
   const adopted: number[] = [];
   const follower = new ViewFollower({ crypto, chain, store: null, onAdopted: ({ id }) => void adopted.push(id) });
-  const take = (number: number) =>
-    follower.take({
-      type: "LINKS",
-      fromView: ADDRESSES_ASKED,
-      links: [encodeAddressList(listOf(cluster, [0], number))],
-    });
-  expect([take(2), take(1), take(2), take(3)]).toEqual(["advanced", "nothing", "nothing", "advanced"]);
-  expect(follower.take({ type: "LINKS", fromView: ADDRESSES_ASKED, links: [] })).toBe("nothing");
+  const take = (number: number) => {
+    follower.takeAddresses(encodeAddressList(listOf(cluster, [0], number)));
+    return follower.known.list?.number;
+  };
+  expect([take(2), take(1), take(2), take(3)]).toEqual([2, 2, 2, 3]);
   expect([adopted, follower.chain]).toEqual([[], chain]);
   expect(follower.known.list?.number).toBe(3);
 });

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { Call } from "../../../../client/requests/call.ts";
 import { refusedBy } from "../../../../client/requests/failures.ts";
-import { nonceAt, timeIn } from "../../../../protocol/gateway/hello-time.ts";
+import { nonceAt, timeIn } from "../../../../protocol/gateway/client-handshake.ts";
 import { crypto, type FakeCluster } from "../fake-replicas.ts";
 import { answerOf, connected, errorOf } from "../fixture.ts";
 

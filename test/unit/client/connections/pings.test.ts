@@ -1,11 +1,12 @@
 /** The SDK and the rules of a real gateway on a line that may be dead or slow, in fake time (protocol section 2, "Pings"). */
+
 import { describe, expect, test } from "vitest";
 import type { Channel, ChannelEvents, Transport } from "../../../../client/base/ports.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
+import { readU32 } from "../../../../protocol/base/layout.ts";
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX, LINK_BYTES_MAX } from "../../../../protocol/base/limits.ts";
-import { decodeClientFrame, encodeLinks } from "../../../../protocol/gateway/client-frames.ts";
-import { LARGE_ANSWERS_ACCEPTED } from "../../../../protocol/gateway/large-answers.ts";
-import { BLIND_PING, PING } from "../../../../protocol/gateway/pings.ts";
+import { encodeLinks, encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
+import { decodeClientFrame } from "../../../../protocol/gateway/client-frames.ts";
 import {
   type ClientSession,
   ClientSessions,
@@ -99,8 +100,8 @@ class Line implements Transport {
       wire.up.flow(bytes, (frame) => {
         wire.heardAt = this.#clock.now;
         const read = decodeClientFrame(frame);
-        const asked = !isRejection(read) && read.type === "FETCH_LINKS" ? read.fromView : 0;
-        if (this.#kind.older && (asked === PING || asked === BLIND_PING)) send(encodeLinks(asked, []));
+        const isPing = !isRejection(read) && (read.type === "PING" || read.type === "BLIND_PING");
+        if (this.#kind.older && isPing) send(encodeLinks(readU32(frame, 1), []));
         else wire.session?.received(frame, true);
       });
       wire.down.flow(bytes, wire.events.onFrame);
@@ -119,7 +120,11 @@ async function onLine(kind: { blind?: boolean; older?: boolean } = {}) {
 }
 
 const KINDS = [{}, { blind: true }, { older: true }];
-const LARGE_FRAME = encodeLinks(LARGE_ANSWERS_ACCEPTED, Array(16).fill(new Uint8Array(LINK_BYTES_MAX)));
+/** The client ignores answers to this signal, whatever they contain. */
+const LARGE_FRAME = encodeLinks(
+  readU32(encodeSignal("CAN_LARGE_ANSWERS"), 1),
+  Array(16).fill(new Uint8Array(LINK_BYTES_MAX)),
+);
 
 describe("a dead connection", () => {
   test.each(KINDS)("is replaced within 5 s although the client is idle: %j", async (kind) => {

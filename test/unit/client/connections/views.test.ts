@@ -7,7 +7,7 @@ import type { ViewStore } from "../../../../client/connections/view-follower.ts"
 import { viewFile } from "../../../../client/files/view-file.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LINKS_PER_ANSWER_MAX } from "../../../../protocol/base/limits.ts";
-import { encodeLinks } from "../../../../protocol/gateway/client-frames.ts";
+import { encodeLinks } from "../../../../protocol/gateway/capabilities.ts";
 import type { Change } from "../../../../protocol/membership/reconfiguration.ts";
 import { encodeLink } from "../../../../protocol/membership/view-chain.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";

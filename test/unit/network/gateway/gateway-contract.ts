@@ -1,4 +1,5 @@
 /** The suite that every carrier of the client gateway must pass (server/network/base/contract.ts, client-session.ts). */
+
 import { connect as dialTcp, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import WebSocket from "ws";
@@ -16,18 +17,16 @@ import {
 } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { GCM_MARK } from "../../../../protocol/crypto/noise.ts";
-import { COLLECTOR_ASKED, type CollectorHint, collectorHintIn } from "../../../../protocol/gateway/capabilities.ts";
+import { type CollectorHint, encodeFetchLinks, encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
 import {
   type Auth,
   authStatement,
   CLOSE_CODES,
   decodeGatewayFrame,
   encodeAuth,
-  encodeFetchLinks,
   encodeRequestFrame,
   type Hello,
 } from "../../../../protocol/gateway/client-frames.ts";
-import { LARGE_ANSWERS_ACCEPTED } from "../../../../protocol/gateway/large-answers.ts";
 import type { ClientConnection, Gateway, GatewayEvents } from "../../../../server/network/base/contract.ts";
 import { type GatewayLimits, PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
@@ -558,27 +557,26 @@ export function gatewayContract(
     test("tells clients that ask who collects replies, and tells them again when that changes", async () => {
       const hints = ({ frames }: Client) =>
         frames.slice(2).map((frame) => {
-          const links = decodeGatewayFrame(frame);
-          if (isRejection(links) || links.type !== "LINKS") throw new Error("no LINKS");
-          expect(links.fromView).toBe(COLLECTOR_ASKED);
-          return collectorHintIn(links);
+          const leader = decodeGatewayFrame(frame);
+          if (isRejection(leader) || leader.type !== "LEADER") throw new Error("no LEADER");
+          return leader.hint;
         });
       const [asks, asksNot] = [await login(1), await login(2)];
-      asks.socket.send(encodeFetchLinks(COLLECTOR_ASKED));
+      asks.socket.send(encodeSignal("ASK_LEADER"));
       await until(() => asks.frames.length === 3, "the first hint");
       const before = server.hint;
       server.hint = { ...before, regency: 1, collects: true };
       gateway.collectorChanged?.();
       await until(() => asks.frames.length === 4, "the second hint");
       expect(hints(asks)).toEqual([before, server.hint]);
-      asksNot.socket.send(encodeFetchLinks(COLLECTOR_ASKED));
+      asksNot.socket.send(encodeSignal("ASK_LEADER"));
       await until(() => asksNot.frames.length > 2, "a hint");
       expect(hints(asksNot), "nothing before it asked").toEqual([server.hint]);
     });
 
     test("knows which clients accept large answers to watches", async () => {
       const [accepts, acceptsNot] = [await login(1), await login(2)];
-      accepts.socket.send(encodeFetchLinks(LARGE_ANSWERS_ACCEPTED));
+      accepts.socket.send(encodeSignal("CAN_LARGE_ANSWERS"));
       accepts.socket.send(request("first"));
       await until(() => server.requests.length === 1, "the first request");
       acceptsNot.socket.send(request("second"));

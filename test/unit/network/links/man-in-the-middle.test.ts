@@ -236,6 +236,7 @@ describe("between a client that connects for the first time and a replica", () =
         onCollected: () => undefined,
         onLeaderTold: () => undefined,
         onLinks: () => "invalid",
+        onAddresses: () => undefined,
         onFault: () => {
           faults++;
         },

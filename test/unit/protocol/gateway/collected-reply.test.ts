@@ -4,12 +4,10 @@ import { describe, expect, test } from "vitest";
 import { EMPTY, latin1 } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { COLLECTOR_ASKED, collectorHintIn, encodeCollectorHint } from "../../../../protocol/gateway/capabilities.ts";
 import {
   type CollectedReply,
   decodeGatewayFrame,
   encodeCollectedReply,
-  encodeLinks,
   encodeReply,
   macOfReply,
   REPLY_BODIES,
@@ -95,27 +93,6 @@ describe("a reply for a quorum", () => {
         expect(isRejection(cut)).toBe(length % frame.length < least);
       }),
       { numRuns: 500 },
-    );
-  });
-});
-
-describe("what gateways tell about the leader", () => {
-  const hints = fc.record({ view: small, regency: small, collects: fc.boolean(), full: fc.boolean() });
-  const told = (links: readonly Uint8Array[]) => {
-    const frame = decodeGatewayFrame(encodeLinks(COLLECTOR_ASKED, links));
-    if (isRejection(frame) || frame.type !== "LINKS") throw new Error("no links");
-    return collectorHintIn(frame);
-  };
-
-  test("survives both ways; cut or longer it says nothing, like the answer of an old gateway", () => {
-    expect(told([])).toBeNull();
-    fc.assert(
-      fc.property(hints, fc.nat({ max: 8 }), (hint, length) => {
-        const bytes = encodeCollectorHint(hint);
-        expect(told([bytes])).toEqual(hint);
-        expect(told([bytes.subarray(0, length)])).toBeNull();
-        expect(told([Uint8Array.of(...bytes, 0)])).toBeNull();
-      }),
     );
   });
 });

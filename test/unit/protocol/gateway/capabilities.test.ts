@@ -1,0 +1,62 @@
+/** The frames that travel as FETCH_LINKS and LINKS (protocol section 2). Released clients and gateways know these bytes. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import {
+  encodeAddresses,
+  encodeFetchLinks,
+  encodeLeader,
+  encodeLinks,
+  encodeNotice,
+  encodePong,
+  encodeSignal,
+  type SignalAnswer,
+} from "../../../../protocol/gateway/capabilities.ts";
+import { decodeClientFrame, decodeGatewayFrame } from "../../../../protocol/gateway/client-frames.ts";
+
+test.each([
+  ["ASK_ADDRESSES", "ffffffff", { type: "ADDRESSES", list: null }],
+  ["ASK_LEADER", "fffffffe", { type: "LEADER", hint: null }],
+  ["CAN_LARGE_ANSWERS", "fffffffc", { type: "UNKNOWN_CAPABILITY" }],
+  ["CAN_GCM", "fffffffb", { type: "UNKNOWN_CAPABILITY" }],
+  ["PING", "fffffffa", { type: "PONG", serves: null }],
+  ["BLIND_PING", "fffffff9", { type: "PONG", serves: null }],
+  ["CAN_LARGE_VALUES", "fffffff0", { type: "UNKNOWN_CAPABILITY" }],
+] as const)("%s has the number %s, and an older gateway's empty answer says nothing", (type, number, answer) => {
+  expect(hex(encodeSignal(type))).toBe(`13${number}`);
+  expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
+  expect(decodeGatewayFrame(Buffer.from(`04${number}00`, "hex"))).toEqual(answer);
+});
+
+const HINT = { view: 1, regency: 2, collects: true, full: false };
+
+test.each<[string, Uint8Array, SignalAnswer]>([
+  ["04ffffffff010000000107", encodeAddresses(Uint8Array.of(7)), { type: "ADDRESSES", list: Buffer.of(7) }],
+  ["04fffffffe0100000009000000010000000201", encodeLeader(HINT), { type: "LEADER", hint: HINT }],
+  ["04fffffffa010000000101", encodePong("PING", true), { type: "PONG", serves: true }],
+  ["04fffffff9010000000100", encodePong("BLIND_PING", false), { type: "PONG", serves: false }],
+  ["04fffffff8010000000400004001", encodeNotice(0x4001), { type: "NOTICE", frameBytes: 0x4001 }],
+  ["04fffffff80100000004ffffffff", encodeNotice(0xffff_ffff), { type: "NOTICE", frameBytes: FRAME_BYTES_MAX }],
+])("a gateway's frame %s", (bytes, frame, answer) => {
+  expect(hex(frame)).toBe(bytes);
+  expect(decodeGatewayFrame(frame)).toEqual(answer);
+});
+
+test.each([0, 0xffff_fffd])("%i is the number of a view", (fromView) => {
+  expect(decodeClientFrame(encodeFetchLinks(fromView))).toEqual({ type: "FETCH_LINKS", fromView });
+  expect(decodeGatewayFrame(encodeLinks(fromView, []))).toEqual({ type: "LINKS", fromView, links: [] });
+});
+
+test("a hint about the leader decodes to itself, and to nothing if it has another length", () => {
+  const hints = fc.record({ view: fc.nat(), regency: fc.nat(), collects: fc.boolean(), full: fc.boolean() });
+  fc.assert(
+    fc.property(hints, (hint) => {
+      expect(decodeGatewayFrame(encodeLeader(hint))).toEqual({ type: "LEADER", hint });
+    }),
+  );
+  for (const length of [0, 8, 10]) {
+    const frame = encodeLinks(0xffff_fffe, [new Uint8Array(length)]);
+    expect(decodeGatewayFrame(frame)).toEqual({ type: "LEADER", hint: null });
+  }
+});
