@@ -16,7 +16,6 @@ import {
 import { decodeResults, type Resolution } from "../../protocol/store/commands.ts";
 import { type Call, type InFlight, isUnordered, type ReplicaReply } from "./call.ts";
 import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";
-import { RepeatedResult } from "./repeated-result.ts";
 import type { Requests, RequestsOptions } from "./requests.ts";
 import { allowanceMs } from "./router.ts";
 import { type EndStatus, judgeLocal, judgeOrdered, judgeUnordered, type Verdict } from "./verdict.ts";
@@ -29,12 +28,10 @@ export interface RepliesOptions extends RequestsOptions {
 export class Replies {
   readonly #options: RepliesOptions;
   readonly #requests: Requests;
-  readonly #results: RepeatedResult;
 
   constructor(options: RepliesOptions) {
     this.#options = options;
     this.#requests = options.requests;
-    this.#results = new RepeatedResult(options.crypto);
   }
 
   /**
@@ -100,9 +97,9 @@ export class Replies {
   }
 
   #judge(entry: InFlight, reply: Reply): Verdict {
-    const { replicas } = this.#options;
+    const { crypto, replicas } = this.#options;
     const { votes, lane } = entry;
-    const judge = { crypto: this.#results, view: replicas.view, votes };
+    const judge = { crypto, view: replicas.view, votes };
     if (lane === "local") return judgeLocal(judge, reply);
     return lane === "query" ? judgeUnordered(judge, reply, replicas.unanswered(votes)) : judgeOrdered(judge, reply);
   }

@@ -39,7 +39,6 @@ import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-sta
 import { ReadPauses } from "./read-pauses.ts";
 import { Replies } from "./replies.ts";
 import type { RequestHooks } from "./request-hooks.ts";
-import { ResultDigests } from "./result-digests.ts";
 import type { Space } from "./space.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
@@ -120,7 +119,6 @@ export class Intake {
   readonly #replica: ServingReplica;
   readonly #stage: IntakeStage;
   readonly #emptyDigest: Digest;
-  readonly #resultDigests: ResultDigests;
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
   readonly #reads = new FairTasks<Received>((client) => this.pauses.endUs(client));
@@ -136,7 +134,6 @@ export class Intake {
     const { crypto, cluster, verifier } = parts;
     const { authenticity } = replica;
     this.#emptyDigest = crypto.sha256(EMPTY);
-    this.#resultDigests = new ResultDigests(crypto);
     this.#stage = parts.openIntakeStage({
       crypto,
       cluster: cluster.id,
@@ -357,7 +354,7 @@ export class Intake {
     if (answer === null) this.#advise(connection, request, "NOT_READY");
     else {
       const { result, revision: position } = answer;
-      const resultDigest = this.#resultDigests.of(result);
+      const resultDigest = this.#parts.crypto.sha256(result);
       this.replies.send(connection, request, {
         status: "OK",
         position,
