@@ -13,7 +13,6 @@ import { type BuildOptions, build, type Plugin, transform } from "esbuild";
 import { commitOf } from "./commit.ts";
 import { declare, packageAt, packagesOf } from "./contents.ts";
 import { writeDeclarations } from "./declarations.ts";
-import { withConstants, withPlainMembers } from "./faster-code.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const DIST = join(ROOT, "dist");
@@ -34,9 +33,9 @@ const PARTS = "parts";
 /**
  * Changes the source files for a bundle. `import.meta.url` is replaced by the URL that the module would have in dist, so that the module
  * finds the files beside it. The import of zod is changed so that the bundle has only the parts that are used, because zod is large.
- * `bundleUrl` is the JavaScript expression for the URL of the bundle. `change` makes further changes.
+ * `bundleUrl` is the JavaScript expression for the URL of the bundle.
  */
-const sources = (bundleUrl: string, change?: (text: string) => string): Plugin => ({
+const sources = (bundleUrl: string): Plugin => ({
   name: "sources",
   setup(builder) {
     builder.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
@@ -44,7 +43,7 @@ const sources = (bundleUrl: string, change?: (text: string) => string): Plugin =
       const text = (await readFile(path, "utf8"))
         .replaceAll("import.meta.url", `new URL(${JSON.stringify(`../${module}`)}, ${bundleUrl}).href`)
         .replace('import { z } from "zod"', 'import * as z from "zod"');
-      return { contents: change?.(text) ?? text, loader: "ts" };
+      return { contents: text, loader: "ts" };
     });
   },
 });
@@ -130,7 +129,7 @@ const AS_SCRIPT: BuildOptions = {
   minifyWhitespace: true,
   minifySyntax: true,
   external: NATIVE,
-  plugins: [sources("bundleUrl", withPlainMembers)],
+  plugins: [sources("bundleUrl")],
   // A field then gets its first value in the constructor, and not `undefined` before that. So V8 knows the type of the field.
   tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } },
   banner: { js: '"use strict";const bundleUrl = require("node:url").pathToFileURL(__filename).href;' },
@@ -138,16 +137,6 @@ const AS_SCRIPT: BuildOptions = {
   // off.
   logOverride: { "empty-import-meta": "silent" },
 };
-
-/** Writes the bundles of the programs. */
-async function scripts(entryPoints: string[]): Promise<Bundles> {
-  const bundles = await bundle(entryPoints, AS_SCRIPT);
-  for (const output of bundles.outputs) {
-    const path = join(ROOT, output);
-    writeFileSync(path, withConstants(readFileSync(path, "utf8")));
-  }
-  return bundles;
-}
 
 /**
  * Writes the files that package.json names as programs. The file of the server is both a shell script and a JavaScript file. The line after
@@ -186,7 +175,7 @@ const built = await Promise.all([
     ON_NODE,
   ),
   bundle(["cli/bench/echo-server.ts", "cli/running/guard.ts"], { ...ON_NODE, splitting: false }),
-  scripts(["cli/main.ts", "server/main.ts", "cli/etcd/api-server.ts"]),
+  bundle(["cli/main.ts", "server/main.ts", "cli/etcd/api-server.ts"], AS_SCRIPT),
   bundle(["client/browser.ts"], IN_BROWSERS),
   bundle(["cli/ui/page/main.ts", "cli/ui/page/style.css"], AS_PAGE),
 ]);
