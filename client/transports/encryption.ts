@@ -6,7 +6,7 @@
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { FrameLock } from "../../protocol/crypto/frame-lock.ts";
+import { FrameCipher, payloadOf } from "../../protocol/crypto/frame-cipher.ts";
 import { NOISE_NK, NoiseHandshake } from "../../protocol/crypto/noise.ts";
 import { encodeSignal } from "../../protocol/gateway/capabilities.ts";
 import { decodeGatewayFrame, frameTypeOf } from "../../protocol/gateway/client-frames.ts";
@@ -35,7 +35,7 @@ class EncryptedChannel implements Channel {
   /** The bytes that both ends must have seen for the handshake to succeed (its *prologue*). Null if the gateway cannot encrypt. */
   #prologue: Uint8Array | null = null;
   #handshake: NoiseHandshake | null = null;
-  #lock: FrameLock | null = null;
+  #cipher: FrameCipher | null = null;
   /** Frames that wait for the end of the handshake. */
   readonly #waiting: Uint8Array[] = [];
 
@@ -58,7 +58,7 @@ class EncryptedChannel implements Channel {
   }
 
   get encrypted(): boolean {
-    return this.#lock !== null;
+    return this.#cipher !== null;
   }
 
   get encrypts(): boolean {
@@ -66,7 +66,7 @@ class EncryptedChannel implements Channel {
   }
 
   send(frame: Uint8Array): void {
-    if (this.#lock) this.#channel.send(this.#lock.seal(frame));
+    if (this.#cipher) this.#channel.send(this.#cipher.seal(frame));
     else if (this.#handshake) this.#waiting.push(frame);
     else if (this.#prologue && frameTypeOf(frame) === "AUTH") {
       const options = { pattern: NOISE_NK, initiator: true, prologue: this.#prologue, theirs: this.#member.boxKey };
@@ -81,7 +81,7 @@ class EncryptedChannel implements Channel {
 
   /** Returns the frame that the gateway sent, without its encryption. Returns `BROKEN` if somebody changed the frame on the way. */
   #received(bytes: Uint8Array): Uint8Array {
-    if (this.#lock) return this.#lock.open(bytes) ?? BROKEN;
+    if (this.#cipher) return payloadOf(this.#cipher.open(bytes)) ?? BROKEN;
     if (this.#handshake) {
       if (bytes[0] === GATEWAY_HANDSHAKE) return this.#complete(this.#handshake, bytes);
       return frameTypeOf(bytes) === "LINKS" ? bytes : BROKEN;
@@ -101,7 +101,7 @@ class EncryptedChannel implements Channel {
   #complete(handshake: NoiseHandshake, bytes: Uint8Array): Uint8Array {
     const welcome = handshake.read(bytes.subarray(1));
     if (welcome === null) return BROKEN;
-    this.#lock = new FrameLock(this.#crypto, handshake.keys());
+    this.#cipher = FrameCipher.encrypting(this.#crypto, handshake.keys(), "unknown");
     this.send(encodeSignal("CAN_GCM"));
     for (const frame of this.#waiting.splice(0)) this.send(frame);
     return welcome;

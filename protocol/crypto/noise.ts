@@ -15,7 +15,7 @@
 import { bytesOf, concat, copyOf, EMPTY, utf8 } from "../base/bytes.ts";
 import { assert, QuorateError } from "../base/errors.ts";
 import { Writer } from "../base/layout.ts";
-import type { Crypto, KeyStream, MacKey, SealedWith } from "./contract.ts";
+import type { Crypto } from "./contract.ts";
 
 const KEY_BYTES = 32;
 
@@ -197,38 +197,4 @@ export class NoiseHandshake {
 /** Returns the nonce of AES-GCM for the n-th message with one key. */
 export function noiseNonce(n: number): Uint8Array {
   return new Writer(12).u32(0).u53(n).finish();
-}
-
-/** What protects the frames of one direction after the handshake. */
-export interface FrameKeys {
-  readonly mac: MacKey;
-  readonly cipher: KeyStream;
-  /** The key of AES-256-GCM. */
-  readonly gcm: Uint8Array;
-}
-
-/**
- * Derives the keys of the frames of one direction from a key of the handshake. Short frames have a MAC and are encrypted with AES-CTR. The
- * Noise framework would use AES-GCM for them, too. But for AES-GCM, node:crypto needs a new cipher object for each frame, which takes longer
- * than all other work on a short frame (decision 068).
- */
-export function frameKeys(crypto: Crypto, key: Uint8Array): FrameKeys {
-  const keys = crypto.hkdf(key, EMPTY, utf8("quorate/frame-keys/1"), 3 * KEY_BYTES);
-  return {
-    mac: crypto.macKey(keys.subarray(0, KEY_BYTES)),
-    cipher: crypto.keyStream(keys.subarray(KEY_BYTES, 2 * KEY_BYTES)),
-    gcm: keys.subarray(2 * KEY_BYTES),
-  };
-}
-
-/** From this size on, AES-GCM is faster than AES-CTR with a MAC. Only senders use this number; receivers look at `GCM_MARK`. */
-export const GCM_BYTES_MIN = 1_024;
-/** This bit is set in the first byte of a frame's counter if the frame is encrypted with AES-GCM. */
-export const GCM_MARK = 0x80;
-
-/** Returns the input of AES-GCM for the frame with this counter: the 8 bytes as they are sent, with `GCM_MARK`. */
-export function gcmInput(key: Uint8Array, counter: Uint8Array): SealedWith {
-  const nonce = new Uint8Array(12);
-  nonce.set(counter, 4);
-  return { key, nonce, covers: EMPTY };
 }

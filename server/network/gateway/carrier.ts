@@ -28,7 +28,7 @@ export interface Carrier {
 export interface CarrierEncryption {
   /** From now on, the carrier encrypts each frame that it sends, and decrypts each frame that it receives. */
   begin(keys: NoiseKeys): void;
-  /** The same as `FrameLock.acceptGcm`. */
+  /** The same as `FrameCipher.acceptGcm`. */
   acceptGcm(): void;
 }
 

@@ -4,7 +4,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { FrameLock } from "../../../protocol/crypto/frame-lock.ts";
+import { FrameCipher, payloadOf } from "../../../protocol/crypto/frame-cipher.ts";
 import { type BoxKeys, NOISE_NK, NoiseHandshake, type NoiseKeys } from "../../../protocol/crypto/noise.ts";
 import { frameTypeOf } from "../../../protocol/gateway/client-frames.ts";
 import {
@@ -27,7 +27,7 @@ export class GatewayEncryption {
   readonly #options: GatewayEncryptionOptions;
   #handshake: NoiseHandshake | null = null;
   #keys: NoiseKeys | null = null;
-  #lock: FrameLock | null = null;
+  #cipher: FrameCipher | null = null;
   /** Not null if the carrier encrypts the frames after the handshake. */
   #carrier: CarrierEncryption | null = null;
 
@@ -42,7 +42,7 @@ export class GatewayEncryption {
 
   /** Call this when the client has said that it can open frames with AES-GCM. Before the handshake is complete, this has no effect. */
   acceptGcm(): void {
-    (this.#lock ?? this.#carrier)?.acceptGcm();
+    (this.#cipher ?? this.#carrier)?.acceptGcm();
   }
 
   /**
@@ -53,13 +53,13 @@ export class GatewayEncryption {
     if (!this.#keys) return;
     carrier.begin(this.#keys);
     this.#keys = null;
-    this.#lock = null;
+    this.#cipher = null;
     this.#carrier = carrier;
   }
 
   /** Returns the frame that the client sent, or null if somebody changed it or the client must not send it now. */
   received(bytes: Uint8Array): Uint8Array | null {
-    if (this.#lock) return this.#lock.open(bytes);
+    if (this.#cipher) return payloadOf(this.#cipher.open(bytes));
     if (this.#handshake) return null;
     if (bytes[0] !== CLIENT_HANDSHAKE) return bytes;
     const { crypto, cluster, own, hello } = this.#options;
@@ -75,11 +75,11 @@ export class GatewayEncryption {
    * Returns the bytes to send for this frame. They are encrypted if the client has begun a handshake. The WELCOME completes this handshake.
    */
   sent(frame: Uint8Array): Uint8Array {
-    if (this.#lock) return this.#lock.seal(frame);
+    if (this.#cipher) return this.#cipher.seal(frame);
     if (this.#carrier || this.#handshake === null || frameTypeOf(frame) !== "WELCOME") return frame;
     const answer = handshakeFrame(GATEWAY_HANDSHAKE, this.#handshake.write(frame));
     this.#keys = this.#handshake.keys();
-    this.#lock = new FrameLock(this.#options.crypto, this.#keys);
+    this.#cipher = FrameCipher.encrypting(this.#options.crypto, this.#keys, "unknown");
     return answer;
   }
 }

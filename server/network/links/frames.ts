@@ -1,17 +1,12 @@
 /**
- * Frames of a replica link (protocol section 2): `length u32 | MAC 16 | counter u53 | payload`. The MAC (HMAC-SHA-256, first 16
- * bytes) covers counter and payload. The counter and the payload are adjacent, so neither end copies a frame to check its MAC. A payload
- * has one or more messages, each `length u32 | bytes`: messages that were queued in one turn of the event loop travel in one frame. On an
- * encrypted link the payload is encrypted, and the MAC covers the encrypted bytes. A long frame uses AES-GCM, whose tag takes the place of
- * the MAC. Every length is checked before memory is allocated for it. A bad frame gives a fault code and never throws.
+ * Frames of a replica link (protocol section 2): `length u32 | sealed frame` (protocol/crypto/frame-cipher.ts). The payload has one or more
+ * messages, each `length u32 | bytes`: those that were queued in one turn of the event loop. Every length is checked before memory is
+ * allocated for it. A bad frame gives a fault code and never throws.
  */
 
-import { type Digest, writeLatin1 } from "../../../protocol/base/bytes.ts";
 import { readU32, Writer } from "../../../protocol/base/layout.ts";
 import { FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
-import type { Crypto, KeyStream, MacKey } from "../../../protocol/crypto/contract.ts";
-import { GCM_BYTES_MIN, GCM_MARK, gcmInput } from "../../../protocol/crypto/noise.ts";
-import { piecesOf } from "../../../protocol/crypto/pieces.ts";
+import { type FrameCipher, SEAL_BYTES } from "../../../protocol/crypto/frame-cipher.ts";
 
 /** Why a link was refused or closed. The set is small and fixed, because the codes are labels of a metric. */
 export type LinkFaultCode =
@@ -42,28 +37,17 @@ export type LinkFaultCode =
   | "LINK_MESSAGE_SIZE";
 
 const LENGTH_BYTES = 4;
-const MAC_BYTES = 16;
-const COUNTER_BYTES = 8;
-/** The bytes between the length and the payload. */
-const BODY_HEADER_BYTES = MAC_BYTES + COUNTER_BYTES;
-const MACED_AT = LENGTH_BYTES + MAC_BYTES;
-const PAYLOAD_AT = LENGTH_BYTES + BODY_HEADER_BYTES;
+const PAYLOAD_AT = LENGTH_BYTES + SEAL_BYTES;
+const OVERWRITE = { overwrite: true } as const;
 
 /** A message of at least this size is not copied into its frame. It is written separately, directly after the rest of the frame. */
 const LARGE_BYTES = 16 * 1024;
 
 /** Greatest number of messages in one frame. It limits the work that one frame can cause at its receiver (50 ms of CPU). */
 export const FRAME_MESSAGES_MAX = 4_096;
-const PAYLOAD_BYTES_MAX = FRAME_BYTES_MAX - BODY_HEADER_BYTES;
+const PAYLOAD_BYTES_MAX = FRAME_BYTES_MAX - SEAL_BYTES;
 /** The largest message a link carries, in bytes. */
 export const MESSAGE_BYTES_MAX = PAYLOAD_BYTES_MAX - LENGTH_BYTES;
-
-/** What encrypts the frames of one direction. */
-export interface FrameCiphers {
-  readonly stream: KeyStream;
-  /** The key of AES-GCM for long frames. Null if the other end's release does not know such frames. */
-  readonly gcm: Uint8Array | null;
-}
 
 /** Adds the length prefix that `FrameSplitter` expects. */
 export function framed(body: Uint8Array): Uint8Array {
@@ -133,144 +117,72 @@ export class FrameSplitter {
   }
 }
 
-/** The sending side of one direction of a link. It numbers the frames from 1 and adds their MACs. */
-export class FrameSealer {
-  readonly #crypto: Crypto;
-  readonly #key: MacKey;
-  /** Null if the link is not encrypted. */
-  readonly #ciphers: FrameCiphers | null;
-  #counter = 0;
-
-  constructor(crypto: Crypto, key: MacKey, ciphers: FrameCiphers | null = null) {
-    this.#crypto = crypto;
-    this.#key = key;
-    this.#ciphers = ciphers;
-  }
-
-  /**
-   * Packs the messages into frames, in order, with as few frames as the limits allow. A large message is always the last one of its frame.
-   * Each message has at most `MESSAGE_BYTES_MAX` bytes. Returns the parts of the frames in the order in which they must be written. If the
-   * link is not encrypted, a large message is not copied, but is itself one of these parts. So the caller must not change it until it is
-   * written.
-   */
-  seal(messages: readonly Uint8Array[]): Uint8Array[] {
-    const parts: Uint8Array[] = [];
-    let small: Uint8Array[] = [];
-    let payloadBytes = 0;
-    for (const message of messages) {
-      const bytes = LENGTH_BYTES + message.length;
-      if (payloadBytes + bytes > PAYLOAD_BYTES_MAX || small.length >= FRAME_MESSAGES_MAX) {
-        parts.push(...this.#frame(small, payloadBytes, null));
-        small = [];
-        payloadBytes = 0;
-      }
-      payloadBytes += bytes;
-      if (message.length < LARGE_BYTES) {
-        small.push(message);
-        continue;
-      }
-      parts.push(...this.#frame(small, payloadBytes, message));
+/**
+ * Packs the messages into as few frames as the limits allow, and returns the parts to write, in order. Each message has at most
+ * `MESSAGE_BYTES_MAX` bytes. On a plain link a large message is itself one of the parts, so it must not change until it is written.
+ */
+export function packMessages(cipher: FrameCipher, messages: readonly Uint8Array[]): Uint8Array[] {
+  const parts: Uint8Array[] = [];
+  let small: Uint8Array[] = [];
+  let payloadBytes = 0;
+  for (const message of messages) {
+    const bytes = LENGTH_BYTES + message.length;
+    if (payloadBytes + bytes > PAYLOAD_BYTES_MAX || small.length >= FRAME_MESSAGES_MAX) {
+      parts.push(...frameOf(cipher, small, payloadBytes, null));
       small = [];
       payloadBytes = 0;
     }
-    if (small.length > 0) parts.push(...this.#frame(small, payloadBytes, null));
-    return parts;
-  }
-
-  /**
-   * Returns one frame with these messages. If the frame ends with a large message, the frame consists of several parts, so that the large
-   * message need not be copied.
-   */
-  #frame(messages: readonly Uint8Array[], payloadBytes: number, large: Uint8Array | null): Uint8Array[] {
-    const frame = Buffer.allocUnsafe(PAYLOAD_AT + payloadBytes - (large?.length ?? 0));
-    frame.writeUInt32BE(BODY_HEADER_BYTES + payloadBytes, 0);
-    const counter = ++this.#counter;
-    frame.writeUInt32BE(Math.floor(counter / 0x1_0000_0000), MACED_AT);
-    frame.writeUInt32BE(counter >>> 0, MACED_AT + 4);
-    let at = PAYLOAD_AT;
-    for (const message of messages) {
-      frame.writeUInt32BE(message.length, at);
-      frame.set(message, at + LENGTH_BYTES);
-      at += LENGTH_BYTES + message.length;
+    payloadBytes += bytes;
+    if (message.length < LARGE_BYTES) {
+      small.push(message);
+      continue;
     }
-    if (large) frame.writeUInt32BE(large.length, at);
-    const ciphers = this.#ciphers;
-    if (ciphers?.gcm && payloadBytes >= GCM_BYTES_MIN) return this.#withGcm(ciphers.gcm, frame, large);
-    if (ciphers) frame.set(ciphers.stream(frame.subarray(PAYLOAD_AT)), PAYLOAD_AT);
-    const last = large && ciphers ? ciphers.stream(large) : large;
-    const maced = frame.subarray(MACED_AT);
-    const mac = last ? this.#crypto.mac(this.#key, maced, last) : this.#crypto.mac(this.#key, maced);
-    writeLatin1(frame, LENGTH_BYTES, mac.slice(0, MAC_BYTES));
-    return last ? [frame, last] : [frame];
+    parts.push(...frameOf(cipher, small, payloadBytes, message));
+    small = [];
+    payloadBytes = 0;
   }
-
-  #withGcm(key: Uint8Array, frame: Uint8Array, large: Uint8Array | null): Uint8Array[] {
-    frame[MACED_AT] = GCM_MARK;
-    const small = frame.subarray(PAYLOAD_AT);
-    const used = gcmInput(key, frame.subarray(MACED_AT, PAYLOAD_AT));
-    const { parts, tag } = this.#crypto.sealParts(used, large ? [small, ...piecesOf(large)] : [small]);
-    frame.set(tag, LENGTH_BYTES);
-    frame.set(parts[0] as Uint8Array, PAYLOAD_AT);
-    return [frame, ...parts.slice(1)];
-  }
+  if (small.length > 0) parts.push(...frameOf(cipher, small, payloadBytes, null));
+  return parts;
 }
 
-/** The receiving side of one direction of a link. It accepts only the next frame of the peer, in exact order. */
-export class FrameOpener {
-  readonly #crypto: Crypto;
-  readonly #key: MacKey;
-  /** Null if the link is not encrypted. */
-  readonly #ciphers: FrameCiphers | null;
-  #next = 1;
-
-  constructor(crypto: Crypto, key: MacKey, ciphers: FrameCiphers | null = null) {
-    this.#crypto = crypto;
-    this.#key = key;
-    this.#ciphers = ciphers;
+function frameOf(
+  cipher: FrameCipher,
+  small: readonly Uint8Array[],
+  payloadBytes: number,
+  large: Uint8Array | null,
+): Uint8Array[] {
+  const frame = Buffer.allocUnsafe(PAYLOAD_AT + payloadBytes - (large?.length ?? 0));
+  frame.writeUInt32BE(SEAL_BYTES + payloadBytes, 0);
+  let at = PAYLOAD_AT;
+  for (const message of small) {
+    frame.writeUInt32BE(message.length, at);
+    frame.set(message, at + LENGTH_BYTES);
+    at += LENGTH_BYTES + message.length;
   }
-
-  /**
-   * Checks the body of one frame, and passes its messages to `deliver`. The messages are parts of one buffer, not copies. `deliver` returns
-   * false if the link was closed. Then the remaining messages are dropped. This function may overwrite `body`.
-   * @returns LINK_COUNTER, LINK_MAC, LINK_LENGTH or null.
-   */
-  open(body: Uint8Array, deliver: (message: Uint8Array) => boolean): LinkFaultCode | null {
-    if (body.length < BODY_HEADER_BYTES + LENGTH_BYTES) return "LINK_LENGTH";
-    const gcm = body[MAC_BYTES] === GCM_MARK ? this.#ciphers?.gcm : null;
-    const high = readU32(body, MAC_BYTES) - (gcm ? GCM_MARK * 0x100_0000 : 0);
-    if (high * 0x1_0000_0000 + readU32(body, MAC_BYTES + 4) !== this.#next) return "LINK_COUNTER";
-    const payload = gcm ? this.#withGcm(gcm, body) : this.#withMac(body);
-    if (payload === null) return "LINK_MAC";
-    this.#next++;
-    let at = 0;
-    for (let count = 0; at < payload.length; count++) {
-      if (count === FRAME_MESSAGES_MAX || payload.length - at < LENGTH_BYTES) return "LINK_LENGTH";
-      const length = readU32(payload, at);
-      at += LENGTH_BYTES;
-      if (length > payload.length - at) return "LINK_LENGTH";
-      if (!deliver(payload.subarray(at, at + length))) return null;
-      at += length;
-    }
-    return null;
-  }
-
-  #withMac(body: Uint8Array): Uint8Array | null {
-    if (!isMac(this.#crypto.mac(this.#key, body.subarray(MAC_BYTES)), body)) return null;
-    const payload = body.subarray(BODY_HEADER_BYTES);
-    return this.#ciphers ? this.#ciphers.stream(payload) : payload;
-  }
-
-  #withGcm(key: Uint8Array, body: Uint8Array): Uint8Array | null {
-    const used = gcmInput(key, body.subarray(MAC_BYTES, BODY_HEADER_BYTES));
-    return this.#crypto.unseal(used, body.subarray(BODY_HEADER_BYTES), body.subarray(0, MAC_BYTES), {
-      overwrite: true,
-    });
-  }
+  if (large) frame.writeUInt32BE(large.length, at);
+  return [frame, ...cipher.sealInto(frame.subarray(LENGTH_BYTES), frame.subarray(PAYLOAD_AT), large)];
 }
 
-/** Compares the MAC with the first bytes of `body` in constant time, without copying them. */
-function isMac(mac: Digest, body: Uint8Array): boolean {
-  let difference = 0;
-  for (let index = 0; index < MAC_BYTES; index++) difference |= mac.charCodeAt(index) ^ (body[index] as number);
-  return difference === 0;
+/**
+ * Opens the body of a frame, which it may overwrite, and passes its messages to `deliver` without a copy. `deliver` returns false if the
+ * link was closed, and the remaining messages are dropped.
+ */
+export function unpackMessages(
+  cipher: FrameCipher,
+  body: Uint8Array,
+  deliver: (message: Uint8Array) => boolean,
+): LinkFaultCode | null {
+  if (body.length < SEAL_BYTES + LENGTH_BYTES) return "LINK_LENGTH";
+  const payload = cipher.open(body, OVERWRITE);
+  if (typeof payload === "string") return `LINK_${payload}`;
+  let at = 0;
+  for (let count = 0; at < payload.length; count++) {
+    if (count === FRAME_MESSAGES_MAX || payload.length - at < LENGTH_BYTES) return "LINK_LENGTH";
+    const length = readU32(payload, at);
+    at += LENGTH_BYTES;
+    if (length > payload.length - at) return "LINK_LENGTH";
+    if (!deliver(payload.subarray(at, at + length))) return null;
+    at += length;
+  }
+  return null;
 }

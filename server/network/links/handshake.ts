@@ -10,15 +10,17 @@
  * computed from the same data as the key of the PROOF, but with another label. The nonce also says which messages its sender knows, and
  * whether it can encrypt (vocabulary.ts).
  */
+
 import { bytesOf, copyOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed, type Rejection } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { WIRE_VERSION } from "../../../protocol/base/limits.ts";
 import { type Crypto, equalMacs, type MacKey } from "../../../protocol/crypto/contract.ts";
+import { FrameCipher } from "../../../protocol/crypto/frame-cipher.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
-import { type BoxKeys, frameKeys, NOISE_KK, NoiseHandshake } from "../../../protocol/crypto/noise.ts";
+import { type BoxKeys, NOISE_KK, NoiseHandshake } from "../../../protocol/crypto/noise.ts";
 import { type Member, type ReplicaId, writeTag } from "../../../protocol/ordering/view.ts";
-import { type FrameCiphers, framed, type LinkFaultCode } from "./frames.ts";
+import { framed, type LinkFaultCode } from "./frames.ts";
 import { bothEncrypt, NONCE_BYTES, type Vocabulary, vocabularyIn } from "./vocabulary.ts";
 
 const MAGIC = 0x5142_4c31; // "QBL1"
@@ -81,10 +83,7 @@ export type HandshakeStep =
       readonly peer: ReplicaId;
       /** Send these bytes before the first frame. They may be empty. */
       readonly bytes: Uint8Array;
-      readonly sendKey: MacKey;
-      readonly receiveKey: MacKey;
-      /** Null if the link is not encrypted. */
-      readonly ciphers: { readonly send: FrameCiphers; readonly receive: FrameCiphers } | null;
+      readonly cipher: FrameCipher;
       /** The messages that both ends know. */
       readonly vocabulary: Vocabulary;
     };
@@ -222,21 +221,8 @@ export class Handshake {
     if (payload === null) return { type: "fault", code: "LINK_MAC" };
     const gcm = payload[0] === OPENS_GCM[0];
     const bytes = this.#role === "dialer" ? EMPTY : framed(noise.write(OPENS_GCM));
-    const keys = noise.keys();
-    const send = frameKeys(this.#context.crypto, keys.send);
-    const receive = frameKeys(this.#context.crypto, keys.receive);
-    return {
-      type: "done",
-      peer: this.#peer as ReplicaId,
-      bytes,
-      sendKey: send.mac,
-      receiveKey: receive.mac,
-      ciphers: {
-        send: { stream: send.cipher, gcm: gcm ? send.gcm : null },
-        receive: { stream: receive.cipher, gcm: gcm ? receive.gcm : null },
-      },
-      vocabulary: this.#vocabulary,
-    };
+    const cipher = FrameCipher.encrypting(this.#context.crypto, noise.keys(), gcm ? "yes" : "no");
+    return { type: "done", peer: this.#peer as ReplicaId, bytes, cipher, vocabulary: this.#vocabulary };
   }
 
   #receiveProof(body: Uint8Array, keys: LinkKeys): HandshakeStep {
@@ -244,16 +230,8 @@ export class Handshake {
     const proof = new Reader(body).rawLatin1(PROOF_BYTES);
     if (!equalMacs(proof, this.#proof(keys.receiveProof))) return { type: "fault", code: "LINK_MAC" };
     if (this.#encryptedFor) return this.#beginNoise(this.#encryptedFor);
-    const peer = this.#peer as ReplicaId;
-    return {
-      type: "done",
-      peer,
-      bytes: EMPTY,
-      sendKey: keys.send,
-      receiveKey: keys.receive,
-      ciphers: null,
-      vocabulary: this.#vocabulary,
-    };
+    const cipher = FrameCipher.plain(this.#context.crypto, keys);
+    return { type: "done", peer: this.#peer as ReplicaId, bytes: EMPTY, cipher, vocabulary: this.#vocabulary };
   }
 
   #proof(key: MacKey): Digest {

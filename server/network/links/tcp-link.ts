@@ -6,8 +6,9 @@
 import type { Socket } from "node:net";
 import { FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { hostPort } from "../../../protocol/config/host-name.ts";
+import type { FrameCipher } from "../../../protocol/crypto/frame-cipher.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { FrameOpener, FrameSealer, FrameSplitter, type LinkFaultCode } from "./frames.ts";
+import { FrameSplitter, type LinkFaultCode, packMessages, unpackMessages } from "./frames.ts";
 import { HANDSHAKE_BODY_BYTES_MAX, Handshake, type HandshakeContext } from "./handshake.ts";
 import { type ChainPort, isPresentation, PresentationReceiver } from "./presentation.ts";
 import type { Vocabulary } from "./vocabulary.ts";
@@ -28,11 +29,6 @@ export interface TcpLinkOptions {
   readonly dials: ReplicaId | null;
   /** Handles connections that begin with view links instead of a handshake. Null if such connections are refused. */
   readonly chain: ChainPort | null;
-}
-
-interface Session {
-  readonly sealer: FrameSealer;
-  readonly opener: FrameOpener;
 }
 
 export class TcpLink {
@@ -58,7 +54,7 @@ export class TcpLink {
   #chain: ChainPort | null;
   #handshake: Handshake | null = null;
   #presentation: PresentationReceiver | null = null;
-  #session: Session | null = null;
+  #cipher: FrameCipher | null = null;
 
   constructor(options: TcpLinkOptions) {
     const { socket, dials } = options;
@@ -82,8 +78,8 @@ export class TcpLink {
 
   /** Sends all messages in as few frames as the limits allow. Works only on an authenticated link. */
   send(messages: readonly Uint8Array[]): void {
-    if (this.closed || this.#session === null) return;
-    const parts = this.#session.sealer.seal(messages);
+    if (this.closed || this.#cipher === null) return;
+    const parts = packMessages(this.#cipher, messages);
     if (parts.length > 1) this.#socket.cork();
     for (const part of parts) this.#socket.write(part);
     if (parts.length > 1) this.#socket.uncork();
@@ -129,7 +125,7 @@ export class TcpLink {
 
   readonly #take = (body: Uint8Array): LinkFaultCode | null => {
     if (this.closed) return null;
-    if (this.#session !== null) return this.#session.opener.open(body, this.#deliver);
+    if (this.#cipher !== null) return unpackMessages(this.#cipher, body, this.#deliver);
     const chain = this.#chain;
     this.#chain = null;
     if (chain && isPresentation(body)) this.#presentation = new PresentationReceiver(this.#context.cluster, chain);
@@ -170,22 +166,17 @@ export class TcpLink {
       case "send":
         this.#socket.write(step.bytes);
         return null;
-      case "done": {
-        const { crypto } = this.#context;
+      case "done":
         if (step.bytes.length > 0) this.#socket.write(step.bytes);
-        this.#session = {
-          sealer: new FrameSealer(crypto, step.sendKey, step.ciphers?.send),
-          opener: new FrameOpener(crypto, step.receiveKey, step.ciphers?.receive),
-        };
+        this.#cipher = step.cipher;
         this.#handshake = null;
         this.#splitter.bytesMax = FRAME_BYTES_MAX;
         clearTimeout(this.#deadline);
         this.peer = step.peer;
         this.vocabulary = step.vocabulary;
-        this.encrypted = step.ciphers !== null;
+        this.encrypted = step.cipher.encrypts;
         this.#events.onAuthenticated(this, step.peer);
         return null;
-      }
     }
   }
 }

@@ -44,8 +44,8 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     rule: "2: the MAC of an encrypted frame covers its counter, and the counter must be the next one",
     changes: [
       {
-        file: "protocol/crypto/frame-lock.ts",
-        find: "if (sealed[MAC_BYTES + index] !== this.#received[index]) return false;",
+        file: "protocol/crypto/frame-cipher.ts",
+        find: 'if (high * U32_RANGE + readU32(sealed, MAC_BYTES + 4) !== this.#received + 1) return "COUNTER";',
         replace: "",
       },
     ],
@@ -55,9 +55,15 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
   {
     name: "gcm-nonce-without-counter",
     rule: "2: the nonce of a frame with AES-GCM contains its counter",
-    changes: [{ file: "protocol/crypto/noise.ts", find: "nonce.set(counter, 4);", replace: "" }],
+    changes: [
+      {
+        file: "protocol/crypto/frame-cipher.ts",
+        find: "nonce.set(sealed.subarray(MAC_BYTES, SEAL_BYTES), 4);",
+        replace: "",
+      },
+    ],
     suite: "unit",
-    tests: ["test/unit/protocol/crypto/frame-lock.test.ts"],
+    tests: ["test/unit/protocol/crypto/frame-cipher.test.ts"],
   },
   {
     name: "plain-gateway-trusted",

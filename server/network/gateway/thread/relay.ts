@@ -5,7 +5,7 @@
 import { bytesOf, copyOf, keepable, latin1 } from "../../../../protocol/base/bytes.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
-import { FrameLock } from "../../../../protocol/crypto/frame-lock.ts";
+import { FrameCipher, payloadOf } from "../../../../protocol/crypto/frame-cipher.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "../carrier.ts";
 import type { Outbox } from "./outbox.ts";
@@ -19,7 +19,7 @@ class Connection implements Receiver {
   readonly carrier: Carrier;
   /** The bytes that the event loop has sent, and that the system has not taken yet. */
   readonly unread = sharedNumber();
-  lock: FrameLock | null = null;
+  cipher: FrameCipher | null = null;
   closed = false;
   readonly #relay: Relay;
   /** True after a message for which the event loop will end this connection. */
@@ -36,9 +36,9 @@ class Connection implements Receiver {
   received(bytes: Uint8Array, isBinary: boolean): void {
     if (this.closed || this.#faulty) return;
     if (!isBinary) this.#refuse(EVENT.text);
-    else if (!this.lock) this.#relay.pass(EVENT.binary, this.number, copyOf(bytes));
+    else if (!this.cipher) this.#relay.pass(EVENT.binary, this.number, copyOf(bytes));
     else {
-      const frame = this.lock.open(bytes);
+      const frame = payloadOf(this.cipher.open(bytes));
       if (frame) this.#relay.pass(EVENT.decrypted, this.number, frame);
       else this.#refuse(EVENT.forged);
     }
@@ -63,7 +63,7 @@ class Connection implements Receiver {
       for (const frame of frames) {
         bytes += frame.length;
         // A library may keep a frame for a long time. Without a copy, the whole message of the event loop would stay in memory.
-        if (this.closed || carrier.send(this.lock?.seal(frame) ?? keepable(frame))) continue;
+        if (this.closed || carrier.send(this.cipher?.seal(frame) ?? keepable(frame))) continue;
         this.gone("TOO_SLOW");
         carrier.end(CLOSE_CODES.TOO_SLOW, "TOO_SLOW");
       }
@@ -172,11 +172,15 @@ export class Relay implements Receivers {
   }
 
   #change(connection: Connection, kind: number, bytes: Uint8Array): void {
-    if (kind === ORDER.acceptGcm) connection.lock?.acceptGcm();
+    if (kind === ORDER.acceptGcm) connection.cipher?.acceptGcm();
     else if (kind === ORDER.end) connection.end(readU32(bytes, 0), latin1(bytes.subarray(4)));
     else {
       const half = bytes.length / 2;
-      connection.lock = new FrameLock(this.#crypto, { send: bytes.subarray(0, half), receive: bytes.subarray(half) });
+      connection.cipher = FrameCipher.encrypting(
+        this.#crypto,
+        { send: bytes.subarray(0, half), receive: bytes.subarray(half) },
+        "unknown",
+      );
     }
   }
 

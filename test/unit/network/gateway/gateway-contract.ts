@@ -8,6 +8,7 @@ import { encrypting } from "../../../../client/transports/encryption.ts";
 import { type Digest, latin1, sameBytes } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { LINKS_PER_ANSWER_MAX } from "../../../../protocol/base/limits.ts";
+import { GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
 import {
   clientIdOf,
   type Identity,
@@ -16,7 +17,6 @@ import {
   sharedMacKey,
 } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { GCM_MARK } from "../../../../protocol/crypto/noise.ts";
 import { type CollectorHint, encodeFetchLinks, encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
 import {
   type Auth,

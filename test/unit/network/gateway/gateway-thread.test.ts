@@ -12,7 +12,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
-import { FrameLock } from "../../../../protocol/crypto/frame-lock.ts";
+import { FrameCipher, payloadOf } from "../../../../protocol/crypto/frame-cipher.ts";
 import { clientIdOf, newIdentity, publicKeysBytes, sharedMacKey } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import {
@@ -119,12 +119,12 @@ describe("the thread", () => {
   test("encrypts what follows the keys, and passes on nothing after a changed frame", async () => {
     const { library, receiver, order, events } = relayed();
     const [send, receive] = [nodeCrypto.random(32), nodeCrypto.random(32)];
-    const client = new FrameLock(nodeCrypto, { send: receive, receive: send });
+    const client = FrameCipher.encrypting(nodeCrypto, { send: receive, receive: send }, "unknown");
     const [welcome, one, two] = ["welcome", "one", "two"].map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
     order([ORDER.send, welcome], [ORDER.encrypt, Buffer.concat([send, receive])], [ORDER.send, one], [ORDER.send, two]);
     const [first = [], second = []] = library.writes;
     expect(first.map(latin1)).toEqual(["welcome"]);
-    expect(second.map((frame) => latin1(client.open(frame) ?? new Uint8Array()))).toEqual(["one", "two"]);
+    expect(second.map((frame) => latin1(payloadOf(client.open(frame)) ?? new Uint8Array()))).toEqual(["one", "two"]);
     for (const frame of [client.seal(one), two, client.seal(two)]) receiver.received(frame, true);
     await nextTurn();
     expect(events().slice(1)).toEqual([

@@ -1,32 +1,39 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { hex } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { FrameCipher, GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { GCM_MARK } from "../../../../protocol/crypto/noise.ts";
 import { PIECE_BYTES } from "../../../../protocol/crypto/pieces.ts";
 import {
   FRAME_MESSAGES_MAX,
-  FrameOpener,
-  FrameSealer,
   FrameSplitter,
   type LinkFaultCode,
   MESSAGE_BYTES_MAX,
+  packMessages,
+  unpackMessages,
 } from "../../../../server/network/links/frames.ts";
 
 const key = nodeCrypto.macKey(new Uint8Array(32).fill(1));
 const otherKey = nodeCrypto.macKey(new Uint8Array(32).fill(2));
 
+const SECRET = new Uint8Array(32).fill(1);
+
+/** Both directions have the same keys, so each of these ciphers opens what another one seals. */
+const plain = (macKey = key) => FrameCipher.plain(nodeCrypto, { send: macKey, receive: macKey });
+const encrypting = (gcm: "yes" | "no") => FrameCipher.encrypting(nodeCrypto, { send: SECRET, receive: SECRET }, gcm);
+
 /** A receiving end: what it got, and the fault that ended it. */
 function receiver(macKey = key, bytesMax = FRAME_BYTES_MAX) {
   const splitter = new FrameSplitter(bytesMax);
-  const opener = new FrameOpener(nodeCrypto, macKey);
+  const opener = plain(macKey);
   const got: Buffer[] = [];
   let fault: LinkFaultCode | null = null;
   return {
     got,
     push(chunk: Uint8Array): LinkFaultCode | null {
       fault ??= splitter.push(chunk, (body) =>
-        opener.open(body, (message) => {
+        unpackMessages(opener, body, (message) => {
           got.push(Buffer.from(message));
           return true;
         }),
@@ -42,8 +49,8 @@ describe("frames (section 2)", () => {
   test("what is sealed opens to the same messages however the bytes are cut", () => {
     fc.assert(
       fc.property(fc.array(messages, { minLength: 1, maxLength: 5 }), fc.infiniteStream(fc.nat(700)), (turns, cuts) => {
-        const sealer = new FrameSealer(nodeCrypto, key);
-        const stream = Buffer.concat(turns.flatMap((turn) => sealer.seal(turn)));
+        const sealer = plain();
+        const stream = Buffer.concat(turns.flatMap((turn) => packMessages(sealer, turn)));
         const end = receiver();
         for (let at = 0; at < stream.length; ) {
           const next = Math.min(stream.length, at + 1 + (cuts.next().value as number));
@@ -57,45 +64,56 @@ describe("frames (section 2)", () => {
   });
 
   test.each([
-    ["with AES-GCM for long ones", new Uint8Array(32).fill(4)],
-    ["for a release without AES-GCM", null],
-  ])("encrypted frames have the same form and length, hide their messages, and open only in order: %s", (_, gcm) => {
-    const cipher = () => ({ stream: nodeCrypto.keyStream(new Uint8Array(32).fill(3)), gcm });
-    const large = Buffer.alloc(70_000, "secret");
-    const turns = [
-      [Buffer.from("secret")],
-      [Buffer.from("one"), large, Buffer.from("two")],
-      [large],
-      [large.subarray(0, 2_000)],
-    ];
-    const [plain, sealer] = [new FrameSealer(nodeCrypto, key), new FrameSealer(nodeCrypto, key, cipher())];
-    const opener = new FrameOpener(nodeCrypto, key, cipher());
-    const got: Buffer[] = [];
-    for (const turn of turns) {
-      const stream = Buffer.concat(sealer.seal(turn));
-      expect(stream.length).toBe(Buffer.concat(plain.seal(turn)).length);
-      expect(stream.includes("secret")).toBe(false);
-      expect(stream[20]).toBe(gcm && turn !== turns[0] ? GCM_MARK : 0);
-      const open = (body: Uint8Array) => opener.open(body, (message) => got.push(Buffer.from(message)) > 0);
-      expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
-      expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBe("LINK_COUNTER");
-    }
-    expect(got).toEqual(turns.flat());
-  });
+    ["with AES-GCM for long ones", "yes"],
+    ["for a release without AES-GCM", "no"],
+  ] as const)(
+    "encrypted frames have the same form and length, hide their messages, and open only in order: %s",
+    (_, gcm) => {
+      const large = Buffer.alloc(70_000, "secret");
+      const turns = [
+        [Buffer.from("secret")],
+        [Buffer.from("one"), large, Buffer.from("two")],
+        [large],
+        [large.subarray(0, 2_000)],
+      ];
+      const [sealer, opener] = [encrypting(gcm), encrypting(gcm)];
+      const got: Buffer[] = [];
+      for (const turn of turns) {
+        const stream = Buffer.concat(packMessages(sealer, turn));
+        expect(stream.length).toBe(Buffer.concat(packMessages(plain(), turn)).length);
+        expect(stream.includes("secret")).toBe(false);
+        expect(stream[20]).toBe(gcm === "yes" && turn !== turns[0] ? GCM_MARK : 0);
+        const open = (body: Uint8Array) =>
+          unpackMessages(opener, body, (message) => got.push(Buffer.from(message)) > 0);
+        expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
+        expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBe("LINK_COUNTER");
+      }
+      expect(got).toEqual(turns.flat());
+    },
+  );
 
   test("a message of several pieces arrives whole with AES-GCM", () => {
-    const cipher = () => ({ stream: nodeCrypto.keyStream(new Uint8Array(32)), gcm: new Uint8Array(32).fill(4) });
     const messages = [Buffer.from("one"), Buffer.alloc(2 * PIECE_BYTES + 1, "seven b")];
-    const stream = Buffer.concat(new FrameSealer(nodeCrypto, key, cipher()).seal(messages));
-    const opener = new FrameOpener(nodeCrypto, key, cipher());
+    const stream = Buffer.concat(packMessages(encrypting("yes"), messages));
+    const opener = encrypting("yes");
     const got: Uint8Array[] = [];
-    const open = (body: Uint8Array) => opener.open(body, (message) => got.push(message) > 0);
+    const open = (body: Uint8Array) => unpackMessages(opener, body, (message) => got.push(message) > 0);
     expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
     expect(messages.map((message, index) => message.equals(got[index] as Uint8Array))).toEqual([true, true]);
   });
 
+  test.each([
+    ["with AES-GCM", encrypting("yes"), "a46cf8a0928ab23198b1c5e798cbaecb"],
+    ["without AES-GCM", encrypting("no"), "cccb6221bb95ee3a36507e9edb4ff80e"],
+    ["without encryption", plain(), "80641511de7de110c8e1292692b6da5a"],
+  ])("the bytes are those of the released replicas: %s", (_name, cipher, digest) => {
+    const all = [1, 1_023, 1_024, 20_000, 300_000, 5].map((bytes) => new Uint8Array(bytes).fill(7));
+    const parts = [...all.map((one) => [one]), all].flatMap((turn) => packMessages(cipher, turn));
+    expect(hex(nodeCrypto.sha256(Buffer.concat(parts))).slice(0, 32)).toBe(digest);
+  });
+
   test("one byte at a time", () => {
-    const stream = Buffer.concat(new FrameSealer(nodeCrypto, key).seal([Buffer.from("a"), Buffer.from("bc")]));
+    const stream = Buffer.concat(packMessages(plain(), [Buffer.from("a"), Buffer.from("bc")]));
     const end = receiver();
     for (const byte of stream) expect(end.push(Uint8Array.of(byte))).toBeNull();
     expect(end.got.map(String)).toEqual(["a", "bc"]);
@@ -115,8 +133,8 @@ describe("frames (section 2)", () => {
   test("random bodies of an allowed length are refused with a fault", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (body) => {
-        const opener = new FrameOpener(nodeCrypto, key);
-        const fault = opener.open(body, () => expect.unreachable());
+        const opener = plain();
+        const fault = unpackMessages(opener, body, () => expect.unreachable());
         expect(["LINK_LENGTH", "LINK_COUNTER", "LINK_MAC"]).toContain(fault);
       }),
       { numRuns: 500 },
@@ -124,7 +142,7 @@ describe("frames (section 2)", () => {
   });
 
   test("any single flipped bit is a fault, and nothing of that frame is delivered", () => {
-    const sealed = Buffer.concat(new FrameSealer(nodeCrypto, key).seal([Buffer.from("hello world")]));
+    const sealed = Buffer.concat(packMessages(plain(), [Buffer.from("hello world")]));
     for (let bit = 0; bit < sealed.length * 8; bit++) {
       const changed = Buffer.from(sealed);
       changed[bit >> 3] = (changed[bit >> 3] as number) ^ (1 << (bit & 7));
@@ -142,15 +160,15 @@ describe("frames (section 2)", () => {
     ["a lost frame", ([, b = new Uint8Array()]) => [b], "LINK_COUNTER"],
     ["two frames exchanged", ([a = new Uint8Array(), b = new Uint8Array()]) => [b, a], "LINK_COUNTER"],
   ])("%s is refused", (_name, change, code) => {
-    const sealer = new FrameSealer(nodeCrypto, key);
-    const frames = [...sealer.seal([Buffer.from("one")]), ...sealer.seal([Buffer.from("two")])];
+    const sealer = plain();
+    const frames = [...packMessages(sealer, [Buffer.from("one")]), ...packMessages(sealer, [Buffer.from("two")])];
     const end = receiver();
     expect(end.push(Buffer.concat(change(frames)))).toBe(code);
     expect(end.got.length).toBeLessThan(2);
   });
 
   test("another key is LINK_MAC", () => {
-    const [frame = new Uint8Array()] = new FrameSealer(nodeCrypto, otherKey).seal([Buffer.from("x")]);
+    const [frame = new Uint8Array()] = packMessages(plain(otherKey), [Buffer.from("x")]);
     expect(receiver().push(frame)).toBe("LINK_MAC");
   });
 
@@ -166,8 +184,8 @@ describe("frames (section 2)", () => {
   });
 
   test("inner lengths that do not add up are refused after a valid MAC", () => {
-    const sealer = new FrameSealer(nodeCrypto, key);
-    const [frame = new Uint8Array()] = sealer.seal([Buffer.from("abcd")]);
+    const sealer = plain();
+    const [frame = new Uint8Array()] = packMessages(sealer, [Buffer.from("abcd")]);
     // MAC again over a payload whose inner length says 200.
     const forged = Buffer.from(frame);
     forged.writeUInt32BE(200, 28);
@@ -189,23 +207,23 @@ describe("frames (section 2)", () => {
   });
 
   test("frames are split at the limits of bytes and messages", () => {
-    const sealer = new FrameSealer(nodeCrypto, key);
+    const sealer = plain();
     const largest = new Uint8Array(MESSAGE_BYTES_MAX);
-    const frames = sealer.seal([largest, Buffer.from("x"), largest]);
+    const frames = packMessages(sealer, [largest, Buffer.from("x"), largest]);
     const largestFrame = [4 + FRAME_BYTES_MAX - MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX];
     expect(frames.map((frame) => frame.length)).toEqual([...largestFrame, 4 + 24 + 5, ...largestFrame]);
     const end = receiver();
     for (const frame of frames) expect(end.push(frame)).toBeNull();
     expect(end.got.map((message) => message.length)).toEqual([largest.length, 1, largest.length]);
-    const many = sealer.seal(new Array<Uint8Array>(2 * FRAME_MESSAGES_MAX + 1).fill(new Uint8Array(0)));
+    const many = packMessages(sealer, new Array<Uint8Array>(2 * FRAME_MESSAGES_MAX + 1).fill(new Uint8Array(0)));
     expect(many.length).toBe(3);
     for (const frame of many) expect(end.push(frame)).toBeNull();
-    expect(sealer.seal([])).toEqual([]);
+    expect(packMessages(sealer, [])).toEqual([]);
   });
 
   test("a large message is not copied, ends its frame, and arrives in order", () => {
     const messages = [Buffer.from("a"), Buffer.alloc(20_000, "b"), Buffer.from("c"), Buffer.alloc(16_384, "d")];
-    const parts = new FrameSealer(nodeCrypto, key).seal(messages);
+    const parts = packMessages(plain(), messages);
     expect(parts.length).toBe(4);
     expect(parts[1]).toBe(messages[1]);
     expect(parts[3]).toBe(messages[3]);
@@ -215,11 +233,11 @@ describe("frames (section 2)", () => {
   });
 
   test("a frame that lies whole in one chunk is not copied", () => {
-    const chunk = Buffer.concat(new FrameSealer(nodeCrypto, key).seal([Buffer.from("abc")]));
-    const opener = new FrameOpener(nodeCrypto, key);
+    const chunk = Buffer.concat(packMessages(plain(), [Buffer.from("abc")]));
+    const opener = plain();
     let view: Uint8Array | null = null;
     new FrameSplitter(FRAME_BYTES_MAX).push(chunk, (body) =>
-      opener.open(body, (message) => {
+      unpackMessages(opener, body, (message) => {
         view = message;
         return true;
       }),

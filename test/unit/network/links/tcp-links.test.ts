@@ -2,12 +2,12 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
+import { GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { GCM_MARK } from "../../../../protocol/crypto/noise.ts";
 import type { ReplicaId } from "../../../../protocol/ordering/view.ts";
 import type { Links } from "../../../../server/network/base/contract.ts";
-import { FrameSealer, FrameSplitter, framed } from "../../../../server/network/links/frames.ts";
+import { FrameSplitter, framed, packMessages } from "../../../../server/network/links/frames.ts";
 import {
   Handshake,
   type HandshakeContext,
@@ -123,12 +123,12 @@ describe.each<[string, () => Uint8Array]>([
     await until(() => steps.at(-1)?.type === "done" && victim.connected().includes(LIAR), "liar linked");
     const done = steps.at(-1);
     if (done?.type !== "done") throw new Error(`handshake ended with ${done?.type}`);
-    return { socket, closed, sealer: new FrameSealer(nodeCrypto, done.sendKey, done.ciphers?.send) };
+    return { socket, closed, cipher: done.cipher };
   }
 
   test("the disguise works when nothing is wrong: the member is linked and heard", async () => {
-    const { socket, sealer } = await authenticated();
-    for (const frame of sealer.seal([Buffer.from("one"), Buffer.from("two")])) socket.write(frame);
+    const { socket, cipher } = await authenticated();
+    for (const frame of packMessages(cipher, [Buffer.from("one"), Buffer.from("two")])) socket.write(frame);
     await until(() => seen.textsFrom(LIAR).length === 2, "messages");
     expect(seen.faults).toEqual([]);
     await healthy();
@@ -303,8 +303,8 @@ describe.each<[string, () => Uint8Array]>([
   )(
     "an authenticated peer that sends %s is dropped, blamed and not heard; messages of %i bytes",
     async (_name, bytes, change, code) => {
-      const { socket, closed, sealer } = await authenticated();
-      const frames = ["a", "b", "c"].flatMap((text) => sealer.seal([Buffer.alloc(bytes, text)]));
+      const { socket, closed, cipher } = await authenticated();
+      const frames = ["a", "b", "c"].flatMap((text) => packMessages(cipher, [Buffer.alloc(bytes, text)]));
       expect(frames.map((frame) => frame[20])).toEqual(
         Array(3).fill(bytes > 1 && release === "this release" ? GCM_MARK : 0),
       );
@@ -319,8 +319,8 @@ describe.each<[string, () => Uint8Array]>([
   );
 
   test("a frame cut off by the end of the connection delivers nothing", async () => {
-    const { socket, sealer } = await authenticated();
-    const [frame = new Uint8Array()] = sealer.seal([Buffer.from("cut")]);
+    const { socket, cipher } = await authenticated();
+    const [frame = new Uint8Array()] = packMessages(cipher, [Buffer.from("cut")]);
     socket.end(frame.subarray(0, frame.length - 1));
     await until(() => seen.count(`-${LIAR}`) === 1, "gone");
     expect(seen.textsFrom(LIAR)).toEqual([]);

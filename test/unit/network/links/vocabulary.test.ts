@@ -81,7 +81,7 @@ describe("which messages a link carries (section 2)", () => {
       for (const listens of releases) {
         const encrypted = dials === thisRelease && listens === thisRelease;
         for (const end of Object.values(shake([dials, listens]))) {
-          expect(end.type === "done" && end.ciphers !== null).toBe(encrypted);
+          expect(end.type === "done" && end.cipher.encrypts).toBe(encrypted);
         }
       }
     }

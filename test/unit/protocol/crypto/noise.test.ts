@@ -8,7 +8,6 @@ import type { Crypto } from "../../../../protocol/crypto/contract.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import {
-  frameKeys,
   NOISE_KK,
   NOISE_NK,
   NoiseHandshake,
@@ -165,20 +164,6 @@ describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
     );
     expect(answer().read(new Uint8Array(96))).toBeNull(); // an ephemeral key of small order
   });
-});
-
-test("the two implementations derive the same frame keys, and the key stream continues over pieces of any length", () => {
-  fc.assert(
-    fc.property(fc.array(fc.uint8Array({ maxLength: 70 }), { maxLength: 8 }), (pieces) => {
-      const key = new Uint8Array(32).fill(5);
-      const [one, other, whole] = [nodeCrypto, portableCrypto, nodeCrypto].map((crypto) => frameKeys(crypto, key));
-      const encrypted = pieces.map((piece) => one?.cipher(piece) ?? EMPTY);
-      expect(hex(concat(encrypted))).toBe(hex(whole?.cipher(concat(pieces)) ?? EMPTY));
-      expect(encrypted.map((piece) => hex(other?.cipher(piece) ?? EMPTY))).toEqual(pieces.map(hex));
-      const macs = [one, other].map((keys, at) => keys && [nodeCrypto, portableCrypto][at]?.mac(keys.mac, EMPTY));
-      expect(macs[0]).toBe(macs[1]);
-    }),
-  );
 });
 
 test("both implementations give the same key stream, whatever the lengths of the frames are", () => {

@@ -1,11 +1,10 @@
-/** The frames of a client's connection after its handshake (protocol section 2, "Encryption", rule 2). */
+/** The frames of a connection after its handshake (protocol section 2, "Encryption", rule 2). */
 
 import { expect, test } from "vitest";
-import { hex } from "../../../../protocol/base/bytes.ts";
+import { concat, hex } from "../../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
-import { FrameLock } from "../../../../protocol/crypto/frame-lock.ts";
+import { FrameCipher, GCM_BYTES_MIN, GCM_MARK, payloadOf } from "../../../../protocol/crypto/frame-cipher.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { GCM_BYTES_MIN, GCM_MARK } from "../../../../protocol/crypto/noise.ts";
 import { PIECE_BYTES } from "../../../../protocol/crypto/pieces.ts";
 import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
 
@@ -16,16 +15,16 @@ const MARK_AT = 16;
 function ends(crypto: Crypto = nodeCrypto) {
   const [one, other] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
   return {
-    client: new FrameLock(crypto, { send: one, receive: other }),
-    gateway: new FrameLock(nodeCrypto, { send: other, receive: one }),
+    client: FrameCipher.encrypting(crypto, { send: one, receive: other }, "unknown"),
+    gateway: FrameCipher.encrypting(nodeCrypto, { send: other, receive: one }, "unknown"),
   };
 }
 
 /** Passes the frames from one end to the other, and returns for each one whether it used AES-GCM. */
-function passed(from: FrameLock, to: FrameLock, frames: readonly Uint8Array[]): boolean[] {
+function passed(from: FrameCipher, to: FrameCipher, frames: readonly Uint8Array[]): boolean[] {
   return frames.map((frame) => {
     const sealed = from.seal(frame);
-    expect(hex(to.open(sealed) ?? "wrong")).toBe(hex(frame));
+    expect(hex(payloadOf(to.open(sealed)) ?? "wrong")).toBe(hex(frame));
     return sealed[MARK_AT] === GCM_MARK;
   });
 }
@@ -41,6 +40,18 @@ test.each([
   expect(passed(client, gateway, [LONG])).toEqual([false]);
   expect(passed(gateway, client, [SHORT, SHORT, LONG, SHORT])).toEqual([true, false, true, false]);
   expect(passed(client, gateway, [SHORT, LONG, SHORT, LONG])).toEqual([false, true, false, true]);
+});
+
+test.each([
+  [false, "2f2c6774499382d6018b9798ec589df8"],
+  [true, "fec93ff6f327be72b5128ed0ec46d551"],
+])("the bytes are those of the released clients and gateways; with AES-GCM: %s", (gcm, digest) => {
+  for (const crypto of [nodeCrypto, portableCrypto]) {
+    const { client } = ends(crypto);
+    if (gcm) client.acceptGcm();
+    const frames = [1, 1_023, 1_024, 20_000, 300_000, 5].map((bytes) => client.seal(new Uint8Array(bytes).fill(7)));
+    expect(hex(nodeCrypto.sha256(concat(frames))).slice(0, 32)).toBe(digest);
+  }
 });
 
 test("a frame of several pieces arrives whole", () => {
@@ -63,7 +74,8 @@ test("a frame is not opened if one of its bytes or its mark was changed", () => 
       const { client, gateway } = ends();
       gateway.acceptGcm();
       passed(gateway, client, [SHORT]);
-      expect(gateway.open(client.seal(frame).map((byte, index) => (index === at ? byte ^ GCM_MARK : byte)))).toBeNull();
+      const changed = client.seal(frame).map((byte, index) => (index === at ? byte ^ GCM_MARK : byte));
+      expect(gateway.open(changed)).toBe(at > MARK_AT && at < 24 ? "COUNTER" : "MAC");
     }
   }
 });
