@@ -18,9 +18,9 @@ import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/erro
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/base/limits.ts";
 import { clusterFileFrom, fileText, jsonFileText } from "../protocol/config/file-text.ts";
 import { typingFault } from "../protocol/config/host-name.ts";
+import { settingFault } from "../protocol/config/json-text.ts";
 import { parseJoinFile } from "../protocol/config/member-file.ts";
 import { keysFrom } from "../protocol/config/node-keys.ts";
-import { settingFault } from "../protocol/config/setting-faults.ts";
 import type { Identity, Role } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import {

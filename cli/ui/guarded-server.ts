@@ -10,7 +10,7 @@ import { randomBytes } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { hasToken } from "../../server/network/admin/bearer-token.ts";
+import { hasToken } from "../../server/network/admin/admin-access.ts";
 
 export const LOOPBACK = "127.0.0.1";
 const TOKEN_BYTES = 32;

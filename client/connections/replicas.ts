@@ -14,10 +14,12 @@ import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { afterAwake } from "../base/blocked.ts";
 import type { Clock, Scheduled, Transport } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
-import { clockCorrectionMs } from "./cluster-time.ts";
 import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
 import type { LinksVerdict } from "./view-follower.ts";
+
+/** The client keeps to its own clock if that differs from the cluster's time by at most this much. */
+const CLOCK_TOLERANCE_MS = 5_000;
 
 const SUSPECT_MS = 10_000;
 /** A dead connection is noticed within four looks (heartbeat.ts). The rest is for connecting again. */
@@ -202,10 +204,16 @@ export class Replicas {
     return count;
   }
 
-  /** @see clockCorrectionMs */
+  /**
+   * What to add to the client's clock to get the cluster's time, or 0 if the two are close (protocol section 3, "Clocks of clients"). The
+   * median of at least 2f+1 replicas' times lies between those of correct replicas, so f liars cannot make it wrong.
+   */
   get clockCorrectionMs(): number {
     const told = this.#connections.map(({ clusterTimeMs }) => clusterTimeMs).filter((time) => time !== null);
-    return clockCorrectionMs(this.#clock, this.#view, told);
+    if (told.length < this.#view.witnesses) return 0;
+    const median = told.sort((a, b) => a - b)[Math.floor((told.length - 1) / 2)] as number;
+    const correctionMs = Math.round(median + this.#clock.monotonicMs() - this.#clock.wallMs());
+    return Math.abs(correctionMs) <= CLOCK_TOLERANCE_MS ? 0 : correctionMs;
   }
 
   get reach(): Reach {

@@ -7,8 +7,7 @@ import { QuorateError } from "../base/errors.ts";
 import { type Identity, parseKeyFile, type Role } from "../crypto/identity.ts";
 import { type ClusterFile, clusterFileSchema, firstIssue } from "../membership/cluster.ts";
 import { withHosts } from "./host-name.ts";
-import { jsonFaults } from "./json-text.ts";
-import { settingFault } from "./setting-faults.ts";
+import { jsonFaults, settingFault } from "./json-text.ts";
 
 const LF = 0x0a;
 const CR = 0x0d;

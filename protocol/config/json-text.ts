@@ -1,8 +1,7 @@
-/**
- * Explains to a user what is wrong with a text that should be JSON: the line, what should be there, and names that occur twice in one
- * object.
- */
+/** Tells a user what is wrong in a file: where it breaks the syntax of JSON, and which setting has a value that is not allowed. */
+import type { z } from "zod";
 
+const SHOWN_CHARACTERS = 40;
 const WORD = /[\w.+-]+/y;
 const SPACE = /[ \t\n\r]*/y;
 const EXPECTED = {
@@ -101,4 +100,23 @@ function stringEnd(text: string, start: number): number | null {
     if ((at - escapes) % 2 === 0) return at + 1;
   }
   return null;
+}
+
+/** Returns the error text for a setting. Use it as `schema.safeParse(value, { error: settingFault })`. */
+export function settingFault(issue: z.core.$ZodRawIssue): string | undefined {
+  const { code, input } = issue;
+  if (code === "unrecognized_keys") return `there is no setting ${listed(issue.keys)}`;
+  if (input === undefined) return "is missing";
+  if (code === "invalid_value") return `must be ${listed(issue.values)}, not ${shown(input)}`;
+  if (code === "invalid_type") return `must be of type ${issue.expected}, not ${shown(input)}`;
+  return undefined;
+}
+
+function listed(values: readonly unknown[]): string {
+  return values.map(quoted).join(" or ");
+}
+
+function shown(value: unknown): string {
+  const text = quoted(value);
+  return text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text;
 }

@@ -8,14 +8,14 @@
  *    refuses it: somebody on the way has hidden from the client that this replica can encrypt.
  */
 
-import type { Digest } from "../../../protocol/base/bytes.ts";
+import { timingSafeEqual } from "node:crypto";
+import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { BoxKeys } from "../../../protocol/crypto/noise.ts";
 import { refusalOf, type SignedGet } from "../../../protocol/gateway/admin-request.ts";
 import { openRequest, UNSEALED_PARAMETER } from "../../../protocol/gateway/sealed-request.ts";
 import { isThisMachine } from "../../ports/this-machine.ts";
-import { hasToken } from "./bearer-token.ts";
 
 export interface AdminAccessOptions {
   readonly crypto: Crypto;
@@ -84,4 +84,10 @@ export class AdminAccess {
     const { token } = this.#options;
     return token !== null && hasToken(authorization, token);
   }
+}
+
+/** Compares the header `Authorization: Bearer TOKEN` with the token, in constant time. */
+export function hasToken(authorization: string, token: string): boolean {
+  const [given, expected] = [utf8(authorization), utf8(`Bearer ${token}`)];
+  return given.length === expected.length && timingSafeEqual(given, expected);
 }
