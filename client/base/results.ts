@@ -3,11 +3,11 @@
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { EARLIER_LIMITS } from "../../protocol/base/limits.ts";
-import { COMMANDS, type Command, encodeResult, levelOfCommand, NO_COMMAND } from "../../protocol/store/commands.ts";
+import { encodeResult, NO_COMMAND } from "../../protocol/store/commands.ts";
 import { carriesLargeValue } from "../../protocol/store/large-values.ts";
 import {
   decodeStoreResult,
-  levelOfStoreCommand,
+  levelOfCommand,
   NO_OPERATION,
   type StoreCommand,
   type StoreResult,
@@ -47,8 +47,6 @@ export function unexpected(what: string, orElse = ""): QuorateError {
   return new QuorateError("DECODE_FAILED", `the cluster answered ${what}; ${doubt}`);
 }
 
-const isOlder = (command: StoreCommand): command is Command => Object.hasOwn(COMMANDS, command.type);
-
 /**
  * Checks the result of a valid command. If the cluster's level is too low for the command, the cluster answers that the bytes are not a
  * command. This function then throws an error that names the real reason.
@@ -61,7 +59,7 @@ export function atLevel(command: StoreCommand, result: StoreResult): StoreResult
     const message = `below level ${HARDENING_LEVEL} a value has at most ${EARLIER_LIMITS.valueBytes} bytes; kv view upgrade raises the level`;
     return { type: "refused", code: "VALUE_TOO_LARGE", message };
   }
-  const level = isOlder(command) ? levelOfCommand(command) : levelOfStoreCommand(command);
+  const level = levelOfCommand(command);
   if (level === 0) return result;
   throw levelTooLow(level);
 }

@@ -19,7 +19,6 @@ import {
 } from "../base/codec.ts";
 import { Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL } from "../base/levels.ts";
 import {
   KEY_BYTES_MAX,
   RANGE_ENTRIES_MAX,
@@ -27,7 +26,7 @@ import {
   REQUEST_COMMANDS_MAX,
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
-import { carriesLargeValue } from "./large-values.ts";
+
 
 // These limits are higher than the limits of the service. So if a key or value is too large, the service answers with an error code, and
 // the connection stays open.
@@ -51,18 +50,6 @@ export const COMMANDS = {
 } as const;
 export const commandSchema = union(COMMANDS);
 export type Command = Infer<typeof commandSchema>;
-
-/** The level that introduced a command. Commands that are not listed exist from the first level on. */
-const LEVEL_OF_COMMAND: Readonly<Partial<Record<Command["type"], number>>> = { level: REPAIRS_LEVEL };
-
-/**
- * Returns the level that introduced a command. While the cluster has a lower level, replicas answer the command like bytes that are not a
- * command. The reason: replicas of older releases do not know the command, and all replicas must give the same answer.
- */
-export function levelOfCommand(command: Command): number {
-  if (carriesLargeValue(command)) return HARDENING_LEVEL;
-  return LEVEL_OF_COMMAND[command.type] ?? FOUNDING_LEVEL;
-}
 
 /** The result for a command that the replicas cannot decode, or that does not exist at the level in force. */
 export const NO_COMMAND = {
@@ -100,8 +87,6 @@ export type Result = Infer<typeof resultSchema>;
 export type ResultOf<T extends Result["type"]> = Extract<Result, { type: T }>;
 
 export const encodeCommand = (command: Command): Uint8Array => encode(commandSchema, command);
-/** Decodes a command of level 0 or 1. @throws Malformed */
-export const decodeCommand = (input: Uint8Array): Command => decode(commandSchema, input);
 export const encodeResult = (result: Result): Uint8Array => encode(resultSchema, result);
 /** Decodes a result of level 0 or 1. @throws Malformed */
 export const decodeResult = (input: Uint8Array): Result => decode(resultSchema, input);

@@ -7,7 +7,7 @@
  * limited number of keys. So a page can be empty although more pages follow: `next` is then not null.
  */
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u32, u53, union } from "../base/codec.ts";
-import { HARDENING_LEVEL, STORE_LEVEL } from "../base/levels.ts";
+import { FOUNDING_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../base/levels.ts";
 import {
   FRAME_BYTES_MAX,
   LEASES_PER_COMMAND_MAX,
@@ -159,29 +159,50 @@ export const encodeStoreResult = (result: StoreResult): Uint8Array => encode(sto
 /** Decodes a result of `STORE_LEVEL` or of an earlier level. @throws Malformed */
 export const decodeStoreResult = (input: Uint8Array): StoreResult => decode(storeResultSchema, input, RESULT_ITEMS_MAX);
 
-/** The level from which replicas execute a command that level 1 does not have. */
-export function levelOfStoreCommand(command: StoreCommand): number {
-  const isNewest = command.type === "revokeLeaseOf" || command.type === "raiseRevision" || carriesLargeValue(command);
-  return isNewest ? HARDENING_LEVEL : STORE_LEVEL;
+const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
+  put: FOUNDING_LEVEL,
+  get: FOUNDING_LEVEL,
+  delete: FOUNDING_LEVEL,
+  range: FOUNDING_LEVEL,
+  cas: FOUNDING_LEVEL,
+  noop: FOUNDING_LEVEL,
+  level: REPAIRS_LEVEL,
+  getAt: STORE_LEVEL,
+  rangeAt: STORE_LEVEL,
+  count: STORE_LEVEL,
+  versions: STORE_LEVEL,
+  set: STORE_LEVEL,
+  deleteRange: STORE_LEVEL,
+  txn: STORE_LEVEL,
+  compact: STORE_LEVEL,
+  history: STORE_LEVEL,
+  grantLease: STORE_LEVEL,
+  keepLeases: STORE_LEVEL,
+  revokeLease: STORE_LEVEL,
+  lease: STORE_LEVEL,
+  leases: STORE_LEVEL,
+  watch: STORE_LEVEL,
+  unwatch: STORE_LEVEL,
+  revokeLeaseOf: HARDENING_LEVEL,
+  raiseRevision: HARDENING_LEVEL,
+};
+
+/**
+ * The level that introduced a command. Below it, replicas answer the command like bytes that are none, because replicas of older releases
+ * do so, and all must give the same answer.
+ */
+export function levelOfCommand(command: StoreCommand): number {
+  const level = LEVELS[command.type];
+  return carriesLargeValue(command) ? Math.max(level, HARDENING_LEVEL) : level;
 }
 
 /** The answer to a transaction with an operation that cannot be decoded, or that does not exist at the level in force. */
 export const NO_OPERATION = "an operation of the transaction is no command";
 
 /** The commands that a transaction may contain. */
-const OPERATIONS: ReadonlySet<StoreCommand["type"]> = new Set([
-  "put",
-  "get",
-  "delete",
-  "range",
-  "getAt",
-  "rangeAt",
-  "count",
-  "set",
-  "deleteRange",
-  "txn",
-]);
+const OPERATIONS = ["put", "get", "delete", "range", "getAt", "rangeAt", "count", "set", "deleteRange", "txn"] as const;
+export type OperationCommand = StoreCommandOf<(typeof OPERATIONS)[number]>;
 
-export function isOperation({ type }: StoreCommand): boolean {
-  return OPERATIONS.has(type);
+export function isOperation(command: StoreCommand): command is OperationCommand {
+  return (OPERATIONS as readonly string[]).includes(command.type);
 }

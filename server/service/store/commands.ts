@@ -1,140 +1,197 @@
 /**
- * Executes the commands that read and write keys and exist from level 2 on (docs/internals/store.md, "Reading" and "Transactions"). Other modules
- * execute the commands for leases, for watches and for the history itself.
- *
- * Invariants
- *  1. All changes of a command are written together, at the end of the command. A refused command changes nothing.
- *  2. A result depends only on the store, the command, its context and the earlier commands of the batch.
+ * The table of commands: for each command of the key-value service, the rights it needs and how it is executed. Its codec and its level are
+ * in protocol/store/store-commands.ts, because clients need them too.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
-import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/base/limits.ts";
-import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
-import type { ExecutionContext, Resource } from "../contract.ts";
-import type { LeaseRights, Store, StoreHistory } from "./contract.ts";
-import { requireDistinctKeys } from "./distinct-keys.ts";
-import { isRead, type Operation, Operations, requireSound } from "./operations.ts";
-import { Overlay } from "./overlay.ts";
-import { Reads } from "./reads.ts";
-import { answered, REPLY_FULL, Refusal, refusable, requireKey } from "./refusal.ts";
-import { requireSingleWrites } from "./single-writes.ts";
-import { decodeTransaction, operationsOf, type Transaction } from "./steps.ts";
-import { executeTransaction } from "./transaction.ts";
-import type { Work } from "./work.ts";
-import type { WriteOptions } from "./writes.ts";
+import { RAISED_REVISION_MAX, REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { NO_COMMAND } from "../../../protocol/store/commands.ts";
+import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
+import type { StoreCommand, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
+import type { Access, ExecutionContext, Resource } from "../contract.ts";
+import type { KeyCommand, KeyCommands } from "./key-commands.ts";
+import type { KvStore } from "./kv-store.ts";
+import type { Leases } from "./leases.ts";
+import type { PlainCommands } from "./plain-commands.ts";
+import { REPLY_FULL, Refusal, refusable, refused } from "./refusal.ts";
+import { comparisonsOf, decodeTransaction, operationsOf } from "./steps.ts";
+import type { WorkMeter } from "./work.ts";
 
-export type KeyCommand = StoreCommandOf<"getAt" | "rangeAt" | "count" | "versions" | "set" | "deleteRange" | "txn">;
-
-/** A command that has passed all checks that do not depend on the state. */
-type Sound = Exclude<KeyCommand, { type: "txn" }> | Transaction;
-
-/**
- * A transaction with at most this many operations and without reads has a small result. So it is executed even when the reply has hardly
- * any room left (`replyFull`).
- */
-const SMALL_OPERATIONS_MAX = 4;
-
-export interface StoreCommandsOptions {
-  readonly store: Store;
-  readonly history: StoreHistory;
-  readonly leases: LeaseRights;
-  /** The level in force. */
+/** The parts of the service that commands work on. */
+export interface Parts {
+  /** Keys must not be written here, past the index of leases. */
+  readonly store: Omit<KvStore, "commit">;
+  readonly plain: PlainCommands;
+  readonly keys: KeyCommands;
+  readonly leases: Leases;
+  readonly meter: WorkMeter;
   readonly level: () => number;
 }
 
-export class StoreCommands {
-  readonly #store: Store;
-  readonly #history: StoreHistory;
-  readonly #leases: LeaseRights;
-  readonly #level: () => number;
+/** A result, or its encoding. */
+export type Outcome = StoreResult | Uint8Array;
 
-  constructor({ store, history, leases, level }: StoreCommandsOptions) {
-    this.#store = store;
-    this.#history = history;
-    this.#leases = leases;
-    this.#level = level;
-  }
-
-  execute(command: KeyCommand, context: ExecutionContext, work: Work): StoreResult {
-    return answered(() => {
-      const level = this.#level();
-      const sound = soundOf(command, level);
-      if (context.replyFull && !hasSmallResult(sound)) return REPLY_FULL;
-      const view = new Overlay(this.#store, this.#history);
-      const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
-      const result = this.#execute(sound, view, { work, level, leaseRefusal });
-      if (result.type === "txn" && level >= HARDENING_LEVEL && !fits(result, context)) return REPLY_FULL;
-      view.commit();
-      return result;
-    });
-  }
-
-  /**
-   * Answers a command that only reads. Returns null if the command must be ordered, because the command could write or asks for a revision
-   * that this replica has not reached.
-   */
-  query(command: KeyCommand, work: Work): StoreResult | null {
-    const result = answered(() => {
-      const level = this.#level();
-      const sound = soundOf(command, level);
-      if (mayWrite(sound)) return null;
-      const view = new Overlay(this.#store, this.#history);
-      return this.#execute(sound, view, { work, level, leaseRefusal: () => null });
-    });
-    return result?.type === "refused" && result.code === "FUTURE_REVISION" ? null : result;
-  }
-
-  /**
-   * Returns true if the command could use more of the resource. Only keys are in memory, so a new value for an existing key does not need
-   * more memory.
-   */
-  grows(command: KeyCommand, resource: Resource): boolean {
-    const adds = (operation: Operation): boolean =>
-      (operation.type === "put" || operation.type === "set") &&
-      (resource === "disk" || this.#store.find(latin1(operation.key)) === null);
-    if (command.type === "versions") return false;
-    if (command.type !== "txn") return adds(command);
-    const transaction = refusable(() => decodeTransaction(command, this.#level()));
-    return !(transaction instanceof Refusal) && operationsOf(transaction).some(adds);
-  }
-
-  #execute(sound: Sound, view: Overlay, options: WriteOptions): StoreResult {
-    if (sound.type === "transaction") return executeTransaction(sound, view, options);
-    if (sound.type === "versions") return new Reads(view, options.work).versions(sound, this.#history);
-    return new Operations(view, options).execute(sound);
-  }
+interface Row<C> {
+  /** Every key that the command could touch, whatever the state, a condition or a limit. Null if it is invalid and will be refused. */
+  readonly access: (command: C, level: number) => Access | null;
+  /** A result that can be large must be replaced by `REPLY_FULL` while `context.replyFull` is set. */
+  readonly execute: (parts: Parts, command: C, context: ExecutionContext) => Outcome;
+  /** Answers without ordering. If this is missing or gives null, the command must be ordered. */
+  readonly query?: (parts: Parts, command: C) => Outcome | null;
+  /** Whether the command could need more of the resource. If this is missing, it never does. */
+  readonly grows?: (parts: Parts, command: C, resource: Resource) => boolean;
 }
 
-/** Makes all checks of a command that do not depend on the state. @throws Refusal if the command is invalid */
-function soundOf(command: KeyCommand, level: number): Sound {
-  if (command.type === "txn") {
-    const transaction = decodeTransaction(command, level);
-    if (level >= ETCD_LEVEL) requireSingleWrites(transaction);
-    else requireDistinctKeys(transaction);
-    return transaction;
+// ---- rights
+
+type OneKey = { readonly key: Uint8Array };
+type ManyKeys = { readonly from: Uint8Array; readonly to: Uint8Array | null };
+
+const NOTHING: Access = { reads: [], writes: [] };
+
+const noKeys = (): Access => NOTHING;
+const everyKey = (): Access => ({ reads: [EVERY_KEY], writes: [EVERY_KEY] });
+const readsKey = ({ key }: OneKey): Access => ({ reads: [rangeOfKey(latin1(key))], writes: [] });
+const writesKey = ({ key }: OneKey): Access => ({ reads: [], writes: [rangeOfKey(latin1(key))] });
+const readsRange = (range: ManyKeys): Access => ({ reads: [rangeOf(range)], writes: [] });
+const writesRange = (range: ManyKeys): Access => ({ reads: [], writes: [rangeOf(range)] });
+
+function rangeOf({ from, to }: ManyKeys): KeyRange {
+  return { from: latin1(from), to: to === null ? null : latin1(to) };
+}
+
+/** Both branches count, with their inner transactions. A comparison is a read. */
+function accessOfTransaction(command: StoreCommandOf<"txn">, level: number): Access | null {
+  const transaction = refusable(() => decodeTransaction(command, level));
+  if (transaction instanceof Refusal) return null;
+  const parts = operationsOf(transaction).map((operation) => accessOf(operation, level) ?? NOTHING);
+  return {
+    reads: [...comparisonsOf(transaction).map(rangeOf), ...parts.flatMap(({ reads }) => reads)],
+    writes: parts.flatMap(({ writes }) => writes),
+  };
+}
+
+// ---- what several rows share
+
+type Execution<C> = Omit<Row<C>, "access">;
+
+/** A query with a small result, which is the same if it is ordered. */
+function smallQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<C> {
+  return { query, execute: query };
+}
+
+/** A query whose result can be too large for the rest of the reply. */
+function largeQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<C> {
+  return { query, execute: (parts, command, { replyFull }) => (replyFull ? REPLY_FULL : query(parts, command)) };
+}
+
+const KEY_COMMAND: Execution<KeyCommand> = {
+  execute: ({ keys, meter }, command, context) => keys.execute(command, context, meter.inBatch(context.client)),
+  grows: ({ keys }, command, resource) => keys.grows(command, resource),
+};
+
+const KEY_QUERY: Execution<KeyCommand> = {
+  ...KEY_COMMAND,
+  query: ({ keys, meter }, command) => keys.query(command, meter.alone()),
+};
+
+/** The library answers these itself if they come alone and unordered (server/requests/watches/). Any other use is invalid. */
+const WATCHING = smallQuery(() => NO_COMMAND);
+
+/** The heap has keys but no values, so a new value for a known key needs only disk space. */
+function plainWriteGrows({ store }: Parts, { key }: OneKey, resource: Resource): boolean {
+  return resource === "disk" || !store.holds(latin1(key));
+}
+
+// ---- the table
+
+const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> } = {
+  put: {
+    access: writesKey,
+    execute: ({ plain }, { key, value, ifRevision }) => plain.put(key, value, ifRevision),
+    grows: plainWriteGrows,
+  },
+  cas: {
+    access: writesKey,
+    execute: ({ plain }, { key, value, expect }) => plain.put(key, value, expect),
+    grows: plainWriteGrows,
+  },
+  delete: { access: writesKey, execute: ({ plain }, command) => plain.delete(command) },
+  get: { access: readsKey, ...largeQuery(({ plain }, command) => plain.get(command)) },
+  range: { access: readsRange, ...largeQuery(({ plain, meter }, command) => plain.range(command, meter.alone())) },
+
+  getAt: { access: readsKey, ...KEY_QUERY },
+  rangeAt: { access: readsRange, ...KEY_QUERY },
+  count: { access: readsRange, ...KEY_QUERY },
+  versions: { access: readsKey, ...KEY_QUERY },
+  set: { access: writesKey, ...KEY_COMMAND },
+  deleteRange: { access: writesRange, ...KEY_COMMAND },
+  txn: { access: accessOfTransaction, ...KEY_QUERY },
+
+  // The right to a lease depends on its owner, so execution checks it. For the same reason none is a query: a query has no sender.
+  grantLease: {
+    access: noKeys,
+    execute: ({ leases }, command, { client }) => leases.grant(command, client),
+    grows: () => true,
+  },
+  keepLeases: {
+    access: noKeys,
+    execute: ({ leases }, command, context) => (context.replyFull ? REPLY_FULL : leases.keep(command, context)),
+  },
+  revokeLease: {
+    access: noKeys,
+    execute: ({ leases, meter }, command, context) => leases.revoke(command, context, meter.inBatch(context.client)),
+  },
+  revokeLeaseOf: {
+    access: noKeys,
+    execute: ({ leases, meter }, command, context) => leases.revokeOf(command, context, meter.inBatch(context.client)),
+  },
+  lease: {
+    access: noKeys,
+    execute: ({ leases, meter }, command, context) =>
+      context.replyFull ? REPLY_FULL : leases.show(command, context, meter.inBatch(context.client)),
+  },
+  leases: {
+    access: noKeys,
+    execute: ({ leases }, command, context) => (context.replyFull ? REPLY_FULL : leases.list(command, context)),
+  },
+
+  history: { access: noKeys, ...smallQuery(({ store }) => ({ type: "history", ...store.state() })) },
+  compact: { access: everyKey, execute: compact },
+  raiseRevision: { access: everyKey, execute: raiseRevision },
+
+  watch: { access: ({ ranges }) => ({ reads: ranges.map(rangeOf), writes: [] }), ...WATCHING },
+  unwatch: { access: noKeys, ...WATCHING },
+
+  level: { access: noKeys, ...smallQuery(({ level }) => ({ type: "level", level: level() })) },
+  noop: { access: noKeys, ...largeQuery(noop) },
+};
+
+export function rowOf({ type }: StoreCommand): Row<StoreCommand> {
+  return COMMANDS[type] as Row<StoreCommand>;
+}
+
+export function accessOf(command: StoreCommand, level: number): Access | null {
+  return rowOf(command).access(command, level);
+}
+
+function compact({ store }: Parts, { revision }: StoreCommandOf<"compact">): StoreResult {
+  if (revision > store.revision) {
+    const message = `the newest revision is ${store.revision}; only what has happened can be forgotten`;
+    return refused("FUTURE_REVISION", message);
   }
-  if (command.type === "versions") requireKey(command.key);
-  else requireSound(command, level);
-  return command;
+  return { type: "compacted", oldest: store.compact(revision) };
 }
 
-function mayWrite(sound: Sound): boolean {
-  if (sound.type === "versions") return false;
-  return sound.type === "transaction" ? !operationsOf(sound).every(isRead) : !isRead(sound);
+function raiseRevision({ store }: Parts, { revision }: StoreCommandOf<"raiseRevision">): StoreResult {
+  if (revision > RAISED_REVISION_MAX) {
+    return refused("INVALID_ARGUMENT", `the revision can be raised to at most ${RAISED_REVISION_MAX}`);
+  }
+  return { type: "compacted", oldest: store.raiseRevision(revision) };
 }
 
-/** The smaller results of earlier levels always fit, because `replyFull` leaves room for them. */
-function fits(
-  { results }: StoreResultOf<"txn">,
-  { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext,
-): boolean {
-  const bytes = results.reduce((sum, result) => sum + result.length, 0);
-  return bytes <= replyBytesLeft;
-}
-
-function hasSmallResult(sound: Sound): boolean {
-  if (sound.type === "versions") return false;
-  if (sound.type !== "transaction") return !isRead(sound);
-  const operations = operationsOf(sound);
-  return operations.length <= SMALL_OPERATIONS_MAX && !operations.some(isRead);
+function noop(_parts: Parts, { replyBytes }: StoreCommandOf<"noop">): StoreResult {
+  if (replyBytes > REQUEST_BYTES_MAX) {
+    return refused("INVALID_ARGUMENT", `replyBytes is ${replyBytes}; at most ${REQUEST_BYTES_MAX} are allowed`);
+  }
+  return { type: "noop", payload: new Uint8Array(replyBytes) };
 }

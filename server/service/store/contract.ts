@@ -7,8 +7,6 @@
  * 2. As long as the store keeps revision R, a read at revision R always gives the same result.
  */
 import type { Retention } from "../../../protocol/ordering/retention.ts";
-import type { StoreResultOf } from "../../../protocol/store/store-commands.ts";
-import type { ExecutionContext } from "../contract.ts";
 
 /** One version of a key. */
 export interface Version {
@@ -100,10 +98,4 @@ export interface StoreHistory {
    * store examines only keys that exist.
    */
   scanAll(range: Scan, at?: number): Iterable<readonly [key: string, version: Version | null]>;
-}
-
-/** Checks whether a client may use a lease for its keys. */
-export interface LeaseRights {
-  /** Returns the refusal if the client that sent this command may not put a key under this lease. Otherwise returns null. */
-  refusal(lease: string, context: ExecutionContext): StoreResultOf<"refused"> | null;
 }

@@ -15,11 +15,11 @@
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
 import { isCounted, isReserved, RESERVED_IDS, reservedId } from "../../../protocol/store/lease-ids.ts";
 import type { OrderedBatch, ServiceState } from "../contract.ts";
 import { deleteAll, newTree, sortedKeys } from "../sorted-tree.ts";
 import { LEASE_SPACE } from "./entries.ts";
-import { LeaseClock } from "./lease-clock.ts";
 
 /** A lease with this end has ended and cannot be renewed. The end of every other lease is a higher number. */
 export const OVER = 0;
@@ -28,6 +28,12 @@ const ID_BYTES = 8;
 const OWNER_BYTES = 32;
 /** About how many bytes one lease takes in memory. */
 const LEASE_BYTES = 180;
+
+/**
+ * While there are leases, the service requests the next batch after this time at the latest. With a longer time between two batches that do
+ * not state the elapsed time, the clock would fall behind.
+ */
+export const LEASE_STEP_MS_MAX = UNSTATED_MS_MAX;
 
 /** The data about a batch that leases need. */
 export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs" | "elapsedMs" | "cluster">;
@@ -258,5 +264,51 @@ export class LeaseTable {
 
   #write({ name, owner, seconds }: Lease): void {
     this.#entries.set(name, this.#writer.reset().rawLatin1(owner.client).u53(seconds).view());
+  }
+}
+
+/**
+ * The clock that decides when leases end (docs/internals/store.md, "Leases"). Each batch advances it by its elapsed time. So if the cluster stops for
+ * a while, a machine is suspended or all clocks jump, a lease loses only one second of its time.
+ *
+ * Invariants
+ *  1. The clock never goes back.
+ *  2. The clock stops while there is no lease. So a cluster without leases does not have to write the time of this clock to disk.
+ */
+class LeaseClock {
+  #nowMs: number;
+  #batchMs: number;
+
+  /**
+   * Creates a clock from its stored state. `nowMs` is the time on this clock in the last batch, and `batchMs` is the agreed time of that
+   * batch.
+   */
+  constructor(nowMs = 0, batchMs = 0) {
+    this.#nowMs = nowMs;
+    this.#batchMs = batchMs;
+  }
+
+  /** The time on this clock in milliseconds. It is not a time of day: only differences between two values have a meaning. */
+  get nowMs(): number {
+    return this.#nowMs;
+  }
+
+  /** The agreed time of the last batch. */
+  get batchMs(): number {
+    return this.#batchMs;
+  }
+
+  /** If `runs` is false, there are no leases, and the clock stands still. */
+  beginBatch(batch: Pick<Batch, "timestampMs" | "elapsedMs">, runs: boolean): void {
+    if (runs) this.#nowMs += elapsedMsOf(batch, this.#batchMs);
+    this.#batchMs = batch.timestampMs;
+  }
+
+  /**
+   * Advances the clock by one millisecond. Called when the last lease is gone, before the clock stops. So a later lease never has the same
+   * end time as an earlier one, and the names of their entries differ.
+   */
+  step(): void {
+    this.#nowMs += 1;
   }
 }

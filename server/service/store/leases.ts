@@ -14,7 +14,7 @@
  *    exists only for this client. So a client that still uses the id of an ended lease never reaches the lease of another client.
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
-import { assertNever, QuorateError } from "../../../protocol/base/errors.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
 import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import {
   DELETED_KEY_BYTES_MAX,
@@ -30,8 +30,7 @@ import type { ResultOf } from "../../../protocol/store/commands.ts";
 import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext } from "../contract.ts";
 import { LEASE_SPACE } from "./entries.ts";
-import { LEASE_STEP_MS_MAX } from "./lease-clock.ts";
-import { type BatchTime, type Lease, type LeaseEntries, LeaseTable, OVER } from "./lease-table.ts";
+import { type BatchTime, LEASE_STEP_MS_MAX, type Lease, type LeaseEntries, LeaseTable, OVER } from "./lease-table.ts";
 import type { LeasedStore } from "./leased-store.ts";
 import { answered, refused } from "./refusal.ts";
 import type { Work } from "./work.ts";
@@ -47,8 +46,6 @@ const NO_LEASE = "\0".repeat(8);
 
 /** The client that sent a command, and whether it has all rights. */
 export type Sender = Pick<ExecutionContext, "client" | "allRights">;
-
-type LeaseCommand = StoreCommandOf<"grantLease" | "keepLeases" | "revokeLease" | "revokeLeaseOf" | "lease" | "leases">;
 
 export interface LeaseLimits {
   readonly leasesMax: number;
@@ -66,7 +63,6 @@ const CHOSEN_BY_ANOTHER = refused(
   "LEASE_NOT_FOUND",
   "this client has no such lease: another client has chosen the id; a client with all rights can revoke that lease by naming its owner",
 );
-const REPLY_FULL = refused("BUSY", "the results before this one fill the reply; ask again in a request of its own");
 
 export class Leases {
   readonly #table: LeaseTable;
@@ -168,40 +164,7 @@ export class Leases {
     return this.#mayUse(found, sender) ? null : NOT_YOURS;
   }
 
-  execute(command: LeaseCommand, context: ExecutionContext, work: Work): StoreResult {
-    switch (command.type) {
-      case "grantLease":
-        return this.#grant(command, context.client);
-      case "keepLeases":
-        return context.replyFull ? REPLY_FULL : this.#keep(command.ids.map(latin1), context);
-      case "revokeLease":
-        return this.refusal(latin1(command.id), context) ?? answered(() => this.#revoke(latin1(command.id), work));
-      case "revokeLeaseOf":
-        return answered(() => this.#revokeOf(command, context, work));
-      case "lease":
-        return context.replyFull ? REPLY_FULL : answered(() => this.#show(command, context, work));
-      case "leases":
-        return context.replyFull ? REPLY_FULL : this.#list(command, context);
-      default:
-        return assertNever(command);
-    }
-  }
-
-  /** Returns the lease with this id, or null if there is none or if it has ended. */
-  #find(id: string): Lease | null {
-    const lease = this.#table.get(id);
-    return lease && lease.endMs !== OVER ? lease : null;
-  }
-
-  #isHidden({ id, owner }: Lease, { client }: Sender): boolean {
-    return owner.client !== client && this.#level() >= HARDENING_LEVEL && !this.#table.isOfReplicas(id);
-  }
-
-  #mayUse({ owner }: Lease, { client, allRights }: Sender): boolean {
-    return allRights || owner.client === client;
-  }
-
-  #grant({ id: wanted, seconds }: StoreCommandOf<"grantLease">, client: Digest): StoreResult {
+  grant({ id: wanted, seconds }: StoreCommandOf<"grantLease">, client: Digest): StoreResult {
     if (seconds < LEASE_SECONDS_MIN || seconds > LEASE_SECONDS_MAX) {
       const message = `a lease lasts from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX} seconds, not ${seconds}`;
       return refused("INVALID_ARGUMENT", message);
@@ -226,12 +189,9 @@ export class Leases {
     return { type: "leaseGranted", id: bytesOf(id), seconds };
   }
 
-  #endAfter(seconds: number): number {
-    return this.#table.nowMs + seconds * 1_000;
-  }
-
   /** Renews all these leases. If the client may not use one of them, renews none. */
-  #keep(ids: readonly string[], sender: Sender): StoreResult {
+  keep(command: StoreCommandOf<"keepLeases">, sender: Sender): StoreResult {
+    const ids = command.ids.map(latin1);
     const find = (id: string): Lease | null => {
       const lease = this.#find(id);
       return lease && !this.#isHidden(lease, sender) ? lease : null;
@@ -247,26 +207,18 @@ export class Leases {
     return { type: "leasesKept", seconds };
   }
 
-  #revokeOf({ id, owner }: StoreCommandOf<"revokeLeaseOf">, sender: Sender, work: Work): StoreResult {
+  revoke({ id }: StoreCommandOf<"revokeLease">, sender: Sender, work: Work): StoreResult {
+    return this.refusal(latin1(id), sender) ?? answered(() => this.#end(latin1(id), work));
+  }
+
+  revokeOf({ id, owner }: StoreCommandOf<"revokeLeaseOf">, sender: Sender, work: Work): StoreResult {
     const lease = this.#find(latin1(id));
     if (lease?.owner.client !== latin1(owner)) return NOT_FOUND;
-    return this.#mayUse(lease, sender) ? this.#revoke(lease.id, work) : NOT_YOURS;
+    return this.#mayUse(lease, sender) ? answered(() => this.#end(lease.id, work)) : NOT_YOURS;
   }
 
-  /**
-   * Ends a lease immediately. Deletes as many of its keys as one command may delete. The other keys are deleted at the end of this batch
-   * and of the next batches. @throws Refusal if the commands of this batch have already deleted too many keys
-   */
-  #revoke(id: string, work: Work): StoreResult {
-    const lease = this.#table.get(id) as Lease;
-    const { revision, deleted, more } = this.#deleteKeys(lease, DELETED_KEYS_MAX, () => work.remove());
-    if (more) this.#table.move(lease, OVER);
-    else this.#table.remove(lease);
-    return { type: "leaseRevoked", revision, deleted };
-  }
-
-  /** From level 6 on, leaves out the keys that the client may not read. @throws Refusal if there are too many keys to look at */
-  #show({ id, keys: wanted, after }: StoreCommandOf<"lease">, context: ExecutionContext, work: Work): StoreResult {
+  /** From level 6 on, leaves out the keys that the client may not read. */
+  show({ id, keys: wanted, after }: StoreCommandOf<"lease">, context: ExecutionContext, work: Work): StoreResult {
     const refusal = this.refusal(latin1(id), context);
     if (refusal) return refusal;
     const lease = this.#table.get(latin1(id)) as Lease;
@@ -274,18 +226,20 @@ export class Leases {
     const keys: Uint8Array[] = [];
     const page = (more: boolean): StoreResult => ({ type: "lease", lease: this.#stateOf(lease), keys, more });
     if (!wanted) return page(false);
-    let bytes = 0;
-    for (const key of this.#store.keysOf(lease.id, after === null ? "" : `${latin1(after)}\0`)) {
-      if (readable) work.look();
-      if (readable && !readable.some((prefix) => key.startsWith(prefix))) continue;
-      bytes += key.length;
-      if (keys.length === RANGE_ENTRIES_MAX || (keys.length > 0 && bytes > RANGE_BYTES_MAX)) return page(true);
-      keys.push(bytesOf(key));
-    }
-    return page(false);
+    return answered(() => {
+      let bytes = 0;
+      for (const key of this.#store.keysOf(lease.id, after === null ? "" : `${latin1(after)}\0`)) {
+        if (readable) work.look();
+        if (readable && !readable.some((prefix) => key.startsWith(prefix))) continue;
+        bytes += key.length;
+        if (keys.length === RANGE_ENTRIES_MAX || (keys.length > 0 && bytes > RANGE_BYTES_MAX)) return page(true);
+        keys.push(bytesOf(key));
+      }
+      return page(false);
+    });
   }
 
-  #list({ after }: StoreCommandOf<"leases">, { allRights }: Sender): StoreResult {
+  list({ after }: StoreCommandOf<"leases">, { allRights }: Sender): StoreResult {
     if (!allRights) return refused("NOT_PERMITTED", "only clients with all rights may see the leases of all clients");
     const leases: LeaseState[] = [];
     for (const lease of this.#table.above(after === null ? NO_LEASE : latin1(after))) {
@@ -293,6 +247,36 @@ export class Leases {
       if (lease.endMs !== OVER) leases.push(this.#stateOf(lease));
     }
     return { type: "leases", leases, more: false };
+  }
+
+  /** Returns the lease with this id, or null if there is none or if it has ended. */
+  #find(id: string): Lease | null {
+    const lease = this.#table.get(id);
+    return lease && lease.endMs !== OVER ? lease : null;
+  }
+
+  #isHidden({ id, owner }: Lease, { client }: Sender): boolean {
+    return owner.client !== client && this.#level() >= HARDENING_LEVEL && !this.#table.isOfReplicas(id);
+  }
+
+  #mayUse({ owner }: Lease, { client, allRights }: Sender): boolean {
+    return allRights || owner.client === client;
+  }
+
+  #endAfter(seconds: number): number {
+    return this.#table.nowMs + seconds * 1_000;
+  }
+
+  /**
+   * Ends a lease immediately. Deletes as many of its keys as one command may delete. The other keys are deleted at the end of this batch
+   * and of the next batches. @throws Refusal if the commands of this batch have already deleted too many keys
+   */
+  #end(id: string, work: Work): StoreResult {
+    const lease = this.#table.get(id) as Lease;
+    const { revision, deleted, more } = this.#deleteKeys(lease, DELETED_KEYS_MAX, () => work.remove());
+    if (more) this.#table.move(lease, OVER);
+    else this.#table.remove(lease);
+    return { type: "leaseRevoked", revision, deleted };
   }
 
   #stateOf({ id, owner, seconds, endMs }: Lease): LeaseState {

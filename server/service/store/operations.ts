@@ -4,15 +4,13 @@
  */
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
-import type { StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
+import type { OperationCommand, StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { Overlay } from "./overlay.ts";
 import { Reads } from "./reads.ts";
 import { requireKey, requireLease, requireValue } from "./refusal.ts";
 import { type WriteOptions, Writes } from "./writes.ts";
 
-export type Operation = StoreCommandOf<
-  "put" | "get" | "delete" | "range" | "getAt" | "rangeAt" | "count" | "set" | "deleteRange"
->;
+export type Operation = Exclude<OperationCommand, { type: "txn" }>;
 
 /** Makes all checks of an operation that do not depend on the state. @throws Refusal */
 export function requireSound(operation: Operation, level: number): void {

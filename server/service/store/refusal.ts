@@ -7,6 +7,7 @@ import type { ErrorCode } from "../../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX, storeLimitsAt } from "../../../protocol/base/limits.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
 import type { StoreResult } from "../../../protocol/store/store-commands.ts";
+import type { Version } from "./contract.ts";
 
 const LEASE_BYTES = 8;
 
@@ -84,4 +85,17 @@ export function requireValue(value: Uint8Array, level: number): void {
 export function requireLease(lease: Uint8Array): void {
   if (lease.length !== 0 && lease.length !== LEASE_BYTES)
     refuse("INVALID_ARGUMENT", "the id of a lease has eight bytes");
+}
+
+/**
+ * Returns true if the key fulfils the condition of a write. The condition 0 means that the key must not exist. Any other number is the
+ * modRevision that the key must have. Null means that there is no condition.
+ */
+export function conditionHolds(condition: number | null, present: Version | null): boolean {
+  return condition === null || condition === (present?.modRevision ?? 0);
+}
+
+/** Returns the answer to a write whose condition does not hold. */
+export function conflict(present: Version | null): ResultOf<"conflict"> {
+  return { type: "conflict", modRevision: present?.modRevision ?? 0 };
 }

@@ -7,7 +7,8 @@ import { storeLimitsAt } from "../../../protocol/base/limits.ts";
 import {
   type Comparison,
   decodeStoreCommand,
-  levelOfStoreCommand,
+  isOperation,
+  levelOfCommand,
   NO_OPERATION,
   type StoreCommand,
   type StoreCommandOf,
@@ -45,7 +46,7 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
     const step = (bytes: Uint8Array): Step => {
       const inner = decoded(() => decodeStoreCommand(bytes));
       // Earlier levels do not know the commands of later ones, and their answer must stay the same.
-      if (isRejection(inner) || levelOfStoreCommand(inner) > level) return refuse("INVALID_ARGUMENT", NO_OPERATION);
+      if (isRejection(inner) || levelOfCommand(inner) > level) return refuse("INVALID_ARGUMENT", NO_OPERATION);
       return inner.type === "txn" ? decode(inner, depth + 1) : operationOf(inner, level);
     };
     return { type: "transaction", conditions, success: success.map(step), failure: failure.map(step) };
@@ -66,25 +67,11 @@ export function operationsOf({ success, failure }: Transaction): Operation[] {
   return [...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step) : [step]));
 }
 
-function operationOf(command: StoreCommand, level: number): Operation {
-  switch (command.type) {
-    case "put":
-    case "set":
-    case "delete":
-      if (command.ifRevision !== null) {
-        refuse("INVALID_ARGUMENT", "an operation of a transaction has no condition; use a comparison");
-      }
-      requireSound(command, level);
-      return command;
-    case "get":
-    case "range":
-    case "getAt":
-    case "rangeAt":
-    case "count":
-    case "deleteRange":
-      requireSound(command, level);
-      return command;
-    default:
-      return refuse("INVALID_ARGUMENT", `a transaction cannot contain the command "${command.type}"`);
+function operationOf(command: Exclude<StoreCommand, { type: "txn" }>, level: number): Operation {
+  if (!isOperation(command)) refuse("INVALID_ARGUMENT", `a transaction cannot contain the command "${command.type}"`);
+  if ("ifRevision" in command && command.ifRevision !== null) {
+    refuse("INVALID_ARGUMENT", "an operation of a transaction has no condition; use a comparison");
   }
+  requireSound(command, level);
+  return command;
 }

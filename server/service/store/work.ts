@@ -42,24 +42,47 @@ const LIMITS: Readonly<Amounts> = {
 
 const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0 });
 
-export class BatchWork {
-  readonly #left: Amounts = { ...LIMITS };
-  readonly #clients = new Map<Digest, Amounts>();
-  readonly #level: number;
+/** Hands out the counter for each command, and knows the cost of the last command. */
+export class WorkMeter {
+  readonly #level: () => number;
+  #batch: { readonly level: number; readonly left: Amounts; readonly used: Map<Digest, Amounts> };
+  #command: Work | null = null;
 
-  /** `level` is the level in force. */
-  constructor(level: number) {
+  constructor(level: () => number) {
     this.#level = level;
+    this.#batch = this.#newBatch();
   }
 
-  /** Returns the counter for the next command of this client. */
-  of(client: Digest): Work {
-    let used = this.#clients.get(client);
-    if (!used) {
-      used = none();
-      this.#clients.set(client, used);
-    }
-    return new Work(this.#level, this.#left, used);
+  /** 0 if the last command took no counter. */
+  get cost(): number {
+    return this.#command?.cost ?? 0;
+  }
+
+  beginBatch(): void {
+    this.#batch = this.#newBatch();
+  }
+
+  beginCommand(): void {
+    this.#command = null;
+  }
+
+  /** A counter that shares the limits with the other commands of the batch. */
+  inBatch(client: Digest): Work {
+    const { level, left, used } = this.#batch;
+    const ofClient = used.get(client) ?? none();
+    used.set(client, ofClient);
+    this.#command = new Work(level, left, ofClient);
+    return this.#command;
+  }
+
+  /** A counter with limits of its own. */
+  alone(): Work {
+    this.#command = new Work(this.#level(), { ...LIMITS }, none());
+    return this.#command;
+  }
+
+  #newBatch() {
+    return { level: this.#level(), left: { ...LIMITS }, used: new Map<Digest, Amounts>() };
   }
 }
 
@@ -76,8 +99,7 @@ export class Work {
   readonly #deletionKeys: number;
   #cost = 0;
 
-  /** `level` is the level in force. By default, the command is alone in its batch. */
-  constructor(level: number, left: Amounts = { ...LIMITS }, used: Amounts = none()) {
+  constructor(level: number, left: Amounts, used: Amounts) {
     this.#deletionKeys = level >= ETCD_LEVEL ? DELETION_KEYS : DELETION_KEYS_BELOW;
     this.#left = left;
     this.#used = used;
@@ -97,6 +119,11 @@ export class Work {
   /** Counts one entry of a page. */
   returned(): void {
     this.#cost += ENTRY_COST;
+  }
+
+  /** Counts one entry of a plain range, which no limit applies to. */
+  listed(): void {
+    this.#cost += KEY_COST + ENTRY_COST;
   }
 
   /** Counts the result of an inner transaction, which is encoded once more for each level. */

@@ -17,7 +17,7 @@ import type { StoreCommandOf, StoreResultOf } from "../../../protocol/store/stor
 import type { Version } from "./contract.ts";
 import type { Overlay } from "./overlay.ts";
 import { scanOf } from "./reads.ts";
-import { Refusal, refuse } from "./refusal.ts";
+import { conditionHolds, conflict, Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
 /** The objects and functions that the class `Writes` uses. */
@@ -121,17 +121,4 @@ export class Writes {
     if (refusal) throw new Refusal(refusal);
     return lease;
   }
-}
-
-/**
- * Returns true if the key fulfils the condition of a write. The condition 0 means that the key must not exist. Any other number is the
- * modRevision that the key must have. Null means that there is no condition.
- */
-export function conditionHolds(condition: number | null, present: Version | null): boolean {
-  return condition === null || condition === (present?.modRevision ?? 0);
-}
-
-/** Returns the answer to a write whose condition does not hold. */
-export function conflict(present: Version | null): ResultOf<"conflict"> {
-  return { type: "conflict", modRevision: present?.modRevision ?? 0 };
 }

@@ -1,7 +1,6 @@
 /** Rules of leases (docs/internals/store.md, "Leases"), and of the batches that a service wants (protocol section 4). */
 import type { Mutation } from "./mutation.ts";
 
-const CLOCK = "server/service/store/lease-clock.ts";
 const TABLE = "server/service/store/lease-table.ts";
 const LEASES = "server/service/store/leases.ts";
 const WAKE_TIME = "server/consensus/ordering/wake-time.ts";
@@ -63,7 +62,7 @@ export const LEASE_BUGS: readonly Mutation[] = [
     LEASE_TESTS,
     [
       {
-        file: CLOCK,
+        file: TABLE,
         find: "elapsedMsOf(batch, this.#batchMs)",
         replace: "batch.timestampMs - this.#batchMs",
       },
@@ -166,7 +165,7 @@ export const LEASE_BUGS: readonly Mutation[] = [
   ),
   unit("time-without-leases-counts", "store 1: the lease clock stands still while there is no lease", LEASE_TESTS, [
     {
-      file: CLOCK,
+      file: TABLE,
       find: "    this.#batchMs = batch.timestampMs;\n  }",
       replace: "    if (runs) this.#batchMs = batch.timestampMs;\n  }",
     },

@@ -109,9 +109,9 @@ export const RIGHTS_BUGS: readonly Mutation[] = [
     rule: "store, Transactions 7: a transaction needs the rights for all its comparisons and operations",
     changes: [
       {
-        file: "server/service/store/access.ts",
-        find: "return accessOfTransaction(command, level);",
-        replace: "return NOTHING;",
+        file: "server/service/store/commands.ts",
+        find: "txn: { access: accessOfTransaction,",
+        replace: "txn: { access: noKeys,",
       },
     ],
     suite: "targeted",
@@ -121,9 +121,9 @@ export const RIGHTS_BUGS: readonly Mutation[] = [
     rule: "2: to delete a range needs the right to write all its keys",
     changes: [
       {
-        file: "server/service/store/access.ts",
-        find: "return { reads: [], writes: [rangeOf(command)] };",
-        replace: "return NOTHING;",
+        file: "server/service/store/commands.ts",
+        find: "deleteRange: { access: writesRange,",
+        replace: "deleteRange: { access: noKeys,",
       },
     ],
     suite: "targeted",

@@ -3,7 +3,7 @@ import type { Mutation } from "./mutation.ts";
 
 const DRIVER = "server/replica/driver.ts";
 const HEAP = "server/replica/heap.ts";
-const KV_SERVICE = "server/service/kv-service.ts";
+const COMMANDS = "server/service/store/commands.ts";
 
 export const ROOM_BUGS: readonly Mutation[] = [
   {
@@ -24,8 +24,8 @@ export const ROOM_BUGS: readonly Mutation[] = [
     rule: "8: a full heap refuses keys that are not there, and nothing else",
     changes: [
       {
-        file: KV_SERVICE,
-        find: 'return resource === "disk" || !this.#store.holds(latin1(command.key));',
+        file: COMMANDS,
+        find: 'return resource === "disk" || !store.holds(latin1(key));',
         replace: "return true;",
       },
     ],

@@ -201,7 +201,7 @@ export const STORE_BUGS: readonly Mutation[] = [
   {
     name: "transaction-outgrows-the-reply",
     rule: "transactions 8: the results of a request fit a frame",
-    changes: [{ file: "server/service/store/commands.ts", find: "!fits(result, context)", replace: "false" }],
+    changes: [{ file: "server/service/store/key-commands.ts", find: "!fits(result, context)", replace: "false" }],
     suite: "unit",
     tests: ["test/unit/service/store/level-6.test.ts"],
   },

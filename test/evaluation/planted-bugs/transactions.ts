@@ -131,7 +131,7 @@ export const TRANSACTION_BUGS: readonly Mutation[] = [
   {
     name: "comparing-needs-no-rights",
     rule: "Transactions 7: to compare is to read",
-    changes: change("access.ts", "...comparisonsOf(transaction).map(rangeOf), ", ""),
+    changes: change("commands.ts", "...comparisonsOf(transaction).map(rangeOf), ", ""),
     suite: "unit",
     tests: RIGHTS,
   },
@@ -221,7 +221,7 @@ export const TRANSACTION_BUGS: readonly Mutation[] = [
     name: "a-replica-that-is-behind-refuses-a-read",
     rule: "Reading 2: an unordered read at a revision that is not reached gets no answer",
     changes: change(
-      "commands.ts",
+      "key-commands.ts",
       'return result?.type === "refused" && result.code === "FUTURE_REVISION" ? null : result;',
       "return result;",
     ),

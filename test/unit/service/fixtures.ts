@@ -1,12 +1,14 @@
 /** Builders of requests, batches and executors for the tests of server/service. */
 
 import { type Digest, hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { decode } from "../../../protocol/base/codec.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import { decodeRequest, encodeRequest, encodeResolve, type Request } from "../../../protocol/ordering/request.ts";
 import { type View, viewOf } from "../../../protocol/ordering/view.ts";
 import {
   type Command,
+  commandSchema,
   decodeResolution,
   decodeResult,
   decodeResults,
@@ -47,6 +49,11 @@ export function get(key: string): Uint8Array {
 
 export function command(value: Command): Uint8Array {
   return encodeCommand(value);
+}
+
+/** Decodes a command of level 0 or 1. @throws Malformed */
+export function decodeCommand(bytes: Uint8Array): Command {
+  return decode(commandSchema, bytes);
 }
 
 export function request(options: RequestOptions = {}): Request {

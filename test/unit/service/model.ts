@@ -6,7 +6,6 @@ import { EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
 import { decodeResolve, type Request } from "../../../protocol/ordering/request.ts";
 import {
-  decodeCommand,
   encodeResolution,
   encodeResult,
   encodeResults,
@@ -14,6 +13,7 @@ import {
   type Result,
 } from "../../../protocol/store/commands.ts";
 import type { ClientTableLimits } from "../../../server/service/client-table.ts";
+import { decodeCommand } from "./fixtures.ts";
 
 export interface ModelAnswer {
   status: string;

@@ -1,9 +1,9 @@
 /** More than f full disks (protocol section 8): nothing is written, and everything can be read. */
 import { expect, test } from "vitest";
-import { decodeCommand } from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
 import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
+import { decodeCommand } from "../service/fixtures.ts";
 
 const SECOND_US = 1_000_000;
 const WORKLOAD = { commands: 100_000, callers: 2, keys: 10, thinkUs: 200_000, burstMax: 1, readShare: 0.5 };

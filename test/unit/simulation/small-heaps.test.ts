@@ -1,9 +1,9 @@
 /** Replicas with little left of their heaps (protocol section 8, "Memory"): up to f of them hold nobody up, a quorum refuses. */
 import { expect, test } from "vitest";
-import { decodeCommand } from "../../../protocol/store/commands.ts";
 import type { Acknowledged } from "../../simulation/checkers/events.ts";
 import { drawOddPlan } from "../../simulation/plan.ts";
 import { World } from "../../simulation/world.ts";
+import { decodeCommand } from "../service/fixtures.ts";
 
 const SECOND_US = 1_000_000;
 /** So many keys that nearly every put adds one. */

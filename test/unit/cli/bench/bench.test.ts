@@ -11,7 +11,8 @@ import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { decodeGatewayFrame } from "../../../../protocol/gateway/client-frames.ts";
 import { encodeEnvelope, encodeRequest } from "../../../../protocol/ordering/request.ts";
-import { decodeCommand, decodeResults, encodeCommand } from "../../../../protocol/store/commands.ts";
+import { decodeResults, encodeCommand } from "../../../../protocol/store/commands.ts";
+import { decodeCommand } from "../../service/fixtures.ts";
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

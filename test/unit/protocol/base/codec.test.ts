@@ -31,7 +31,8 @@ import {
   encodeRequest,
   REQUEST_KINDS,
 } from "../../../../protocol/ordering/request.ts";
-import { decodeCommand, decodeResult, encodeCommand, encodeResult } from "../../../../protocol/store/commands.ts";
+import { decodeResult, encodeCommand, encodeResult } from "../../../../protocol/store/commands.ts";
+import { decodeCommand } from "../../service/fixtures.ts";
 
 const bytes = (max: number) => fc.uint8Array({ maxLength: max });
 const digest = fc.uint8Array({ minLength: 32, maxLength: 32 }).map(latin1);

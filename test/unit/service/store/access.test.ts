@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { accessOf as accessAt } from "../../../../server/service/store/access.ts";
+import { accessOf as accessAt } from "../../../../server/service/store/commands.ts";
 import { compare, count, deleteRange, get, getAt, lease, put, range, rangeAt, remove, set, txn } from "./fixture.ts";
 
 const keyRange = (key: string) => ({ from: key, to: `${key}\0` });

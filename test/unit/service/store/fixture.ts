@@ -12,9 +12,9 @@ import {
   TARGETS,
 } from "../../../../protocol/store/store-commands.ts";
 import type { ExecutionContext } from "../../../../server/service/contract.ts";
-import { type KeyCommand, StoreCommands } from "../../../../server/service/store/commands.ts";
-import type { LeaseRights, Scan, Version } from "../../../../server/service/store/contract.ts";
-import { BatchWork, Work } from "../../../../server/service/store/work.ts";
+import type { Scan, Version } from "../../../../server/service/store/contract.ts";
+import { type KeyCommand, KeyCommands, type LeaseRights } from "../../../../server/service/store/key-commands.ts";
+import { WorkMeter } from "../../../../server/service/store/work.ts";
 import { ModelStore } from "./model-store.ts";
 
 export type Plain = Readonly<Record<string, unknown>>;
@@ -43,16 +43,14 @@ export class ManyKeys extends ModelStore {
 export class Bench {
   readonly store: ModelStore;
   readonly leases: LeaseRights = { refusal: (id) => (id.startsWith("x") ? NO_SUCH_LEASE : null) };
-  readonly commands: StoreCommands;
-  readonly #level: number;
+  readonly commands: KeyCommands;
   #instance = 0;
-  #work: BatchWork;
+  readonly #meter: WorkMeter;
 
   constructor(store = new ModelStore(), level: number = STORE_LEVEL) {
     this.store = store;
-    this.#level = level;
-    this.#work = new BatchWork(level);
-    this.commands = new StoreCommands({ store, history: store, leases: this.leases, level: () => level });
+    this.#meter = new WorkMeter(() => level);
+    this.commands = new KeyCommands({ store, history: store, leases: this.leases, level: () => level });
   }
 
   /** Executes one command in a batch of its own, or in the same one as the command before. */
@@ -63,14 +61,14 @@ export class Bench {
     const { sameBatch = false, replyFull = false, client = "client" } = context;
     if (!sameBatch) {
       this.#instance += 1;
-      this.#work = new BatchWork(this.#level);
+      this.#meter.beginBatch();
     }
-    const work = this.#work.of(client as Digest);
+    const work = this.#meter.inBatch(client as Digest);
     return plain(this.commands.execute(command, contextOf(this.#instance, replyFull), work));
   }
 
   query(command: KeyCommand): Plain | null {
-    const result = this.commands.query(command, new Work(this.#level));
+    const result = this.commands.query(command, this.#meter.alone());
     return result && plain(result);
   }
 

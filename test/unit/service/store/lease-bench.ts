@@ -10,13 +10,16 @@ import {
   type StoreResultOf,
 } from "../../../../protocol/store/store-commands.ts";
 import type { ServiceState } from "../../../../server/service/contract.ts";
+import { type Parts, rowOf } from "../../../../server/service/store/commands.ts";
 import type { Scan, Store, StoreWrite, Version } from "../../../../server/service/store/contract.ts";
 import { LeasedStore } from "../../../../server/service/store/leased-store.ts";
 import { type LeaseLimits, Leases } from "../../../../server/service/store/leases.ts";
-import { BatchWork } from "../../../../server/service/store/work.ts";
+import { WorkMeter } from "../../../../server/service/store/work.ts";
 import { ALICE, byteOrder } from "../fixtures.ts";
 
-export type LeaseCommand = Parameters<Leases["execute"]>[0];
+export type LeaseCommand = StoreCommandOf<
+  "grantLease" | "keepLeases" | "revokeLease" | "revokeLeaseOf" | "lease" | "leases"
+>;
 
 /** An id of eight characters. */
 export const id = (text: string): string => text.padEnd(8, ".");
@@ -86,7 +89,7 @@ export class LeaseBench {
   allRights = false;
   replyFull = false;
   readonly #limits: LeaseLimits | undefined;
-  #work = new BatchWork(STORE_LEVEL);
+  readonly #meter = new WorkMeter(() => STORE_LEVEL);
 
   constructor(options: LeaseBenchOptions = {}) {
     this.base = options.base ?? new NewestStore();
@@ -116,7 +119,7 @@ export class LeaseBench {
   batch(passedMs: number, work: () => void = () => {}): void {
     this.nowMs += passedMs;
     this.instance += 1;
-    this.#work = new BatchWork(STORE_LEVEL);
+    this.#meter.beginBatch();
     this.leases.beginBatch({ instance: this.instance, timestampMs: this.nowMs });
     work();
     this.leases.endBatch();
@@ -131,7 +134,8 @@ export class LeaseBench {
   run(command: LeaseCommand, client: Digest = ALICE): StoreResult {
     const { allRights, replyFull, nowMs: timestampMs } = this;
     const context = { instance: 1, timestampMs, client, allRights, replyFull };
-    return decodeStoreResult(encodeStoreResult(this.leases.execute(command, context, this.#work.of(client))));
+    const parts = { leases: this.leases, meter: this.#meter } as Parts;
+    return decodeStoreResult(encodeStoreResult(rowOf(command).execute(parts, command, context) as StoreResult));
   }
 
   grant(name: string, seconds: number, client: Digest = ALICE): StoreResult {

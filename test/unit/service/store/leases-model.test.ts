@@ -2,14 +2,12 @@
 
 import { expect, test } from "vitest";
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import type { ExecutionContext, OrderedBatch, Service, ServiceState } from "../../../../server/service/contract.ts";
 import { LeasedStore } from "../../../../server/service/store/leased-store.ts";
 import { Leases } from "../../../../server/service/store/leases.ts";
-import { Work } from "../../../../server/service/store/work.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
 import { ALICE, Bench, BOB, dump, request } from "../fixtures.ts";
-import { id, idOf, LeaseBench, type LeaseCommand, NewestStore } from "./lease-bench.ts";
+import { id, idOf, LeaseBench, NewestStore } from "./lease-bench.ts";
 
 const NAMES = ["a", "b", "c", "d", "e", "f"];
 const KEYS = ["1", "2", "3", "4", "5", "6", "7", "8"];
@@ -142,11 +140,9 @@ class LeaseService implements Service {
     this.#leases.beginBatch(batch);
   }
   execute(name: Uint8Array, context: ExecutionContext): Uint8Array {
-    const commands: LeaseCommand[] = [
-      { type: "grantLease", id: name, seconds: 5 },
-      { type: "keepLeases", ids: [name] },
-    ];
-    return utf8(commands.map((command) => this.#leases.execute(command, context, new Work(STORE_LEVEL)).type).join());
+    const granted = this.#leases.grant({ type: "grantLease", id: name, seconds: 5 }, context.client);
+    const kept = this.#leases.keep({ type: "keepLeases", ids: [name] }, context);
+    return utf8(`${granted.type},${kept.type}`);
   }
   endBatch(): void {
     this.#leases.endBatch();

@@ -2,10 +2,8 @@
 
 import { describe, expect, test } from "vitest";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import { LEASE_SECONDS_MAX } from "../../../../protocol/base/limits.ts";
 import { ENDED_KEYS_MAX, ENDED_MAX } from "../../../../server/service/store/leases.ts";
-import { Work } from "../../../../server/service/store/work.ts";
 import { ALICE, BOB } from "../fixtures.ts";
 import { id, idOf, LeaseBench, type LeaseCommand, NewestStore } from "./lease-bench.ts";
 import { ModelStore } from "./model-store.ts";
@@ -103,9 +101,7 @@ describe("many at once", () => {
     const bench = new LeaseBench();
     const count = 100_000;
     bench.batch(0, () => {
-      const context = { instance: 1, timestampMs: bench.nowMs, client: ALICE, allRights: false, replyFull: false };
-      for (let at = 0; at < count; at++)
-        bench.leases.execute({ type: "grantLease", id: null, seconds: 5 }, context, new Work(STORE_LEVEL));
+      for (let at = 0; at < count; at++) bench.leases.grant({ type: "grantLease", id: null, seconds: 5 }, ALICE);
       expect(bench.run({ type: "grantLease", id: null, seconds: 5 })).toEqual(refusal("REFUSED"));
     });
     bench.pass(4);

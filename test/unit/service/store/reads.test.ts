@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import type { StoreCommandOf } from "../../../../protocol/store/store-commands.ts";
-import type { KeyCommand } from "../../../../server/service/store/commands.ts";
 import type { StoreWrite } from "../../../../server/service/store/contract.ts";
+import type { KeyCommand } from "../../../../server/service/store/key-commands.ts";
 import { Bench, count, deleteRange, getAt, lease, ManyKeys, type Plain, rangeAt, set, txn } from "./fixture.ts";
 
 const versions = (key: string, below = 0, limit = 0, keysOnly = false): StoreCommandOf<"versions"> => ({

@@ -13,8 +13,8 @@ import {
   type StoreCommand,
   type StoreCommandOf,
 } from "../../../../protocol/store/store-commands.ts";
-import { accessOf } from "../../../../server/service/store/access.ts";
-import type { KeyCommand } from "../../../../server/service/store/commands.ts";
+import { accessOf } from "../../../../server/service/store/commands.ts";
+import type { KeyCommand } from "../../../../server/service/store/key-commands.ts";
 import { searched } from "../../../long.ts";
 import { Bench, lease, type Plain, set, txn } from "./fixture.ts";
 import { Interpreter, type Leaf, type Tree } from "./interpreter.ts";

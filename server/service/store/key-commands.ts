@@ -1,0 +1,146 @@
+/**
+ * Executes the commands that read and write keys and exist from level 2 on (docs/internals/store.md, "Reading" and "Transactions"). Other modules
+ * execute the commands for leases, for watches and for the history itself.
+ *
+ * Invariants
+ *  1. All changes of a command are written together, at the end of the command. A refused command changes nothing.
+ *  2. A result depends only on the store, the command, its context and the earlier commands of the batch.
+ */
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
+import type { ExecutionContext, Resource } from "../contract.ts";
+import type { Store, StoreHistory } from "./contract.ts";
+import { requireDistinctKeys } from "./distinct-keys.ts";
+import { isRead, type Operation, Operations, requireSound } from "./operations.ts";
+import { Overlay } from "./overlay.ts";
+import { Reads } from "./reads.ts";
+import { answered, REPLY_FULL, Refusal, refusable, requireKey } from "./refusal.ts";
+import { requireSingleWrites } from "./single-writes.ts";
+import { decodeTransaction, operationsOf, type Transaction } from "./steps.ts";
+import { executeTransaction } from "./transaction.ts";
+import type { Work } from "./work.ts";
+import type { WriteOptions } from "./writes.ts";
+
+export type KeyCommand = StoreCommandOf<"getAt" | "rangeAt" | "count" | "versions" | "set" | "deleteRange" | "txn">;
+
+/** A command that has passed all checks that do not depend on the state. */
+type Sound = Exclude<KeyCommand, { type: "txn" }> | Transaction;
+
+/**
+ * A transaction with at most this many operations and without reads has a small result. So it is executed even when the reply has hardly
+ * any room left (`replyFull`).
+ */
+const SMALL_OPERATIONS_MAX = 4;
+
+/** Checks whether a client may use a lease for its keys. */
+export interface LeaseRights {
+  /** Returns the refusal if the client that sent this command may not put a key under this lease. Otherwise returns null. */
+  refusal(lease: string, context: ExecutionContext): StoreResultOf<"refused"> | null;
+}
+
+export interface KeyCommandsOptions {
+  readonly store: Store;
+  readonly history: StoreHistory;
+  readonly leases: LeaseRights;
+  /** The level in force. */
+  readonly level: () => number;
+}
+
+export class KeyCommands {
+  readonly #store: Store;
+  readonly #history: StoreHistory;
+  readonly #leases: LeaseRights;
+  readonly #level: () => number;
+
+  constructor({ store, history, leases, level }: KeyCommandsOptions) {
+    this.#store = store;
+    this.#history = history;
+    this.#leases = leases;
+    this.#level = level;
+  }
+
+  execute(command: KeyCommand, context: ExecutionContext, work: Work): StoreResult {
+    return answered(() => {
+      const level = this.#level();
+      const sound = soundOf(command, level);
+      if (context.replyFull && !hasSmallResult(sound)) return REPLY_FULL;
+      const view = new Overlay(this.#store, this.#history);
+      const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
+      const result = this.#execute(sound, view, { work, level, leaseRefusal });
+      if (result.type === "txn" && level >= HARDENING_LEVEL && !fits(result, context)) return REPLY_FULL;
+      view.commit();
+      return result;
+    });
+  }
+
+  /**
+   * Answers a command that only reads. Returns null if the command must be ordered, because the command could write or asks for a revision
+   * that this replica has not reached.
+   */
+  query(command: KeyCommand, work: Work): StoreResult | null {
+    const result = answered(() => {
+      const level = this.#level();
+      const sound = soundOf(command, level);
+      if (mayWrite(sound)) return null;
+      const view = new Overlay(this.#store, this.#history);
+      return this.#execute(sound, view, { work, level, leaseRefusal: () => null });
+    });
+    return result?.type === "refused" && result.code === "FUTURE_REVISION" ? null : result;
+  }
+
+  /**
+   * Returns true if the command could use more of the resource. Only keys are in memory, so a new value for an existing key does not need
+   * more memory.
+   */
+  grows(command: KeyCommand, resource: Resource): boolean {
+    const adds = (operation: Operation): boolean =>
+      (operation.type === "put" || operation.type === "set") &&
+      (resource === "disk" || this.#store.find(latin1(operation.key)) === null);
+    if (command.type === "versions") return false;
+    if (command.type !== "txn") return adds(command);
+    const transaction = refusable(() => decodeTransaction(command, this.#level()));
+    return !(transaction instanceof Refusal) && operationsOf(transaction).some(adds);
+  }
+
+  #execute(sound: Sound, view: Overlay, options: WriteOptions): StoreResult {
+    if (sound.type === "transaction") return executeTransaction(sound, view, options);
+    if (sound.type === "versions") return new Reads(view, options.work).versions(sound, this.#history);
+    return new Operations(view, options).execute(sound);
+  }
+}
+
+/** Makes all checks of a command that do not depend on the state. @throws Refusal if the command is invalid */
+function soundOf(command: KeyCommand, level: number): Sound {
+  if (command.type === "txn") {
+    const transaction = decodeTransaction(command, level);
+    if (level >= ETCD_LEVEL) requireSingleWrites(transaction);
+    else requireDistinctKeys(transaction);
+    return transaction;
+  }
+  if (command.type === "versions") requireKey(command.key);
+  else requireSound(command, level);
+  return command;
+}
+
+function mayWrite(sound: Sound): boolean {
+  if (sound.type === "versions") return false;
+  return sound.type === "transaction" ? !operationsOf(sound).every(isRead) : !isRead(sound);
+}
+
+/** The smaller results of earlier levels always fit, because `replyFull` leaves room for them. */
+function fits(
+  { results }: StoreResultOf<"txn">,
+  { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext,
+): boolean {
+  const bytes = results.reduce((sum, result) => sum + result.length, 0);
+  return bytes <= replyBytesLeft;
+}
+
+function hasSmallResult(sound: Sound): boolean {
+  if (sound.type === "versions") return false;
+  if (sound.type !== "transaction") return !isRead(sound);
+  const operations = operationsOf(sound);
+  return operations.length <= SMALL_OPERATIONS_MAX && !operations.some(isRead);
+}
