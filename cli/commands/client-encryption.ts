@@ -52,7 +52,7 @@ export function encryptionCommand(io: Io): Command {
       const required = rule === "required";
       if (required) io.stderr.write(await concerned(io, globals, cluster));
       if (options.signOnly !== undefined) {
-        const { encodeClientEncryption } = await import("../../protocol/ordering/client-encryption.ts");
+        const { encodeClientEncryption } = await import("../../protocol/ordering/settings.ts");
         const statement = { type: "encryption", body: encodeClientEncryption(required) } as const;
         return await signedTo(options.signOnly, { ...options, globals, io }, statement);
       }

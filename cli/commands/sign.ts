@@ -16,9 +16,8 @@ import {
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import type { SignedStatement } from "../../protocol/ordering/administration.ts";
-import { decodeClientEncryption } from "../../protocol/ordering/client-encryption.ts";
-import { decodeClientLimit, decodeGrant, decodeRevocation } from "../../protocol/ordering/grants.ts";
-import { decodeRetention } from "../../protocol/ordering/retention.ts";
+import { decodeGrant, decodeRevocation } from "../../protocol/ordering/grants.ts";
+import { decodeClientEncryption, decodeClientLimit, decodeRetention } from "../../protocol/ordering/settings.ts";
 import { followViews } from "../cluster/follow.ts";
 import { networkOf } from "../cluster/network.ts";
 import { knownAddresses } from "../cluster/session.ts";

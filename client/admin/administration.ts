@@ -15,17 +15,15 @@ import { type Identity, PUBLIC_KEYS_BYTES } from "../../protocol/crypto/identity
 import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import { encodeUpgrade, type StatementType, signStatement } from "../../protocol/ordering/administration.ts";
-import { encodeClientEncryption } from "../../protocol/ordering/client-encryption.ts";
 import {
   decodeListingPage,
-  encodeClientLimit,
   encodeGrant,
   encodeListing,
   encodeRevocation,
   type ListedClient,
   type Listing,
 } from "../../protocol/ordering/grants.ts";
-import { encodeRetention } from "../../protocol/ordering/retention.ts";
+import { encodeClientEncryption, encodeClientLimit, encodeRetention } from "../../protocol/ordering/settings.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { boundOf } from "../base/arguments.ts";
 import { systemClock } from "../base/clock.ts";

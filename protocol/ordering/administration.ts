@@ -10,7 +10,7 @@
 import type { Digest } from "../base/bytes.ts";
 import { latin1 } from "../base/bytes.ts";
 import { bytes, decode, encode, type Infer, text, union } from "../base/codec.ts";
-import { decoded, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
+import { decoded, type ErrorCode, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, FRAME_BYTES_MAX, STATEMENT_BODY_BYTES_MAX } from "../base/limits.ts";
 import type { Crypto, Signer } from "../crypto/contract.ts";
@@ -279,6 +279,10 @@ export const administrationResultSchema = union({
   listed: [4, { page: bytes({ max: FRAME_BYTES_MAX }) }],
 });
 export type AdministrationResult = Infer<typeof administrationResultSchema>;
+
+export function administrationRefused(code: ErrorCode, message: string): AdministrationResult {
+  return { type: "refused", code, message };
+}
 export const encodeAdministrationResult = (result: AdministrationResult): Uint8Array =>
   encode(administrationResultSchema, result);
 /** Decodes the result in the reply to an `administer` request. @throws Malformed */

@@ -1,12 +1,12 @@
 /**
- * Encodes and decodes the bodies of GRANT, REVOKE, LIST and LIMIT statements (protocol section 2). Each grant has only one
+ * Encodes and decodes the bodies of GRANT, REVOKE and LIST statements (protocol section 2). Each grant has only one
  * encoding: its prefixes are in byte order, and no prefix begins with another one.
  */
 import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u53, union } from "../base/codec.ts";
 import { Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
-import { CLIENTS_MAX, GRANT_PREFIXES_MAX, GRANTS_PAGE_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
+import { GRANT_PREFIXES_MAX, GRANTS_PAGE_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { areCanonical } from "../store/key-ranges.ts";
 
@@ -56,20 +56,6 @@ function readPrefixes(reader: Reader): string[] {
   for (let index = 0; index < count; index++) prefixes.push(latin1(reader.bytes(KEY_BYTES_MAX)));
   if (!areCanonical(prefixes)) throw new Malformed("GRANT_ORDER");
   return prefixes;
-}
-
-/** Encodes the body of a LIMIT: how many clients there may be. */
-export function encodeClientLimit(maxClients: number): Uint8Array {
-  return new Writer(4).u32(maxClients).finish();
-}
-
-/** Decodes the body of a LIMIT. @throws Malformed */
-export function decodeClientLimit(body: Uint8Array): number {
-  const reader = new Reader(body);
-  const maxClients = reader.u32();
-  reader.end();
-  if (maxClients === 0 || maxClients > CLIENTS_MAX) throw new Malformed("CLIENT_LIMIT");
-  return maxClients;
 }
 
 export function encodeRevocation(client: Digest): Uint8Array {

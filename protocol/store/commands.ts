@@ -27,7 +27,6 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 
-
 // These limits are higher than the limits of the service. So if a key or value is too large, the service answers with an error code, and
 // the connection stays open.
 export const key = bytes({ max: 2 * KEY_BYTES_MAX });

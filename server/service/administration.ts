@@ -13,9 +13,8 @@
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { decoded, type ErrorCode, isRejection } from "../../protocol/base/errors.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
-import { ENCRYPTION_LEVEL, FOUNDING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type {
@@ -23,9 +22,9 @@ import type {
   Administrators,
   SignedStatement,
   Statement,
-  StatementType,
 } from "../../protocol/ordering/administration.ts";
 import {
+  administrationRefused,
   decodeSignedStatement,
   encodeAdministrationResult,
   isAdministered,
@@ -33,6 +32,7 @@ import {
 } from "../../protocol/ordering/administration.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { BatchPlace } from "./client-records.ts";
+import { levelOfStatement } from "./settings.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 
 export const ADMINISTRATION_KEY = `${META_SPACE}administration`;
@@ -42,13 +42,6 @@ export const ADMINISTRATION_KEY = `${META_SPACE}administration`;
  * is new. If this function refuses the statement, the number of the statement still counts as used.
  */
 export type CarryOut = (statement: Statement, place: BatchPlace) => AdministrationResult;
-
-/** The levels that introduced types of statements. The types that are not listed here exist at every level. */
-const LEVELS_OF_TYPES: Partial<Readonly<Record<StatementType, number>>> = {
-  limit: REPAIRS_LEVEL,
-  history: STORE_LEVEL,
-  encryption: ENCRYPTION_LEVEL,
-};
 
 /** The newest statement that was executed, and its result. LIST statements are not remembered here, because they change nothing. */
 interface Judged {
@@ -66,10 +59,6 @@ export interface AdministrationOptions {
   readonly carryOut: CarryOut;
   /** The level in force (protocol/base/levels.ts). */
   readonly level: () => number;
-}
-
-export function administrationRefused(code: ErrorCode, message: string): AdministrationResult {
-  return { type: "refused", code, message };
 }
 
 export class Administration {
@@ -91,7 +80,7 @@ export class Administration {
    */
   statementIn(request: Request): SignedStatement | null {
     const signed = statementOf(request);
-    return signed && this.#options.level() < (LEVELS_OF_TYPES[signed.type] ?? FOUNDING_LEVEL) ? null : signed;
+    return signed && this.#options.level() < levelOfStatement(signed.type) ? null : signed;
   }
 
   /** Checks the statement of an `administer` request and, if it is valid and new, carries it out. Returns the bytes of its result. */

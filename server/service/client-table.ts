@@ -157,7 +157,7 @@ const NO_REQUEST = "\0".repeat(32) as Digest;
 export interface ClientTableOptions {
   readonly crypto: Crypto;
   readonly limits: Omit<ClientTableLimits, "maxClients">;
-  /** The greatest number of clients. Administrators may change it (client-limit.ts). */
+  /** The greatest number of clients. Administrators may change it (settings.ts). */
   readonly maxClients: () => number;
   /** The level in force (protocol/base/levels.ts). */
   readonly level: () => number;

@@ -3,7 +3,7 @@
  * changes of the state may depend only on the state, the commands and the context (protocol section 6, "Under the state root").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import type { Retention } from "../../protocol/ordering/retention.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 
 /** Reads and writes entries of the replicated state by their full names. A full name is the name space (one character), then the key. */

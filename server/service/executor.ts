@@ -13,7 +13,7 @@ import {
   Malformed,
   QuorateError,
 } from "../../protocol/base/errors.ts";
-import { ENCRYPTION_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -21,6 +21,7 @@ import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   type AdministrationResult,
+  administrationRefused,
   administratorsOf,
   decodeUpgrade,
   reconfigures,
@@ -30,18 +31,17 @@ import type { Batch } from "../../protocol/ordering/batch.ts";
 import { uncountedCommands } from "../../protocol/ordering/command-count.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
+import { DEFAULT_RETENTION, type Retention } from "../../protocol/ordering/settings.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
-import { ADMINISTRATION_KEY, Administration, administrationRefused } from "./administration.ts";
-import { CLIENT_ENCRYPTION_KEY, ClientEncryption } from "./client-encryption.ts";
-import { CLIENT_LIMIT_KEY, ClientLimit } from "./client-limit.ts";
+import { ADMINISTRATION_KEY, Administration } from "./administration.ts";
 import type { Answer, BatchPlace } from "./client-records.ts";
 import { CLIENT_TABLE_LIMITS, ClientTable, type ClientTableLimits } from "./client-table.ts";
 import type { Resource, Service, ServiceFactory, ServiceSpaceUse, StoredState } from "./contract.ts";
 import { Grants, mayDoAll, mayReadAll, permits } from "./grants.ts";
 import { Level } from "./level.ts";
 import { Membership, VIEW_KEY } from "./membership.ts";
-import { HistoryRetention, RETENTION_KEY } from "./retention.ts";
+import { SETTINGS, Setting } from "./settings.ts";
 import { type Changes, GRANT_SPACE, isStoreEntry, ReplicatedState, SERVICE_SPACE, ServiceSpace } from "./state.ts";
 import type { StoreHistory } from "./store/contract.ts";
 
@@ -130,18 +130,28 @@ interface Context {
   replyBytesLeft: number;
 }
 
+/** A part of the state that is stored in a single entry, which can exist from `level` on. */
+interface Single {
+  readonly level: number;
+  readonly part: { load(value: Uint8Array): void; writeChanges(state: ReplicatedState): void };
+}
+
 export class Executor {
   readonly #cluster: Digest;
   readonly #state: ReplicatedState;
   readonly #level: Level;
-  readonly #limit: ClientLimit;
   readonly #clients: ClientTable;
   readonly #administration: Administration;
   readonly #grants: Grants;
   readonly #membership: Membership;
   readonly #service: Service;
-  readonly #retention: HistoryRetention;
-  readonly #encryption = new ClientEncryption();
+  readonly #settings: {
+    readonly limit: Setting<number>;
+    readonly history: Setting<Retention>;
+    readonly encryption: Setting<boolean>;
+  };
+  /** By the name of their entry. */
+  readonly #singles: ReadonlyMap<string, Single>;
   #applied: Position;
   /** The last instance whose changes `takeGroup` has returned. */
   #takenInstance: number;
@@ -154,10 +164,15 @@ export class Executor {
     this.#state = new ReplicatedState(options.stored, options.cacheBytesMax);
     this.#level = new Level(options.stored, options.levelNewest ?? LEVEL_NEWEST);
     const { crypto, cluster } = options;
-    this.#limit = new ClientLimit(options.maxClients);
+    this.#settings = {
+      limit: new Setting(SETTINGS.limit, options.maxClients),
+      history: new Setting(SETTINGS.history, DEFAULT_RETENTION, (retention) => this.#service.retain?.(retention)),
+      encryption: new Setting<boolean>(SETTINGS.encryption, false),
+    };
+    const maxClients = () => this.maxClients;
     const level = () => this.#level.inForce;
     const limits = { ...CLIENT_TABLE_LIMITS, ...options.limits };
-    this.#clients = new ClientTable({ crypto, limits, maxClients: () => this.#limit.inForce, level });
+    this.#clients = new ClientTable({ crypto, limits, maxClients, level });
     this.#membership = new Membership(crypto, options.view);
     this.#administration = new Administration({
       crypto,
@@ -166,10 +181,17 @@ export class Executor {
       carryOut: (statement, place) => this.#carryOut(statement, place),
       level,
     });
-    this.#grants = new Grants({ crypto, clients: options.clients, maxClients: () => this.#limit.inForce, level });
+    this.#grants = new Grants({ crypto, clients: options.clients, maxClients, level });
     this.#service = options.service(new ServiceSpace(this.#state), level);
     this.#service.followLevel?.(level);
-    this.#retention = new HistoryRetention(this.#service);
+    this.#singles = new Map<string, Single>([
+      [ADMINISTRATION_KEY, { level: FOUNDING_LEVEL, part: this.#administration }],
+      ...Object.values(this.#settings).map(
+        (part) => [part.definition.entry, { level: part.definition.level, part }] as const,
+      ),
+      [VIEW_KEY, { level: FOUNDING_LEVEL, part: this.#membership }],
+      [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.#level }],
+    ]);
     this.#applied = options.applied;
     this.#takenInstance = options.applied.instance;
   }
@@ -182,14 +204,8 @@ export class Executor {
     try {
       if (key.startsWith(SERVICE_SPACE)) this.#service.load(latin1Part(key, SERVICE_SPACE.length), value);
       else if (key.startsWith(GRANT_SPACE)) this.#grants.load(key, value);
-      else if (key === ADMINISTRATION_KEY) this.#administration.load(value);
-      else if (key === VIEW_KEY) this.#membership.load(value);
-      else if (key === CLIENT_LIMIT_KEY) this.#limit.load(value);
-      else if (key === LEVEL_ENTRY) this.#level.load(value);
-      else if (this.#level.inForce >= STORE_LEVEL && key === RETENTION_KEY) this.#retention.load(value);
       else if (this.#level.inForce >= STORE_LEVEL && isStoreEntry(key)) this.#loadNamed(key, value);
-      else if (this.#level.inForce >= ENCRYPTION_LEVEL && key === CLIENT_ENCRYPTION_KEY) this.#encryption.load(value);
-      else this.#clients.load(key, value);
+      else this.#loadOwn(key, value);
     } catch (cause) {
       if (!(cause instanceof Malformed)) throw cause;
       const message =
@@ -197,6 +213,12 @@ export class Executor {
       const detail = { store: "state", key: [...key].map((byte) => byte.charCodeAt(0)) };
       throw new QuorateError("STORAGE_DAMAGED", message, detail, cause);
     }
+  }
+
+  #loadOwn(key: string, value: Uint8Array): void {
+    const single = this.#singles.get(key);
+    if (single && this.#level.inForce >= single.level) single.part.load(value);
+    else this.#clients.load(key, value);
   }
 
   #loadNamed(name: string, value: Uint8Array): void {
@@ -250,12 +272,12 @@ export class Executor {
 
   /** The greatest allowed number of clients. */
   get maxClients(): number {
-    return this.#limit.inForce;
+    return this.#settings.limit.value;
   }
 
   /** True if administrators have decided that clients must encrypt their connections. */
   get clientsMustEncrypt(): boolean {
-    return this.#encryption.required;
+    return this.#settings.encryption.value;
   }
 
   /** The clients and their rights after the last executed instance. */
@@ -436,13 +458,8 @@ export class Executor {
     if (this.#takenInstance === this.#applied.instance) return null;
     this.#takenInstance = this.#applied.instance;
     this.#clients.writeChanges(this.#state);
-    this.#administration.writeChanges(this.#state);
     this.#grants.writeChanges(this.#state);
-    this.#limit.writeChanges(this.#state);
-    this.#retention.writeChanges(this.#state);
-    this.#encryption.writeChanges(this.#state);
-    this.#membership.writeChanges(this.#state);
-    this.#level.writeChanges(this.#state);
+    for (const { part } of this.#singles.values()) part.writeChanges(this.#state);
     return { changes: this.#state.takeGroup(), applied: this.#applied };
   }
 
@@ -536,11 +553,11 @@ export class Executor {
         return result;
       }
       case "limit":
-        return this.#limit.change(body);
       case "history":
-        return this.#retention.change(body, this.#level.inForce);
       case "encryption":
-        return this.#encryption.change(body);
+        if (type === "history" && !this.#service.retain)
+          return administrationRefused("REFUSED", "this service keeps no history");
+        return this.#settings[type].change(body, this.#level.inForce);
       case "list":
         return this.#grants.list(body, { nowMs, number: this.#administration.number });
       case "invite":

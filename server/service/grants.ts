@@ -17,7 +17,7 @@ import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
 import { GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
-import type { AdministrationResult } from "../../protocol/ordering/administration.ts";
+import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
 import {
   ALL_RIGHTS,
   decodeGrant,
@@ -30,7 +30,6 @@ import {
   type Rights,
 } from "../../protocol/ordering/grants.ts";
 import { covers, EVERY_KEY } from "../../protocol/store/key-ranges.ts";
-import { administrationRefused } from "./administration.ts";
 import type { Access } from "./contract.ts";
 import { GRANT_SPACE, type ReplicatedState } from "./state.ts";
 

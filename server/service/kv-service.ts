@@ -3,7 +3,7 @@
  */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { STORE_LEVEL } from "../../protocol/base/levels.ts";
-import type { Retention } from "../../protocol/ordering/retention.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
 import {
   decodeStoreCommand,

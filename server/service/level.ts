@@ -13,8 +13,7 @@
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, levelUnknown } from "../../protocol/base/levels.ts";
-import type { AdministrationResult } from "../../protocol/ordering/administration.ts";
-import { administrationRefused } from "./administration.ts";
+import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
 import type { StoredState } from "./contract.ts";
 import type { ReplicatedState } from "./state.ts";
 

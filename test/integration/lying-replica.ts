@@ -18,7 +18,7 @@ import {
   statusStatement,
   writeStatement,
 } from "../../protocol/ordering/messages.ts";
-import type { Retention } from "../../protocol/ordering/retention.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 import { decodeStoreResult, encodeStoreResult, type StoreResult } from "../../protocol/store/store-commands.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
 import type { ClientConnection, Gateway, Links } from "../../server/network/base/contract.ts";

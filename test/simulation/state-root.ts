@@ -4,7 +4,7 @@
  */
 import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Retention } from "../../protocol/ordering/retention.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 import type {
   AccessRules,
   ExecutionContext,

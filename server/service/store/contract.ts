@@ -6,7 +6,7 @@
  *    makes no new revision.
  * 2. As long as the store keeps revision R, a read at revision R always gives the same result.
  */
-import type { Retention } from "../../../protocol/ordering/retention.ts";
+import type { Retention } from "../../../protocol/ordering/settings.ts";
 
 /** One version of a key. */
 export interface Version {

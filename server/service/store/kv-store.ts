@@ -18,7 +18,7 @@
 import { assert, Malformed, QuorateError } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";
-import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/retention.ts";
+import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/settings.ts";
 import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
 import { Ages } from "./ages.ts";
 import { ChangeLog } from "./change-log.ts";

@@ -19,7 +19,7 @@ import { HISTORY_CHANGES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { signStatement } from "../../../protocol/ordering/administration.ts";
-import { encodeRetention } from "../../../protocol/ordering/retention.ts";
+import { encodeRetention } from "../../../protocol/ordering/settings.ts";
 import { compiled } from "../../integration/programs.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { LocalCluster } from "../harness/local-cluster.ts";

@@ -125,9 +125,9 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     rule: "2: the rule for clients is part of the replicated state",
     changes: [
       {
-        file: "server/service/executor.ts",
-        find: "    this.#encryption.writeChanges(this.#state);\n",
-        replace: "",
+        file: "server/service/settings.ts",
+        find: "if (this.#dirty) state.set(",
+        replace: "if (this.#dirty && this.definition.level !== ENCRYPTION_LEVEL) state.set(",
       },
     ],
     suite: "unit",

@@ -120,9 +120,9 @@ export const SERVICE_BUGS: readonly Mutation[] = [
     rule: "9: what came with a later level is no statement before it is in force",
     changes: [
       {
-        file: "server/service/administration.ts",
-        find: "  limit: REPAIRS_LEVEL,\n",
-        replace: "",
+        file: "server/service/settings.ts",
+        find: "level: REPAIRS_LEVEL,",
+        replace: "level: FOUNDING_LEVEL,",
       },
     ],
     suite: "unit",

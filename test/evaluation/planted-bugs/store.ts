@@ -131,8 +131,8 @@ export const STORE_BUGS: readonly Mutation[] = [
     rule: "History 4: from level 4 on, replicas refuse limits that are too low",
     changes: [
       {
-        file: "server/service/retention.ts",
-        find: "if (level >= ETCD_LEVEL && isTooLow(retention)) return TOO_LOW;",
+        file: "server/service/settings.ts",
+        find: "    fault: retentionFault,\n",
         replace: "",
       },
     ],

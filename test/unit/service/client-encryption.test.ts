@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { ENCRYPTION_LEVEL } from "../../../protocol/base/levels.ts";
 import { type AdministrationResult, decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
-import { encodeClientEncryption } from "../../../protocol/ordering/client-encryption.ts";
+import { encodeClientEncryption } from "../../../protocol/ordering/settings.ts";
 import { type Bench, only, request } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 

@@ -12,12 +12,12 @@ import {
 } from "../../../protocol/ordering/administration.ts";
 import {
   decodeListingPage,
-  encodeClientLimit,
   encodeGrant,
   encodeListing,
   encodeRevocation,
   type Listing,
 } from "../../../protocol/ordering/grants.ts";
+import { encodeClientLimit } from "../../../protocol/ordering/settings.ts";
 import { decodeResults } from "../../../protocol/store/commands.ts";
 import { canonicalPrefixes, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import type { AccessRules } from "../../../server/service/contract.ts";

@@ -13,14 +13,8 @@ import {
   type StatementType,
   signStatement,
 } from "../../../../protocol/ordering/administration.ts";
-import { encodeClientEncryption } from "../../../../protocol/ordering/client-encryption.ts";
-import {
-  encodeClientLimit,
-  encodeGrant,
-  encodeListing,
-  encodeRevocation,
-} from "../../../../protocol/ordering/grants.ts";
-import { encodeRetention } from "../../../../protocol/ordering/retention.ts";
+import { encodeGrant, encodeListing, encodeRevocation } from "../../../../protocol/ordering/grants.ts";
+import { encodeClientEncryption, encodeClientLimit, encodeRetention } from "../../../../protocol/ordering/settings.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";
 import type { Random } from "../../../simulation/random.ts";
 import { CLUSTER, GENESIS } from "../fixtures.ts";

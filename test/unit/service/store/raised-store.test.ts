@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { EMPTY, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { type AdministrationResult, decodeAdministrationResult } from "../../../../protocol/ordering/administration.ts";
-import { DEFAULT_RETENTION, encodeRetention, type Retention } from "../../../../protocol/ordering/retention.ts";
+import { DEFAULT_RETENTION, encodeRetention, type Retention } from "../../../../protocol/ordering/settings.ts";
 import { type Command, encodeCommand } from "../../../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Service } from "../../../../server/service/contract.ts";

@@ -1,7 +1,7 @@
 /** How old versions are removed, and what is read meanwhile (docs/internals/store.md, "History"). */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
-import { DEFAULT_RETENTION } from "../../../../protocol/ordering/retention.ts";
+import { DEFAULT_RETENTION } from "../../../../protocol/ordering/settings.ts";
 import { KvStore } from "../../../../server/service/store/kv-store.ts";
 import { seeded } from "../../../simulation/random.ts";
 import { EVERY_KEY, StoreBench, shown, write } from "./store-bench.ts";

@@ -1,0 +1,59 @@
+/** The bodies of LIMIT, HISTORY and ENCRYPTION statements, with which administrators change a replicated setting (protocol section 2). */
+import { Malformed } from "../base/errors.ts";
+import { Reader, Writer } from "../base/layout.ts";
+import { CLIENTS_MAX, HISTORY_BYTES, HISTORY_CHANGES, HISTORY_CHANGES_MAX, HISTORY_SECONDS } from "../base/limits.ts";
+
+export function encodeClientLimit(maxClients: number): Uint8Array {
+  return new Writer(4).u32(maxClients).finish();
+}
+
+/** @throws Malformed */
+export function decodeClientLimit(body: Uint8Array): number {
+  const reader = new Reader(body);
+  const maxClients = reader.u32();
+  reader.end();
+  if (maxClients === 0 || maxClients > CLIENTS_MAX) throw new Malformed("CLIENT_LIMIT");
+  return maxClients;
+}
+
+/** How much history the store keeps. It drops the oldest changes when one of the three limits is exceeded. */
+export interface Retention {
+  /** The largest age of a change. */
+  readonly seconds: number;
+  /** The largest number of changes. */
+  readonly changes: number;
+  /** The largest total size of the entries of all changes. */
+  readonly bytes: number;
+}
+
+export const DEFAULT_RETENTION: Retention = {
+  seconds: HISTORY_SECONDS,
+  changes: HISTORY_CHANGES,
+  bytes: HISTORY_BYTES,
+};
+
+export function encodeRetention({ seconds, changes, bytes }: Retention): Uint8Array {
+  return new Writer(24).u53(seconds).u53(changes).u53(bytes).finish();
+}
+
+/** @throws Malformed */
+export function decodeRetention(body: Uint8Array): Retention {
+  const reader = new Reader(body);
+  const retention: Retention = { seconds: reader.u53(), changes: reader.u53(), bytes: reader.u53() };
+  reader.end();
+  if (retention.changes > HISTORY_CHANGES_MAX) throw new Malformed("HISTORY_CHANGES");
+  return retention;
+}
+
+export function encodeClientEncryption(required: boolean): Uint8Array {
+  return new Writer(1).u8(required ? 1 : 0).finish();
+}
+
+/** Whether clients must encrypt. @throws Malformed */
+export function decodeClientEncryption(body: Uint8Array): boolean {
+  const reader = new Reader(body);
+  const required = reader.u8();
+  reader.end();
+  if (required > 1) throw new Malformed("CLIENT_ENCRYPTION");
+  return required === 1;
+}
