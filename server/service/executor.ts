@@ -50,7 +50,7 @@ const MIB = 1024 * 1024;
  * When the results of one request have this many bytes together, the service must refuse further commands with large results. So the reply
  * exceeds this size by at most one large result, and fits into one frame.
  */
-export const REQUEST_RESULTS_BYTES_MAX = 4 * MIB;
+const REQUEST_RESULTS_BYTES_MAX = 4 * MIB;
 /**
  * When the results of one batch have this many bytes together, the service must refuse further commands with large results. The reason: the
  * replica computes and hashes all results of a batch in one turn of the event loop, and does nothing else during that time.

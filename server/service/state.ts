@@ -22,7 +22,7 @@ export const GRANT_SPACE = "g";
 /** The name space of single values, such as the floor of the client table, the view and the level. */
 export const META_SPACE = "m";
 
-export const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
+const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 
 /** The new values by key. Null means that the key is deleted. */
 export type Changes = ReadonlyMap<string, Uint8Array | null>;

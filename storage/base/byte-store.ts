@@ -14,17 +14,17 @@ export type StoreName = "journal" | "state" | "staging";
  * A value that the store keeps in a plain file, outside of LevelDB (split-store.ts). The value is `head` followed by `body`. The store does
  * not copy these bytes, so they must not change until the write has ended. Only the newest formats of the stores may have such values.
  */
-export interface LargeValue {
+export interface FileValue {
   readonly head: Uint8Array;
   readonly body: Uint8Array;
 }
 
 /** A change of one key: its new value, which is never empty, or `null` to delete the key. */
-export type Change = readonly [key: Uint8Array, value: Uint8Array | LargeValue | null];
+export type Change = readonly [key: Uint8Array, value: Uint8Array | FileValue | null];
 export type PlainChange = readonly [key: Uint8Array, value: Uint8Array | null];
 export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 
-export function isLarge(value: Change[1]): value is LargeValue {
+export function isFileValue(value: Change[1]): value is FileValue {
   return value !== null && !ArrayBuffer.isView(value);
 }
 
@@ -60,7 +60,7 @@ export interface ByteStore {
   /**
    * Writes all changes atomically. They are on disk when the promise resolves. The store copies each change before it takes the next one
    * from `changes`. The caller must not alter the bytes of a change before the store has copied them. The store takes the changes of a long
-   * write in several parts, so that the event loop can run between them. Only one write may run at a time. A `LargeValue` is not copied.
+   * write in several parts, so that the event loop can run between them. Only one write may run at a time. A `FileValue` is not copied.
    * @throws QuorateError STORAGE_FULL, STORAGE_FAILED
    */
   write(changes: Iterable<Change>): Promise<void>;

@@ -7,7 +7,7 @@
 /** If this replica has executed other batches than the other replicas, a file with this name in `aside/` says so: the *note*. */
 export const KEPT_HISTORY_NOTE = "other-history.json";
 /** How many damaged stores of one kind stay in `aside/`: the oldest one, and the newest of the others. */
-export const ASIDE_MAX = 4;
+const ASIDE_MAX = 4;
 
 export interface KeptHistory {
   /** A text for operators that describes how this replica differs from the others. */

@@ -16,7 +16,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, assertNever } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
-import { type ByteStore, type Change, damaged, isLarge, WHOLE_STORE } from "../base/byte-store.ts";
+import { type ByteStore, type Change, damaged, isFileValue, WHOLE_STORE } from "../base/byte-store.ts";
 import type {
   Founding,
   InstanceRecord,
@@ -341,7 +341,7 @@ export class StoredJournal implements Journal {
         ? encodeLargeInstance(this.#crypto, key, record, by)
         : encodeInstance(this.#crypto, key, record, by, allocate);
       changes.push([key, value]);
-      const bytes = key.length + (isLarge(value) ? value.head.length + value.body.length : value.length);
+      const bytes = key.length + (isFileValue(value) ? value.head.length + value.body.length : value.length);
       this.#held.set(record.instance, { write, bytes, accepted: record.certificate !== null });
     }
     if (group.needsControl) {

@@ -13,7 +13,7 @@ import { BATCH_BYTES_MAX, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts"
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { batchDigestOf, decodeBatch, holdsUpgrade, isOutlined } from "../../protocol/ordering/batch.ts";
 import { type Certificate, certificateSchema } from "../../protocol/ordering/messages.ts";
-import { type LargeValue, numberedKey, numberOf } from "../base/byte-store.ts";
+import { type FileValue, numberedKey, numberOf } from "../base/byte-store.ts";
 import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "../base/contract.ts";
 
 /** The number of the journal's format. If you change the format, use the next free number: `JOURNAL_FORMAT_FILES` + 1. */
@@ -22,7 +22,7 @@ export const JOURNAL_FORMAT = 2;
  * The number for a journal that has, or had, a batch with an UPGRADE. The format is the same as that of `JOURNAL_FORMAT`, but releases
  * without levels would report such a batch as damage. The other number prevents them from opening the journal.
  */
-export const JOURNAL_FORMAT_LEVELS = 3;
+const JOURNAL_FORMAT_LEVELS = 3;
 /**
  * The number for a journal that has, or had, a batch of level 5 or the UPGRADE to this level, or that began after a state of this level.
  * Only such a journal keeps large records in value files.
@@ -261,7 +261,7 @@ export function encodeLargeInstance(
   key: Uint8Array,
   record: InstanceRecord,
   by: { write: number; withControl: boolean },
-): LargeValue {
+): FileValue {
   return { head: seal(crypto, key, instanceContent(record, by)), body: record.batch };
 }
 

@@ -10,7 +10,7 @@ import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { isMissing } from "../base/files.ts";
 import { isUnreadable } from "./errors.ts";
-import { manifestIn } from "./file-list.ts";
+import { fileListIn } from "./file-list.ts";
 import { tableIntact, tableName } from "./tables.ts";
 
 const HOLDS_DATA = /\.(ldb|log|values)$/;
@@ -58,9 +58,9 @@ async function checkTables(directory: string): Promise<void> {
 
 async function tablesOf(directory: string): Promise<ReadonlySet<number>> {
   const current = ((await read(directory, "CURRENT")) ?? "").toString("latin1").trim();
-  const manifest = await read(directory, current);
-  if (!manifest) throw new Damage(`its file ${current} is missing`);
-  return new Set(manifestIn(manifest).tables.keys());
+  const list = await read(directory, current);
+  if (!list) throw new Damage(`its file ${current} is missing`);
+  return new Set(fileListIn(list).tables.keys());
 }
 
 /** Reads a file. Returns null if it does not exist. */

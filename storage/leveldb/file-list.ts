@@ -41,7 +41,7 @@ const TAG = {
 } as const;
 
 /** The files that belong to a store: its tables, and the log files of LevelDB that are still needed. */
-export interface Manifest {
+export interface FileList {
   /** The tables of the store. The keys are the numbers of the tables. */
   readonly tables: Map<number, { readonly level: number; readonly smallest: Buffer }>;
   /**
@@ -71,8 +71,8 @@ function* recordsIn(log: Buffer): Iterable<Buffer> {
   }
 }
 
-/** Applies one record of LevelDB's file MANIFEST to `manifest`. @throws RangeError if the bytes are not a valid record */
-function apply(record: Buffer, manifest: Manifest): void {
+/** Applies one record of LevelDB's file MANIFEST to `list`. @throws RangeError if the bytes are not a valid record */
+function apply(record: Buffer, list: FileList): void {
   const cursor = new Cursor(record);
   while (cursor.at < record.length) {
     const tag = cursor.varint();
@@ -81,7 +81,7 @@ function apply(record: Buffer, manifest: Manifest): void {
         cursor.bytes();
         break;
       case TAG.logNumber:
-        manifest.logFrom = cursor.varint();
+        list.logFrom = cursor.varint();
         break;
       case TAG.nextFile:
       case TAG.lastSequence:
@@ -94,13 +94,13 @@ function apply(record: Buffer, manifest: Manifest): void {
         break;
       case TAG.deletedFile:
         cursor.varint();
-        manifest.tables.delete(cursor.varint());
+        list.tables.delete(cursor.varint());
         break;
       case TAG.newFile: {
         const level = cursor.varint();
         const number = cursor.varint();
         cursor.varint();
-        manifest.tables.set(number, { level, smallest: cursor.bytes() });
+        list.tables.set(number, { level, smallest: cursor.bytes() });
         cursor.bytes();
         break;
       }
@@ -114,14 +114,14 @@ function apply(record: Buffer, manifest: Manifest): void {
  * Returns the content of LevelDB's file MANIFEST up to the first bad record. A bad record causes no error here, because LevelDB itself
  * refuses to open a directory with a bad record.
  */
-export function manifestIn(bytes: Buffer): Manifest {
-  const manifest: Manifest = { tables: new Map(), logFrom: 0 };
+export function fileListIn(bytes: Buffer): FileList {
+  const list: FileList = { tables: new Map(), logFrom: 0 };
   try {
-    for (const record of recordsIn(bytes)) apply(record, manifest);
+    for (const record of recordsIn(bytes)) apply(record, list);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
   }
-  return manifest;
+  return list;
 }
 
 /** Returns the name of LevelDB's current file MANIFEST. LevelDB begins a new one whenever it opens the directory. */
@@ -130,7 +130,7 @@ export async function currentOf(directory: string): Promise<string> {
 }
 
 /** Returns all keys that were written or deleted according to LevelDB's log files, as latin1 strings. */
-export async function keysInLogs(directory: string, { logFrom }: Manifest): Promise<ReadonlySet<string>> {
+export async function keysInLogs(directory: string, { logFrom }: FileList): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
   for (const name of await readdir(directory)) {
     if (!name.endsWith(".log") || Number.parseInt(name, 10) < logFrom) continue;

@@ -10,7 +10,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import type { PlainChange } from "../base/byte-store.ts";
-import { currentOf, keysInLogs, type Manifest, manifestIn } from "./file-list.ts";
+import { currentOf, type FileList, fileListIn, keysInLogs } from "./file-list.ts";
 import { type Runs, Versions } from "./table-merge.ts";
 import type { Table } from "./table-run.ts";
 import { tableName } from "./tables.ts";
@@ -26,10 +26,10 @@ export async function misplacedVersions(directory: string): Promise<readonly Pla
   if (await isNoted(directory)) return [];
   const current = await currentOf(directory).catch(() => null);
   if (current === null) return [];
-  const manifest = manifestIn(await readFile(join(directory, current)));
-  const found = await misplacedIn(runsOf(directory, manifest));
+  const list = fileListIn(await readFile(join(directory, current)));
+  const found = await misplacedIn(runsOf(directory, list));
   if (found.length === 0) return found;
-  const newer = await keysInLogs(directory, manifest);
+  const newer = await keysInLogs(directory, list);
   return found.filter(([key]) => !newer.has(latin1(key)));
 }
 
@@ -54,7 +54,7 @@ async function isNoted(directory: string): Promise<boolean> {
  * Returns the tables in the order in which LevelDB searches for a key. LevelDB divides its tables into levels. Each table of level 0 is a
  * run of its own, and the newest of them comes first. Each higher level is one run.
  */
-function runsOf(directory: string, { tables }: Manifest): Runs {
+function runsOf(directory: string, { tables }: FileList): Runs {
   const files = [...tables].map(([number, { level, smallest }]) => {
     const table: Table = { path: join(directory, tableName(number)) };
     return { number, level, smallest, table };

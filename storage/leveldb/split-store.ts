@@ -22,9 +22,9 @@ import {
   type Change,
   damaged,
   type Entry,
-  isLarge,
+  type FileValue,
+  isFileValue,
   type KeyRange,
-  type LargeValue,
   type PlainChange,
   type ReadLimits,
   type StoreName,
@@ -47,7 +47,7 @@ const MOVED_BYTES_PER_READ = 1024 * 1024;
 const IN_A_FILE = Buffer.alloc(0);
 
 /** What one write does to the value files, by key: the new large value, or null if the key loses its large value. */
-type LargeChanges = Map<string, LargeValue | null>;
+type FileChanges = Map<string, FileValue | null>;
 
 /** LevelDB, or what the simulator has in its place. */
 export type Tables = Pick<LevelStore, Exclude<keyof BareStore, "rewriteSparse">>;
@@ -161,7 +161,7 @@ export class SplitStore implements BareStore {
     }
     // LevelDB writes a list with one change in a faster way.
     if (Array.isArray(changes) && changes.every((change) => this.#isPlain(change))) return this.#level.write(changes);
-    const large: LargeChanges = new Map();
+    const large: FileChanges = new Map();
     await this.#commit(this.#split(changes, large), large);
     for (let file = this.#wasteful(); file !== null && (await this.#files.hasRoom()); file = this.#wasteful()) {
       await this.#rewrite(file);
@@ -205,14 +205,14 @@ export class SplitStore implements BareStore {
   }
 
   #isPlain([key, value]: Change): boolean {
-    return !isLarge(value) && value?.length !== 0 && !this.#hasPointer(key);
+    return !isFileValue(value) && value?.length !== 0 && !this.#hasPointer(key);
   }
 
   /** Returns the changes for LevelDB without the pointers, and collects the changes of large values in `large`. */
-  *#split(changes: Iterable<Change>, large: LargeChanges): Iterable<PlainChange> {
+  *#split(changes: Iterable<Change>, large: FileChanges): Iterable<PlainChange> {
     for (const change of changes) {
       const [key, value] = change;
-      if (isLarge(value)) {
+      if (isFileValue(value)) {
         large.set(latin1(key), value);
         yield [key, IN_A_FILE];
         continue;
@@ -225,7 +225,7 @@ export class SplitStore implements BareStore {
   }
 
   /** Makes one write of LevelDB with `plain` and the pointers for `large`. `large` must be complete when `plain` has been read. */
-  async #commit(plain: Iterable<PlainChange>, large: LargeChanges): Promise<void> {
+  async #commit(plain: Iterable<PlainChange>, large: FileChanges): Promise<void> {
     await this.#level.write(plain, () => this.#append(large));
     for (const [name, pointer] of this.#coming) this.#point(name, pointer);
     this.#coming = new Map();
@@ -233,7 +233,7 @@ export class SplitStore implements BareStore {
   }
 
   /** Writes the values to the files, and returns the changes of the pointers. */
-  async #append(large: LargeChanges): Promise<PlainChange[]> {
+  async #append(large: FileChanges): Promise<PlainChange[]> {
     const appended = await this.#files.append([...large.values()].filter((value) => value !== null));
     let next = 0;
     this.#coming = new Map([...large].map(([name, value]) => [name, value && (appended[next++] as Pointer)]));
@@ -287,7 +287,7 @@ export class SplitStore implements BareStore {
 
   /** Moves the values in use from a file to the newest file, in a write of its own. Then the old file has no pointer, and is deleted. */
   async #rewrite(file: number): Promise<void> {
-    const moved: LargeChanges = new Map();
+    const moved: FileChanges = new Map();
     const names = [...(this.#used.get(file)?.names ?? [])];
     const places = names.map((name): Place<string> => [name, this.#found(this.#pointers.get(name))]);
     for (const piece of piecesOf(places, MOVED_BYTES_PER_READ)) {

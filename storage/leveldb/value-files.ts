@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import type { QuorateError } from "../../protocol/base/errors.ts";
-import { damaged, failed, type LargeValue, type StoreName } from "../base/byte-store.ts";
+import { damaged, type FileValue, failed, type StoreName } from "../base/byte-store.ts";
 import { isMissing, textOf } from "../base/files.ts";
 import type { ReadableFile, ValueSystem, WritableFile } from "./value-system.ts";
 
@@ -159,7 +159,7 @@ export class ValueFiles {
    * disk.
    * @throws QuorateError STORAGE_FULL, STORAGE_FAILED, STORAGE_DAMAGED if the directory is gone
    */
-  async append(values: readonly LargeValue[]): Promise<Pointer[]> {
+  async append(values: readonly FileValue[]): Promise<Pointer[]> {
     const pointers: Pointer[] = [];
     try {
       while (pointers.length < values.length) {

@@ -14,20 +14,20 @@ import type { Certificate } from "../../protocol/ordering/messages.ts";
 import {
   type ByteStore,
   damaged,
+  type FileValue,
   type KeyRange,
-  type LargeValue,
   numberedKey,
   type StoreName,
 } from "../base/byte-store.ts";
 import { CERTIFICATE_BYTES_MAX, decodeCertificate, encodeCertificate } from "../journal/records.ts";
 
 /** The number of the state store's format. If you change the format, use the next free number: `STATE_FORMAT_FILES` + 1. */
-export const STATE_FORMAT = 1;
+const STATE_FORMAT = 1;
 /**
  * The number for a state store at level 1 or higher. The format is the same as that of `STATE_FORMAT`, but releases without levels would
  * execute by the rules of level 0. The other number prevents them from opening the store.
  */
-export const STATE_FORMAT_LEVELS = 2;
+const STATE_FORMAT_LEVELS = 2;
 /** The number for a state store at level 5 or higher. Only such a store has entries with a CRC-32, and entries in value files. */
 export const STATE_FORMAT_FILES = 3;
 
@@ -159,7 +159,7 @@ function crcOf(key: Uint8Array, value: Uint8Array): number {
  * Returns an entry as a store of `STATE_FORMAT_FILES` keeps it: the mark, the CRC-32 of key and value, and the value. A large value is not
  * copied. For any other value, the result is valid as long as that of `sealed`.
  */
-export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | LargeValue {
+export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | FileValue {
   const end = DIGEST_BYTES + key.length + value.length;
   if (value.length >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
     return { head: new Writer(DIGEST_BYTES).u32(CRC_MARK).u32(crcOf(key, value)).view(), body: value };
@@ -263,7 +263,7 @@ export function encodeInstallNote({ applied, certificate }: InstallNote, format:
 }
 
 /** Decodes the install note (see `InstallNote`). @throws Malformed; QuorateError STORAGE_FORMAT */
-export function decodeInstallNote(bytes: Uint8Array): InstallNote {
+function decodeInstallNote(bytes: Uint8Array): InstallNote {
   const reader = new Reader(bytes);
   const applied = readApplied(reader);
   const certificate = decodeCertificate(reader.bytes(CERTIFICATE_BYTES_MAX));

@@ -255,16 +255,14 @@ export class KvStore implements Store, StoreHistory {
    */
   get wakeMs(): number | null {
     const log = this.#log;
-    const oldest = log.size > 0 ? log.revision(log.start) : this.#revision;
-    if (oldest <= this.#compacted && oldest !== this.#revision) return 0;
     const wantedMs = this.#wanted > this.#compacted ? this.#ages.passedMs(this.#wanted) + REMOVED_AGE_MS_MIN : null;
-    if (this.#level() < HARDENING_LEVEL || log.size === 0) return wantedMs;
-    if (oldest <= this.#compacted) return 0;
-    const { seconds, changes, bytes } = this.#retention;
-    const mayYield = oldest !== this.#revision;
-    if (mayYield && (log.bytes > bytes || log.size > Math.max(changes, YOUNG_CHANGES_MIN))) return 0;
-    const keptMs = mayYield && log.size > changes ? REMOVED_AGE_MS_MIN : Math.max(REMOVED_AGE_MS_MIN, seconds * 1000);
-    return Math.min(this.#ages.passedMs(oldest) + keptMs, wantedMs ?? Number.MAX_SAFE_INTEGER);
+    if (log.size === 0) return wantedMs;
+    const oldest = log.revision(log.start);
+    const keptMs = this.#keptMs(oldest);
+    // Below level 6, only a compaction asks for batches.
+    if (this.#level() < HARDENING_LEVEL && oldest > this.#compacted) return wantedMs;
+    if (keptMs === null) return wantedMs;
+    return keptMs === 0 ? 0 : Math.min(this.#ages.passedMs(oldest) + keptMs, wantedMs ?? Number.MAX_SAFE_INTEGER);
   }
 
   /** Sets how much history is kept. The new setting is used at the end of the batch. */
@@ -480,21 +478,17 @@ export class KvStore implements Store, StoreHistory {
    * are removed. Stops after about `stepsMax` changes.
    */
   #removeOld(timestampMs: number, stepsMax: number): void {
-    const { seconds, changes, bytes } = this.#retention;
-    const youngChanges = this.#level() >= ETCD_LEVEL ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;
     const madeBefore = (ageMs: number): number => this.#ages.before(timestampMs - ageMs, this.#revision);
     const grown = madeBefore(REMOVED_AGE_MS_MIN);
     if (this.#compacted < this.#wanted && this.#wanted <= grown) this.#compacting = true;
     this.#raise(Math.min(this.#wanted, grown));
-    const old = Math.max(this.#compacted, madeBefore(Math.max(REMOVED_AGE_MS_MIN, seconds * 1000)));
+    const old = madeBefore(this.#retainedMs);
     const log = this.#log;
     const end = log.start + stepsMax;
     while (log.size > 0 && log.start < end) {
       const revision = log.revision(log.start);
-      const changesMax = revision <= grown ? changes : youngChanges;
-      const goes = revision <= old || log.size > changesMax || log.bytes > bytes;
-      const stays = revision === this.#revision && (revision > old || this.#level() < HARDENING_LEVEL);
-      if (!goes || stays) break;
+      const keptMs = this.#keptMs(revision);
+      if (keptMs === null || (keptMs > 0 && revision > (keptMs === REMOVED_AGE_MS_MIN ? grown : old))) break;
       while (log.size > 0 && log.revision(log.start) === revision) this.#removeReplaced();
       this.#removed = revision;
       this.#dirty = true;
@@ -504,6 +498,23 @@ export class KvStore implements Store, StoreHistory {
     if (!this.#compacting || (log.size > 0 && log.start >= end && log.revision(log.start) <= this.#compacted)) return;
     this.#compacting = false;
     this.#compactions++;
+  }
+
+  /** The age up to which the oldest revision in the log is kept: 0, `REMOVED_AGE_MS_MIN` or `#retainedMs`. Null if it must stay. */
+  #keptMs(oldest: number): number | null {
+    const level = this.#level();
+    const isNewest = oldest === this.#revision;
+    if (isNewest && level < HARDENING_LEVEL) return null;
+    if (oldest <= this.#compacted) return 0;
+    if (isNewest) return this.#retainedMs;
+    const { changes, bytes } = this.#retention;
+    const youngChanges = level >= ETCD_LEVEL ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;
+    if (this.#log.size > youngChanges || this.#log.bytes > bytes) return 0;
+    return this.#log.size > changes ? REMOVED_AGE_MS_MIN : this.#retainedMs;
+  }
+
+  get #retainedMs(): number {
+    return Math.max(REMOVED_AGE_MS_MIN, this.#retention.seconds * 1000);
   }
 
   /** Makes `revision` the oldest revision that can be read, unless the oldest one is already higher. */

@@ -63,7 +63,7 @@ export const STORE_BUGS: readonly Mutation[] = [
   {
     name: "newest-change-removed",
     rule: "history: below level 6, the newest change tells the revision, so it stays",
-    changes: [{ file: KV_STORE, find: "if (!goes || stays) break;", replace: "if (!goes) break;" }],
+    changes: [{ file: KV_STORE, find: "if (isNewest && level < HARDENING_LEVEL) return null;", replace: "" }],
     suite: "unit",
     tests: TESTS,
   },
@@ -88,7 +88,13 @@ export const STORE_BUGS: readonly Mutation[] = [
   {
     name: "history-kept-for-ever",
     rule: "history 4: administrators set how many changes are kept",
-    changes: [{ file: KV_STORE, find: "log.size > changesMax || ", replace: "" }],
+    changes: [
+      {
+        file: KV_STORE,
+        find: "const { changes, bytes } = this.#retention;",
+        replace: "const { bytes } = this.#retention;\n    const changes = Number.POSITIVE_INFINITY;",
+      },
+    ],
     suite: "unit",
     tests: ["test/unit/service/store/raised-store.test.ts"],
   },
@@ -145,7 +151,7 @@ export const STORE_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/service/store/kv-store.ts",
-        find: "if (oldest <= this.#compacted && oldest !== this.#revision) return 0;",
+        find: " && oldest > this.#compacted",
         replace: "",
       },
     ],
@@ -178,8 +184,8 @@ export const STORE_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/service/store/kv-store.ts",
-        find: "this.#level() < HARDENING_LEVEL || log.size === 0",
-        replace: "true",
+        find: "this.#level() < HARDENING_LEVEL && oldest",
+        replace: "oldest",
       },
     ],
     suite: "unit",
