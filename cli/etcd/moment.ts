@@ -94,7 +94,7 @@ export class AtRevision implements Moment {
 /**
  * The state between two changes of one transaction, which no revision has. A transaction normally changes a key only
  * once, so each entry is as before it or as after it. The exception: a key that the transaction puts and later deletes
- * is not found (docs/guides/etcd-api.md).
+ * is not found (docs/reference/etcd.md).
  */
 export class Between implements Moment {
   readonly #before: AtRevision;

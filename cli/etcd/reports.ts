@@ -7,7 +7,7 @@ import { credibleMaximum } from "../../client/requests/quorum.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 
 export interface ReplicaReport {
-  /** The codes of its alarms (docs/operating/monitoring.md). */
+  /** The codes of its alarms (docs/operating/troubleshooting.md). */
   readonly alarms: readonly string[];
   /** The size of its state store, if it reports that. */
   readonly stateBytes: number | null;

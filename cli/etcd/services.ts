@@ -1,4 +1,4 @@
-/** The calls that the API server serves, each with its handler (docs/guides/etcd-api.md). */
+/** The calls that the API server serves, each with its handler (docs/reference/etcd.md). */
 import { AuthService, ClusterService, MaintenanceService } from "./administration.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import { KvService } from "./kv-service.ts";

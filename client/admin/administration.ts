@@ -203,7 +203,7 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Raises the level. `level` must be the current level plus 1 (docs/operations.md, "Upgrading"). A level cannot be lowered again. Members
+   * Raises the level. `level` must be the current level plus 1 (docs/operating/upgrading.md). A level cannot be lowered again. Members
    * that do not know the new level stop. If too few members know the new level, the statement becomes invalid after 30 s.
    * @throws QuorateError REFUSED (`level` is not the current level plus 1), and the errors of `grant`
    */

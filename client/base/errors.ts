@@ -1,4 +1,4 @@
-/** Errors of the SDK: `QuorateError` with a stable code, and two subclasses with details for callers. docs/errors.md explains the codes. */
+/** Errors of the SDK: `QuorateError` with a stable code, and two subclasses with details for callers. docs/reference/errors.md explains the codes. */
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 
 export { type ErrorCode, QuorateError };

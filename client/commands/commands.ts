@@ -57,7 +57,7 @@ export class Commands {
     return decode(atLevel(made, readResult(result)), made);
   }
 
-  /** A write that a quorum has refused may still be executed (docs/errors.md). The cluster can say which it is, so it is asked. */
+  /** A write that a quorum has refused may still be executed (docs/reference/errors.md). The cluster can say which it is, so it is asked. */
   #ordered(bytes: Uint8Array, options: WriteOptions): Promise<Uint8Array> {
     return this.service.invokeOrderedHashed(bytes, options).catch(async (error: unknown) => {
       if (!(error instanceof QuorateError) || error.detail.reason === undefined || !error.detail.requestId) throw error;

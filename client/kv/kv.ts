@@ -568,7 +568,7 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Returns the cluster's level. The level determines the rules by which the replicas execute commands (docs/operations.md, "Upgrading").
+   * Returns the cluster's level. The level determines the rules by which the replicas execute commands (docs/operating/upgrading.md).
    * In a cluster that release 0.1.0 created, the level is 0 until the first `kv view upgrade`. A call that needs a higher level rejects
    * with LEVEL_TOO_LOW.
    * @throws the errors of `page`

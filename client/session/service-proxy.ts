@@ -1,5 +1,5 @@
 /**
- * `ServiceProxy` sends commands to a replicated service. It does not interpret the commands (docs/library.md). A quorum of replicas gives
+ * `ServiceProxy` sends commands to a replicated service. It does not interpret the commands (docs/guides/own-service.md). A quorum of replicas gives
  * every answer, unless a call asks for `consistency: "local"`. An ordered command is executed exactly once or not at all (protocol
  * section 3). `Kv` is built on this class.
  */

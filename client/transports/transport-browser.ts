@@ -32,7 +32,7 @@ function dial(WebSocket: new (url: string) => BrowserSocket, url: string): Brows
   } catch (cause) {
     const message =
       `the browser refuses ${url}: a page that was loaded over https may connect with wss: only; ` +
-      "give each replica a certificate (tls in node.yaml) and connect with `secure: true`, or use a proxy (docs/browser.md)";
+      "give each replica a certificate (tls in node.yaml) and connect with `secure: true`, or use a proxy (docs/guides/browser.md)";
     throw new QuorateError("CONFIG_INVALID", message, { url }, cause);
   }
 }

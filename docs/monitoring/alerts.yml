@@ -1,5 +1,5 @@
 # Alert rules for Prometheus (rule_files). They expect that Prometheus reads /metrics on the admin port of each replica in a job whose name
-# begins with "quorate". docs/operations.md explains the metrics, the alarms and what to do.
+# begins with "quorate". docs/operating/troubleshooting.md explains the alarms, and what to do.
 # Each cluster needs a job of its own. Take a member out of the job when you remove it from the cluster.
 groups:
   - name: quorate

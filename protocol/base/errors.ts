@@ -25,7 +25,7 @@ export function assertNever(value: never): never {
   throw new InvariantViolation(`unexpected variant: ${String(value)}`);
 }
 
-/** All error codes that applications, users of the command `kv` and operators can see. docs/errors.md explains each of them. */
+/** All error codes that applications, users of the command `kv` and operators can see. docs/reference/errors.md explains each of them. */
 export type ErrorCode =
   // outcomes of a request
   | "CONFLICT"
@@ -87,7 +87,7 @@ export class QuorateError extends Error {
   override name = "QuorateError";
   /** What went wrong. The meaning of a code never changes. */
   readonly code: ErrorCode;
-  /** More data about this error. For a failed write, `detail.outcome` says whether it was executed (docs/errors.md). */
+  /** More data about this error. For a failed write, `detail.outcome` says whether it was executed (docs/reference/errors.md). */
   readonly detail: Readonly<Record<string, unknown>>;
   constructor(code: ErrorCode, message: string, detail: Readonly<Record<string, unknown>> = {}, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });

@@ -372,7 +372,7 @@ export const CONNECTIONS_PER_CLIENT_MAX = SESSIONS_MAX;
 /** How many client connections may be open that are not authenticated yet. */
 export const STRANGERS_MAX = 512;
 export const HANDSHAKE_MS_MAX = 5_000;
-/** How these time-outs fit each other: docs/operations.md, "Time-outs". A client looks at its connections this often. */
+/** How these time-outs fit each other: docs/reference/limits.md, "Time-outs". A client looks at its connections this often. */
 export const CLIENT_LOOK_MS = 1_000;
 /** A client gives up a silent connection after this time, even if no new one can be opened. */
 export const CLIENT_SILENCE_MS_MAX = 15_000;

@@ -4,7 +4,7 @@ import { KEPT_HISTORY_NOTE, type KeptHistory } from "../../storage/base/kept-his
 import type { Alarm } from "../ports/alarm.ts";
 import type { OtherHistory } from "../recovery/other-histories.ts";
 
-const MANUAL = 'see "Replicas with different histories" in docs/operating/recovery.md';
+const MANUAL = 'see "Handle different histories" in docs/operating/recovery.md';
 
 export class LastingAlarms {
   readonly #wallMs: () => number;

@@ -1,6 +1,6 @@
 /**
  * The clients that connect without encryption, which administrators look at before they forbid that
- * (docs/operating/security.md). Bounded, and empty after a restart.
+ * (docs/operating/upgrading.md). Bounded, and empty after a restart.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
 

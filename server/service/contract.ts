@@ -1,5 +1,5 @@
 /**
- * The interfaces between the library and a replicated service (docs/library.md). A service must be deterministic: its results and its
+ * The interfaces between the library and a replicated service (docs/guides/own-service.md). A service must be deterministic: its results and its
  * changes of the state may depend only on the state, the commands and the context (protocol section 6, "Under the state root").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";

@@ -1,11 +1,11 @@
-/** All addresses change at once, and the cluster comes back by what docs/operations.md says, command by command (protocol section 7). */
+/** All addresses change at once, and the cluster comes back by what docs/operating/members.md says, command by command (protocol section 7). */
 import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { connect } from "../../client/index.ts";
 import { PROXY_WORKS, TestCluster, until } from "./cluster.ts";
 
-const MANUAL = new URL("../../docs/operations.md", import.meta.url);
-const SECTION = "## Another network";
+const MANUAL = new URL("../../docs/operating/members.md", import.meta.url);
+const SECTION = "## Change all addresses";
 
 /** The `kv` commands of the section, in order. @throws Error when there are none */
 function commands(text: string): string[][] {
@@ -15,7 +15,7 @@ function commands(text: string): string[][] {
   );
   const lines = blocks.join("").split("\n");
   const found = lines.filter((line) => line.startsWith("kv ")).map((line) => line.replace(/ +#.*$/, ""));
-  if (found.length === 0) throw new Error(`docs/operations.md has no commands in "${SECTION}"`);
+  if (found.length === 0) throw new Error(`docs/operating/members.md has no commands in "${SECTION}"`);
   return found.map((line) => line.split(" ").slice(1));
 }
 

@@ -1,4 +1,4 @@
-/** Admin HTTP of a running replica (docs/operations.md): what it tells, and when it is not ready. */
+/** Admin HTTP of a running replica (docs/operating/monitoring.md): what it tells, and when it is not ready. */
 import { expect, test } from "vitest";
 import { PATIENT, TestCluster, until } from "./cluster.ts";
 

@@ -1,4 +1,4 @@
-/** docs/browser.md in a real browser: its programs run as they are printed, over http and over https, with and without proxies. */
+/** docs/guides/browser.md in a real browser: its programs run as they are printed, over http and over https, with and without proxies. */
 import { createHash, X509Certificate } from "node:crypto";
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";
@@ -15,7 +15,7 @@ import { Program } from "./programs.ts";
 
 const CHROMIUM = "/usr/bin/chromium";
 const SDK = fileURLToPath(new URL("../../client/browser.ts", import.meta.url));
-const GUIDE = new URL("../../docs/browser.md", import.meta.url);
+const GUIDE = new URL("../../docs/guides/browser.md", import.meta.url);
 const ANSWER_MS_MAX = 60_000;
 /** A host that is no loopback address to the browser, which may connect to those without TLS. */
 const HOST = "quorate.test";

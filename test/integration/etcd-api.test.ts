@@ -1,4 +1,4 @@
-/** Real clients of etcd use `kv etcd` (docs/etcd-api.md): npm's etcd3, and etcd's own command line. */
+/** Real clients of etcd use `kv etcd` (docs/reference/etcd.md): npm's etcd3, and etcd's own command line. */
 import { EtcdLockFailedError, type IKeyValue } from "etcd3";
 import { expect, test } from "vitest";
 import { op } from "../../client/index.ts";

@@ -1,4 +1,4 @@
-/** `kv etcd` over HTTP/1.1, HTTP/2, WebSocket and TLS (docs/etcd-api.md). */
+/** `kv etcd` over HTTP/1.1, HTTP/2, WebSocket and TLS (docs/reference/etcd.md). */
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect as connectHttp2, constants, type SecureClientSessionOptions } from "node:http2";

@@ -1,5 +1,5 @@
 /**
- * `kv etcd` gives the same answers as etcd itself: random requests go to both, as JSON. Requests that docs/etcd-api.md names as different
+ * `kv etcd` gives the same answers as etcd itself: random requests go to both, as JSON. Requests that docs/reference/etcd.md names as different
  * are left out. The test needs the program `etcd`.
  */
 import { expect, onTestFinished, test } from "vitest";

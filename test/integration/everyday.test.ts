@@ -1,4 +1,4 @@
-/** What happens to any service on a machine, and must not end a replica (docs/operations.md, "Start and stop"). */
+/** What happens to any service on a machine, and must not end a replica (docs/operating/deploy.md). */
 import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";

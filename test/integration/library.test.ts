@@ -1,4 +1,4 @@
-/** `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers (docs/library.md). */
+/** `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers (docs/guides/own-service.md). */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { writeCluster } from "../../cli/local/write-cluster.ts";

@@ -1,4 +1,4 @@
-/** The package as its users get it: what package.json exports is built, packed, runs and has types (docs/library.md). */
+/** The package as its users get it: what package.json exports is built, packed, runs and has types (docs/guides/own-service.md). */
 
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
@@ -36,7 +36,7 @@ import { connect, newIdentity } from "quorate/client";
 await using kv = await connect({ cluster: await (await fetch("cluster.json")).json(), identity: newIdentity() });
 document.body.textContent = (await kv.get("greeting"))?.value ?? "";
 `;
-/** As docs/browser.md says. A page has no types of Node.js. */
+/** As docs/guides/browser.md says. A page has no types of Node.js. */
 const FOR_BROWSERS = {
   module: "ESNext",
   moduleResolution: "bundler",
@@ -47,7 +47,7 @@ const FOR_BROWSERS = {
 
 /** The whole programs in the documents about the package. */
 function documented(): string[] {
-  const documents = ["library.md", "reference/client.md", "reference/server.md"];
+  const documents = ["guides/own-service.md", "reference/client.md", "reference/server.md"];
   const text = documents.map((name) => readFileSync(join(root, "docs", name), "utf8")).join("\n");
   return [...text.matchAll(/^```ts\n(import .*?)^```$/gms)].map(([, code = ""]) => code);
 }

@@ -1,4 +1,4 @@
-/** Clients of the released package, which cannot encrypt, until administrators forbid them (docs/operations.md, "Encryption"). */
+/** Clients of the released package, which cannot encrypt, until administrators forbid them (docs/operating/upgrading.md). */
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Starts that must fail: one line that says what to do, the exit code that fits, nothing changed (README, docs/errors.md). */
+/** Starts that must fail: one line that says what to do, the exit code that fits, nothing changed (docs/reference/errors.md). */
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** From each released package to today's, one replica at a time and under load, with programs of both (docs/operations.md). */
+/** From each released package to today's, one replica at a time and under load, with programs of both (docs/operating/upgrading.md). */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";

@@ -1,19 +1,20 @@
-/** What to do about each alarm. The texts are those of the table in docs/operations.md; a test compares them. */
+/** What to do about each alarm. The texts are those of the table in docs/operating/troubleshooting.md; a test compares them. */
 export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CERTIFICATE: "put a valid certificate and its key there; `detail` says what is wrong",
   CLOCK_WRONG: "correct the clock that is wrong",
   CLUSTER_MISMATCH: "put the first `cluster.json` back on the replica that differs, and run `kv recover` there",
-  CONNECTIONS_FULL: 'raise the limit: see "Open files"',
+  CONNECTIONS_FULL: "raise the limit: see docs/operating/sizing.md",
   DISK_FULL: "make room on the disk; keys cannot be deleted now",
   DISK_LOW: "make room on the disk, or delete keys and then run `kv compact`",
-  MEMORY_LOW: 'see "Memory"',
+  MEMORY_LOW: "see docs/operating/sizing.md",
   NOT_VOTING:
     "if it fetches a large checkpoint, wait as long as `recovery` says; otherwise check its log, links and clock",
-  OTHER_HISTORY: 'see "Replicas with different histories"',
+  OTHER_HISTORY: "see docs/operating/recovery.md",
   REPAIRED: "check the disk; delete the old store when you know the cause",
   ROLLED_BACK: "find out whether an old copy was restored, or the disk lost writes",
   ROOT_MISMATCH:
-    "check the disk of the replica that differs from the others. A replica that differs from Q others repairs itself",
+    "check the disk of the replica that differs from the others. A replica that differs from a quorum repairs itself",
   SNAPSHOT_MISSING: "copy the file `snapshot` from another member and start again, or wait",
-  TIME_AHEAD: 'you need not correct anything, but find out why the clocks were ahead: see "Clocks"',
+  TIME_AHEAD:
+    "you need not correct anything, but find out why the clocks were ahead: see docs/operating/troubleshooting.md",
 };

@@ -108,13 +108,12 @@ function alarmNotes({ answers }: Known): Note[] {
   return answers.flatMap(({ replica, status }) =>
     (status?.alarms ?? []).map(({ code, detail }) => {
       const advice = ALARM_ADVICE[code]?.replaceAll("`", "");
-      const where = advice?.includes('see "') ? `${advice} in docs/operations.md` : advice;
       return {
         id: `alarm ${replica} ${code}`,
         tone: "busy",
         title: `Replica ${replica} has the alarm ${code}`,
         text: `${capital(detail)}.`.replace(/\.\.$/, "."),
-        todo: where === undefined ? null : `${capital(where)}.`,
+        todo: advice === undefined ? null : `${capital(advice)}.`,
       } as const;
     }),
   );

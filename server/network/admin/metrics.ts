@@ -1,5 +1,5 @@
 /**
- * The metrics of one replica (docs/operations.md), in a registry of their own. Code that runs often counts in plain numbers and maps. These
+ * The metrics of one replica (docs/reference/status-and-metrics.md), in a registry of their own. Code that runs often counts in plain numbers and maps. These
  * numbers are copied to prom-client only when `/metrics` is requested.
  */
 import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";

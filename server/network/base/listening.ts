@@ -1,4 +1,4 @@
-/** Opens a port, with the same errors for every server of a replica (docs/errors.md). */
+/** Opens a port, with the same errors for every server of a replica (docs/reference/errors.md). */
 
 import type { Server } from "node:net";
 import { QuorateError } from "../../../protocol/base/errors.ts";

@@ -1,4 +1,4 @@
-/** Key files as people, containers and secret stores leave them (docs/operations.md, "Files and modes"). */
+/** Key files as people, containers and secret stores leave them (docs/operating/security.md). */
 import { execFileSync, spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** A replica that turns connections away says so, and why (docs/operations.md, CONNECTIONS_FULL). */
+/** A replica that turns connections away says so, and why (docs/operating/sizing.md). */
 import { expect, test } from "vitest";
 import { ConnectionAlarm } from "../../../server/health/connection-alarm.ts";
 

@@ -1,4 +1,4 @@
-/** How the progress of fetching the missing log is reported (docs/operations.md, `recovery`). */
+/** How the progress of fetching the missing log is reported (docs/reference/status-and-metrics.md, `recovery`). */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { byLog, CatchingUpReport } from "../../../server/health/recovery-report.ts";
 import type { TransferProgress } from "../../../server/transfer/transfer.ts";

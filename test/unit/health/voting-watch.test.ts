@@ -1,4 +1,4 @@
-/** The alarm of a member that does not vote (docs/operations.md, NOT_VOTING). */
+/** The alarm of a member that does not vote (docs/operating/troubleshooting.md, NOT_VOTING). */
 import { beforeEach, describe, expect, it } from "vitest";
 import { VotingWatch } from "../../../server/health/voting-watch.ts";
 

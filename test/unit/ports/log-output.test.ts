@@ -1,4 +1,4 @@
-/** Log lines and a reader that stops reading (docs/operations.md, "Logs"). */
+/** Log lines and a reader that stops reading (docs/operating/monitoring.md). */
 import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync, readSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";

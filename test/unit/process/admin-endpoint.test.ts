@@ -1,4 +1,4 @@
-/** The admin port of a replica that moves (docs/operations.md, `kv view set-address`). */
+/** The admin port of a replica that moves (docs/operating/members.md, `kv view set-address`). */
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { expect, test } from "vitest";
 import type { AdminOptions } from "../../../server/network/admin/admin.ts";

@@ -1,4 +1,4 @@
-/** Data directories that no replica can use, and what people are told (docs/operations.md, "When a start is refused"). */
+/** Data directories that no replica can use, and what people are told (docs/reference/errors.md). */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { refuseUnusable } from "../../../server/process/data-place.ts";

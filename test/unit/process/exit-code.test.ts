@@ -1,4 +1,4 @@
-/** Which errors service managers may answer with another start (docs/operations.md, "Start and stop"). */
+/** Which errors service managers may answer with another start (docs/operating/deploy.md). */
 import { expect, test } from "vitest";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { exitCodeOf } from "../../../server/process/exit-code.ts";

@@ -1,4 +1,4 @@
-/** What a service hears of a batch as a whole, and services that keep their state in memory (docs/library.md). */
+/** What a service hears of a batch as a whole, and services that keep their state in memory (docs/guides/own-service.md). */
 import { describe, expect, test } from "vitest";
 import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";

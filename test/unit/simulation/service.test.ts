@@ -1,4 +1,4 @@
-/** The shares of service that the README promises, beside each faulty member and odd client that the search draws. */
+/** The shares of service that docs/concepts/guarantees.md promises, beside each faulty member and odd client that the search draws. */
 import { expect, it } from "vitest";
 import { MEMBER_FAULTS, type MemberFault } from "../../simulation/service/faulty-members.ts";
 import { judgeService, type ServicePlan, SHARES, serviceWorld } from "../../simulation/service/judge.ts";

@@ -1,4 +1,4 @@
-/** The time left that a transfer shows (docs/operations.md, `recovery`), against recoveries as they were measured. */
+/** The time left that a transfer shows (docs/reference/status-and-metrics.md, `recovery`), against recoveries as they were measured. */
 import { describe, expect, it } from "vitest";
 import { Pace } from "../../../server/transfer/pace.ts";
 

@@ -1,4 +1,4 @@
-/** etcd's service KV (docs/etcd-api.md), over the real key-value service. */
+/** etcd's service KV (docs/reference/etcd.md), over the real key-value service. */
 import { describe, expect, test } from "vitest";
 import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";
 

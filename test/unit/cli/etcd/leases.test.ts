@@ -1,4 +1,4 @@
-/** etcd's services for leases, locks, elections and maintenance (docs/etcd-api.md), over the real key-value service. */
+/** etcd's services for leases, locks, elections and maintenance (docs/reference/etcd.md), over the real key-value service. */
 import Long from "long";
 import { expect, test } from "vitest";
 import { LeaseService } from "../../../../cli/etcd/lease-service.ts";

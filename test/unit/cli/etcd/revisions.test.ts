@@ -1,4 +1,4 @@
-/** Every revision that an answer names can be used as etcd's clients use it (docs/etcd-api.md, "Revisions"). */
+/** Every revision that an answer names can be used as etcd's clients use it (docs/reference/etcd.md, "Revisions"). */
 import { expect, test } from "vitest";
 import { ETCD_LEVEL, STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import { answerOf } from "../../client/fixture.ts";

@@ -1,4 +1,4 @@
-/** etcd's service Watch (docs/etcd-api.md), over the real key-value service. */
+/** etcd's service Watch (docs/reference/etcd.md), over the real key-value service. */
 import { expect, test } from "vitest";
 import { type Answer, type ApiServer, base64, type Stream, startApiServer } from "./fixture.ts";
 

@@ -170,7 +170,7 @@ describe("the JSON form", () => {
 });
 
 test("both examples in the documentation mean the same", () => {
-  const text = readFileSync(new URL("../../../../docs/command-line.md", import.meta.url), "utf8");
+  const text = readFileSync(new URL("../../../../docs/guides/command-line.md", import.meta.url), "utf8");
   const [, lines = ""] = /<<'END'\n([^`]*)END\n/.exec(text) ?? [];
   const [, json = ""] = /```json\n(\{\n {2}"if"[^`]*)```/.exec(text) ?? [];
   expect(read(json)).toEqual(read(lines));

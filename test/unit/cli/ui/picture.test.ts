@@ -128,9 +128,10 @@ test("replicas are named in plain words", () => {
   expect([[2], [1, 2], [0, 1, 3]].map(named)).toEqual(["replica 2", "replicas 1 and 2", "replicas 0, 1 and 3"]);
 });
 
-test("the advice for each alarm is that of the table in docs/operations.md", () => {
-  const page = readFileSync(new URL("../../../../docs/operations.md", import.meta.url), "utf8");
-  const [, table = ""] = /\n## Alarms\n(.*?)\n## /s.exec(page) ?? [];
+test("the advice for each alarm is that of the table in docs/operating/troubleshooting.md", () => {
+  const page = readFileSync(new URL("../../../../docs/operating/troubleshooting.md", import.meta.url), "utf8");
+  const [, table = ""] =
+    /\n## Answer an alarm\n(.*?)\n## /s.exec(page.replace(/\[([\w.]+)\]\(.*?\)/g, "docs/operating/$1")) ?? [];
   const rows = [...table.matchAll(/^\| ([A-Z_]+) \| .* \| (.*) \|$/gm)].map(([, code, todo]) => [code, todo]);
   expect(rows.length).toBeGreaterThan(8);
   expect(ALARM_ADVICE).toEqual(Object.fromEntries(rows));

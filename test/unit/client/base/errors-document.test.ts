@@ -1,9 +1,9 @@
-/** docs/errors.md explains every error code, and no other. */
+/** docs/reference/errors.md explains every error code, and no other. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 const source = readFileSync(new URL("../../../../protocol/base/errors.ts", import.meta.url), "utf8");
-const document = readFileSync(new URL("../../../../docs/errors.md", import.meta.url), "utf8");
+const document = readFileSync(new URL("../../../../docs/reference/errors.md", import.meta.url), "utf8");
 
 function codes(): string[] {
   const union = /export type ErrorCode =([\s\S]*?);/.exec(source)?.[1] ?? "";

@@ -1,4 +1,4 @@
-/** Addresses that are not there at boot (docs/operations.md, "Start and stop"). */
+/** Addresses that are not there at boot (docs/operating/deploy.md). */
 import { createServer } from "node:net";
 import { expect, test } from "vitest";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
