@@ -9,6 +9,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { beforeAll, expect, test } from "vitest";
 import { commitOf } from "../../build/commit.ts";
 import { temporaryFolder } from "./cluster.ts";
+import { blocksOf, PROGRAM_PAGES, programOf } from "./pages.ts";
 import { compiled, type Ended, run } from "./programs.ts";
 
 const COMPILE_MS_MAX = 240_000;
@@ -48,8 +49,8 @@ const FOR_BROWSERS = {
 /** The whole programs in the documents about the package. */
 function documented(): string[] {
   const documents = ["guides/own-service.md", "reference/client.md", "reference/server.md"];
-  const text = documents.map((name) => readFileSync(join(root, "docs", name), "utf8")).join("\n");
-  return [...text.matchAll(/^```ts\n(import .*?)^```$/gms)].map(([, code = ""]) => code);
+  const blocks = documents.flatMap((name) => blocksOf(`docs/${name}`, "ts"));
+  return [...blocks.filter((code) => code.startsWith("import ")), ...PROGRAM_PAGES.map(programOf)];
 }
 
 /** What `npm pack` takes: paths from the root of the package. */
@@ -93,7 +94,7 @@ beforeAll(() => {
 
 test("a project that imports the package is typed, compiles and runs; the programs in the documents compile, too", async () => {
   const examples = documented();
-  expect(examples).toHaveLength(4);
+  expect(examples).toHaveLength(6);
   const folder = await project([PROGRAM, ...examples], { skipLibCheck: false });
   expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
   const { code, stdout, stderr } = await run(pathToFileURL(join(folder, "program0.js")), [], { cwd: folder });

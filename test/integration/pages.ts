@@ -1,0 +1,36 @@
+/** The code and the commands that a page of the manual shows. */
+import { readFileSync } from "node:fs";
+
+/** The fenced blocks of one language. `page` is a path from the root of the repository. @throws Error if there is none */
+export function blocksOf(page: string, language: string): string[] {
+  const text = readFileSync(new URL(`../../${page}`, import.meta.url), "utf8");
+  const blocks = [...text.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\`$`, "gms"))].map(
+    ([, code = ""]) => code,
+  );
+  if (blocks.length === 0) throw new Error(`${page} has no block of ${language}`);
+  return blocks;
+}
+
+/** Pages whose TypeScript blocks together are one program. */
+export const PROGRAM_PAGES = ["README.md", "docs/guides/sdk.md"];
+
+export const programOf = (page: string): string => blocksOf(page, "ts").join("\n");
+
+export interface Step {
+  readonly command: string;
+  /** Its whole stdout. In the page, "…" stands for any text within a line, and alone for any lines. */
+  readonly output: RegExp;
+}
+
+/** The commands after "$ " in the `console` blocks of a page. A command includes its here-document, which ends with END. */
+export function stepsOf(page: string): Step[] {
+  const parts = blocksOf(page, "console").join("").split(/^\$ /m).slice(1);
+  return parts.map((part) => {
+    const [, command = "", shown = ""] = /^([^\n]*<<'END'\n.*?\nEND|[^\n]*)\n(.*)$/s.exec(part) ?? [];
+    const pattern = shown
+      .replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")
+      .replace(/^…\n/gm, "(?:.*\n)*")
+      .replaceAll("…", ".*");
+    return { command, output: new RegExp(`^${pattern}$`) };
+  });
+}
