@@ -1,6 +1,6 @@
 /**
- * `quorate/client` for browsers: the API is the same as for Node, but this module reads no files. A browser client trusts no single
- * replica. It talks to every replica, checks every MAC, and counts the quorum itself (protocol section 3).
+ * `quorate/client` for browsers: the same API as for Node, without files. The client itself checks every MAC and counts
+ * the quorum.
  */
 
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
@@ -46,7 +46,10 @@ export async function connect<T = string>(options: ConnectOptions<T>): Promise<K
   return open({ ...options, ...endsOf(options) });
 }
 
-/** Connects to a cluster that runs your own service. Commands and results are bytes. @throws QuorateError: the errors of `connect` */
+/**
+ * Connects to a cluster that runs your own service. Commands and results are bytes.
+ * @throws QuorateError: the errors of `connect`
+ */
 export async function connectService(options: ConnectServiceOptions): Promise<ServiceProxy> {
   checkOptions("connectService", options, { ...SERVICE_OPTIONS, ...OWN });
   return openService({ ...options, ...endsOf(options) });

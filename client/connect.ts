@@ -1,4 +1,4 @@
-/** `connect()` and `connectService()` for Node. They read the cluster file and the client's keys, and use `ws` and node:crypto. */
+/** `connect()` and its relatives for Node. They read the cluster file and the client's keys. */
 import { dirname, join } from "node:path";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
@@ -28,10 +28,9 @@ interface Files {
   /** The path of the client's key file, or the keys themselves. By default `client.key` beside the cluster file. */
   readonly identity?: string | Identity | undefined;
   /**
-   * The path of a file in which the client stores the chain of views that it has verified. Use either this option or `views`. Without these
-   * two options, the client reads the file `cluster.json.views`, which `kv` keeps beside the cluster file, and writes no file. The client
-   * also reads the list of addresses beside the cluster file (`cluster.json.addresses`), unless `views` is given. Both files are read only
-   * if `cluster` is a path.
+   * The file in which the client keeps the chain of views that it has verified, instead of `views`. Without either
+   * option, it reads `cluster.json.views`, which `kv` keeps, and writes no file. Unless `views` is given, it also reads
+   * `cluster.json.addresses`. These two are read only if `cluster` is a path.
    */
   readonly viewFile?: string | undefined;
   /** Connect with wss:, to replicas that have a certificate or to proxies in front of them. False by default. */
@@ -81,10 +80,7 @@ export async function connectService(options: ConnectServiceOptions): Promise<Se
   return openService({ ...options, ...(await endsOf(options)) });
 }
 
-/**
- * Returns the store from which a new client reads the views and addresses that it already knows. The client saves newer views there only if
- * the caller gave `views` or `viewFile`.
- */
+/** The client saves newer views only if the caller gave `views` or `viewFile`. */
 function viewsFor({
   cluster,
   views,
@@ -123,10 +119,7 @@ export function newIdentity(): Identity {
 /** Options of `connectAdministration()`. */
 export interface AdministrationConnectOptions
   extends Pick<ConnectServiceOptions, "cluster" | "views" | "viewFile" | "secure"> {
-  /**
-   * The paths of the administrators' key files, or the keys themselves. Their number must be at least the cluster's
-   * `administratorThreshold`.
-   */
+  /** The administrators' key files, or the keys themselves: at least the cluster's `administratorThreshold`. */
   readonly administrators: readonly (string | Identity)[];
   /** Milliseconds that each call waits for a quorum; 5,000 by default. */
   readonly timeoutMs?: number | undefined;

@@ -1,7 +1,4 @@
-/**
- * Opens a connection with a given transport and clock. `connectService()` and `connect()` of Node and of browsers use this module, and so
- * do tests and simulators.
- */
+/** Opens a connection with a given transport and clock, for Node, browsers and simulators. */
 
 import { QuorateError } from "../protocol/base/errors.ts";
 import { withHosts } from "../protocol/config/host-name.ts";
@@ -24,20 +21,19 @@ import { Session } from "./session/session.ts";
 /** Options of `connectService()` that do not depend on the platform. */
 export interface ServiceConnectionOptions {
   /**
-   * How many milliseconds the client waits for a quorum when it connects, and later in each call; 5,000 by default. The time in which the
-   * cluster answers earlier calls does not count. So a large burst of calls does not time out.
+   * Milliseconds to wait for a quorum, when connecting and in each call; 5,000 by default. The time in which the
+   * cluster answers earlier calls does not count, so a large burst does not time out.
    */
   readonly timeoutMs?: number | undefined;
   /** Sign every request (Ed25519). By default the client signs only if the cluster demands signatures. */
   readonly signed?: boolean | undefined;
   /**
-   * The consistency of unordered commands: "linearizable" by default. A caller can choose another consistency for a single command. With
-   * "local", one replica is enough to connect. See `Consistency` for what a local read does not guarantee.
+   * The default `Consistency` of reads; "linearizable" unless given. With "local", one replica is enough to connect.
    */
   readonly consistency?: Consistency | undefined;
   /**
-   * Stores the chain of views that this client has verified. Without this store, each new connection begins with the view in the cluster
-   * file and follows all later views again.
+   * Stores the chain of views that this client has verified. Without it, each new connection follows all views again,
+   * from the one in the cluster file.
    */
   readonly views?: ViewStore | undefined;
   /** Aborts the attempt to connect. */
@@ -46,7 +42,7 @@ export interface ServiceConnectionOptions {
   readonly transport?: Transport | undefined;
   /** Replaces the source of time and randomness. */
   readonly clock?: Clock | undefined;
-  /** Creates the number of each new session. Each number must be higher than the numbers of all earlier sessions of this client. */
+  /** Creates the number of each new session, which must be higher than all earlier ones of this client. */
   readonly sessionNumbers?: SessionNumbers | undefined;
 }
 
@@ -70,7 +66,6 @@ export const SERVICE_OPTIONS: Known<ServiceConnectionOptions> = {
 };
 export const KV_OPTIONS: Known<ConnectionOptions<unknown>> = { ...SERVICE_OPTIONS, codec: true, orderedReads: true };
 
-/** What every new connection needs: the cluster, the client's identity, the cryptography and the transport. */
 export interface Ends {
   readonly cluster: ClusterFile;
   readonly identity: Identity;
@@ -80,7 +75,7 @@ export interface Ends {
 
 const TIMEOUT_MS = 5_000;
 
-/** All connections of this process share this object, so that each new session gets a higher number than the session before. */
+/** Shared by all connections, so that each new session gets a higher number. */
 const processNumbers = new SessionNumbers();
 
 /** @throws QuorateError CONFIG_INVALID, KEY_FILE_INVALID, INVALID_ARGUMENT, and the errors of `Replicas.whenQuorumReady` */

@@ -1,4 +1,4 @@
-/** The exports that both entry points share: the platform-independent part of the public API. */
+/** The part of the public API that Node and browsers share. */
 /// <reference lib="esnext.disposable" preserve="true" />
 
 export type { Identity } from "../protocol/crypto/identity.ts";

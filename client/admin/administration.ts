@@ -1,8 +1,7 @@
 /**
- * Sends the statements of administrators, for callers that have administrators' keys (protocol section 2, "Rights"). This module
- * signs each statement and sends it on a connection that uses the keys of the first administrator. A quorum of replicas must give the same
- * answer. Each new statement gets a higher number than the newest statement that the cluster has executed, because replicas refuse a
- * statement with a lower number.
+ * Signs and sends the administrators' statements about clients and settings (protocol section 2, "Rights"). Replicas
+ * execute a statement only if its number is higher than that of the newest one, so each call asks for that number
+ * first.
  */
 
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
@@ -42,28 +41,22 @@ import {
   submitStatement,
 } from "./statements.ts";
 
-/**
- * A statement is valid for the time-out of the call plus this many milliseconds, in the cluster's time. An UPGRADE is valid for
- * `UPGRADE_VALID_MS` instead.
- */
+/** A statement is valid for the time-out of the call plus this, in the cluster's time. */
 const VALID_MS = 60_000;
 const TIMEOUT_MS = 5_000;
 const ATTEMPTS_MAX = 8;
-/**
- * An id that is higher than every client's id. To learn the number of the newest statement, this module asks for the list of clients from
- * this id on. The answer contains this number and no clients.
- */
+/** Higher than every client's id. The list from here on is empty, but names the number of the newest statement. */
 const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
 
 /** The rights of a client. An empty prefix stands for every key. */
 export interface GrantOptions extends CallOptions {
-  /** The client's 64 bytes of public keys, as `kv id` prints them. The client's id is a hash of them. */
+  /** The client's 64 bytes of public keys, as `kv id` prints them. */
   readonly keys: Uint8Array;
-  /** The prefixes of the keys that the client may read. By default it may read nothing. */
+  /** The prefixes that the client may read. By default none. */
   readonly read?: readonly Key[] | undefined;
-  /** The prefixes of the keys that the client may write. By default it may write nothing. */
+  /** The prefixes that the client may write. By default none. */
   readonly write?: readonly Key[] | undefined;
-  /** The time at which the rights expire, in milliseconds since 1970 in the cluster's time. By default the rights do not expire. */
+  /** When the rights expire, in milliseconds since 1970 in the cluster's time. By default never. */
   readonly expiresMs?: number | undefined;
 }
 
@@ -72,18 +65,17 @@ export interface ClientRights {
   /** The client's id: 64 hexadecimal digits. */
   readonly id: string;
   /**
-   * `founding`: the cluster file names the client, so the client has all rights. `granted`: an administrator gave the client its rights.
-   * `expired`: an administrator gave the client rights, but their time is over. `revoked`: the cluster file names the client, but an
-   * administrator has revoked its rights.
+   * `founding`: the cluster file names the client, so it has all rights. `revoked`: a founding client whose rights were
+   * revoked. `granted`: an administrator gave it rights. `expired`: their time is over.
    */
   readonly state: "founding" | "granted" | "expired" | "revoked";
-  /** The public keys of a client to which an administrator granted rights. Null for other clients. */
+  /** The public keys of a client with a grant, otherwise null. */
   readonly keys: Uint8Array | null;
   /** The prefixes of the keys that the client may read. */
   readonly read: readonly Uint8Array[];
   /** The prefixes of the keys that the client may write. */
   readonly write: readonly Uint8Array[];
-  /** The time at which the rights expire, in milliseconds since 1970. Null if the rights do not expire. */
+  /** When the rights expire, in milliseconds since 1970. Null means never. */
   readonly expiresMs: number | null;
 }
 
@@ -96,25 +88,21 @@ export interface ClientList {
 
 export interface AdministrationOptions {
   readonly cluster: ClusterFile;
-  /**
-   * The administrators' keys. Their number must be at least the cluster's `administratorThreshold`. The client connects with the first of
-   * these keys.
-   */
+  /** At least `administratorThreshold` keys. The client connects with the first. */
   readonly administrators: readonly Identity[];
   readonly crypto: Crypto;
   readonly transport: Transport;
   readonly clock?: Clock | undefined;
   readonly timeoutMs?: number | undefined;
   readonly sessionNumbers?: SessionNumbers | undefined;
-  /** Stores the chain of views that this client has verified. */
   readonly views?: ViewStore | undefined;
 }
 
 const processNumbers = new SessionNumbers();
 
 /**
- * A connection with the keys of administrators. With it, a program can grant and revoke the rights of clients. `connectAdministration`
- * opens it.
+ * A connection with the keys of administrators, which grants rights and changes settings. `connectAdministration` opens
+ * it.
  */
 export class Administration implements AsyncDisposable {
   readonly #options: AdministrationOptions;
@@ -169,8 +157,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Connects, and checks that the keys belong to administrators of the current view. If the newest view that this client knows has other
-   * administrators, this method first asks the cluster for the current view.
+   * Keys that the newest known view does not name may belong to a later view, so the client follows the chain before it
+   * refuses them.
    */
   async #connect(): Promise<void> {
     const timeoutMs = this.#timeoutMs;
@@ -189,22 +177,25 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Gives rights to a client. The new rights replace all rights that the client had.
-   * @throws QuorateError INVALID_ARGUMENT, REFUSED (`maxClients` clients have rights already), NOT_ADMINISTRATOR, BUSY (another statement
-   *   came first), DEADLINE, UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
+   * Gives rights to a client, in place of all that it had.
+   * @throws QuorateError INVALID_ARGUMENT, REFUSED (`maxClients` clients have rights already), NOT_ADMINISTRATOR, BUSY
+   * (another statement came first), DEADLINE, UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
    */
   async grant(options: GrantOptions): Promise<void> {
     await this.#order("grant", grantBody(options), options);
   }
 
-  /** Takes all rights away from a client. This works for clients that the cluster file names, too. @throws the errors of `grant` */
+  /**
+   * Takes all rights away from a client, also from one that the cluster file names.
+   * @throws the errors of `grant`
+   */
   async revoke(id: string, options: CallOptions = {}): Promise<void> {
     await this.#order("revoke", revocationBody(id), options);
   }
 
   /**
-   * Raises the level. `level` must be the current level plus 1 (docs/operating/upgrading.md). A level cannot be lowered again. Members
-   * that do not know the new level stop. If too few members know the new level, the statement becomes invalid after 30 s.
+   * Raises the level by one, for good (docs/operating/upgrading.md). Members that do not know the new level stop. If
+   * too few know it, the statement becomes invalid after 30 s.
    * @throws QuorateError REFUSED (`level` is not the current level plus 1), and the errors of `grant`
    */
   async upgrade(level: number, options: CallOptions = {}): Promise<void> {
@@ -212,8 +203,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Changes how many clients the cluster accepts. The limit applies to the number of clients whose sessions the replicas remember. If only
-   * listed clients may use the cluster, the limit also applies to the number of clients with rights.
+   * Changes for how many clients the replicas remember sessions. If only listed clients may use the cluster, it also
+   * limits the clients with rights.
    * @throws the errors of `grant`; REFUSED also if the cluster is at level 0
    */
   async limitClients(maxClients: number, options: CallOptions = {}): Promise<void> {
@@ -266,7 +257,10 @@ export class Administration implements AsyncDisposable {
     await this.#orderNewer("encryption", { body, tooLow: levelTooLow(ENCRYPTION_LEVEL) }, options);
   }
 
-  /** Lists the founding clients and all clients that have a grant, in the order of their ids. @throws the errors of `grant` */
+  /**
+   * Lists the founding clients and all clients with a grant, in the order of their ids.
+   * @throws the errors of `grant`
+   */
   async list(options: CallOptions = {}): Promise<ClientList> {
     const clients: ClientRights[] = [];
     let after: string | null = null;
@@ -278,7 +272,7 @@ export class Administration implements AsyncDisposable {
     }
   }
 
-  /** The cluster's time, in milliseconds since 1970. The cluster compares the field `expiresMs` of a grant with this time. */
+  /** The cluster's time, in milliseconds since 1970, with which it compares `expiresMs`. */
   get nowMs(): number {
     return this.#session.clusterMs;
   }
@@ -300,21 +294,20 @@ export class Administration implements AsyncDisposable {
     return page;
   }
 
-  /** Orders a statement of a type that exists only from a certain level on. Throws `tooLow` if the cluster is below this level. */
+  /** Orders a statement that needs a level. Throws `tooLow` below it. */
   async #orderNewer(
     type: StatementType,
     { body, tooLow }: { readonly body: Uint8Array; readonly tooLow: QuorateError },
     options: CallOptions,
   ): Promise<void> {
-    // First ask for the list of clients. This is a statement, too, but it changes nothing. If the cluster answers it, enough administrators
-    // have signed. So if the cluster refuses the next statement with NOT_ADMINISTRATOR, the reason is the level of the cluster.
+    // If the cluster answers a list, enough administrators have signed. So a NOT_ADMINISTRATOR after it means that the
+    // level is too low.
     await this.#page(LAST_ID, options);
     await this.#order(type, body, options).catch((error: unknown) => {
       throw error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR" ? tooLow : error;
     });
   }
 
-  /** Gives the statement a higher number than the newest statement has, signs the statement, and sends it to the cluster. */
   async #order(type: StatementType, body: Uint8Array, options: CallOptions): Promise<void> {
     const newest = await this.#page(LAST_ID, options);
     const number = Math.max(Math.floor(this.#session.clusterMs * 1000), newest.number + 1);
@@ -341,7 +334,7 @@ export class Administration implements AsyncDisposable {
   }
 }
 
-/** Returns the body of a "grant" statement. @throws QuorateError INVALID_ARGUMENT */
+/** @throws QuorateError INVALID_ARGUMENT */
 export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GrantOptions): Uint8Array {
   if (keys.length !== PUBLIC_KEYS_BYTES) {
     throw new QuorateError("INVALID_ARGUMENT", `a client has ${PUBLIC_KEYS_BYTES} bytes of public keys; see kv id`);
@@ -360,7 +353,7 @@ export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GrantO
   return encodeGrant(body);
 }
 
-/** Returns the body of a "revoke" statement. @throws QuorateError INVALID_ARGUMENT */
+/** @throws QuorateError INVALID_ARGUMENT */
 export function revocationBody(id: string): Uint8Array {
   if (!/^[0-9a-f]{64}$/.test(id)) {
     throw new QuorateError("INVALID_ARGUMENT", "a client id has 64 hexadecimal digits; see kv client list");
@@ -368,7 +361,7 @@ export function revocationBody(id: string): Uint8Array {
   return encodeRevocation(latin1(fromHex(id)));
 }
 
-/** Returns the body of a "limit" statement. @throws QuorateError INVALID_ARGUMENT */
+/** @throws QuorateError INVALID_ARGUMENT */
 export function limitBody(maxClients: number): Uint8Array {
   if (!Number.isInteger(maxClients) || maxClients < 1 || maxClients > CLIENTS_MAX) {
     throw new QuorateError("INVALID_ARGUMENT", `there may be from 1 to ${CLIENTS_MAX} clients`);
@@ -376,7 +369,7 @@ export function limitBody(maxClients: number): Uint8Array {
   return encodeClientLimit(maxClients);
 }
 
-/** Returns the body of a "history" statement. @throws QuorateError INVALID_ARGUMENT */
+/** @throws QuorateError INVALID_ARGUMENT */
 export function historyBody({ seconds, changes, bytes }: HistoryLimits): Uint8Array {
   const limits = { seconds, changes, bytes };
   for (const [name, { min, max }] of Object.entries(HISTORY_LIMITS)) {

@@ -1,8 +1,4 @@
-/**
- * Handles the statements of administrators, for callers that have administrators' keys (protocol sections 2 and 7). Every client
- * and command that signs a statement uses this module. It decides who must sign, sends the signed statement to the cluster, and reads the
- * result.
- */
+/** What all statements of administrators share: who must sign, sending, and the result (protocol sections 2 and 7). */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
@@ -19,21 +15,18 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { unexpected } from "../base/results.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 
-/** Converts the keys of administrators to the form that `signStatement` needs. */
 export function signersOf(crypto: Pick<Crypto, "signer">, identities: readonly Identity[]): SigningAdministrator[] {
   return identities.map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
 }
 
-/** Returns true if every given key belongs to an administrator of this view. */
 export function areAdministrators({ administrators }: View, given: readonly Pick<Identity, "signKey">[]): boolean {
   const known = new Set(administrators.map(latin1));
   return given.every(({ signKey }) => known.has(latin1(signKey)));
 }
 
 /**
- * Checks that the given keys may sign for this view: all of them belong to its administrators, and there are at least `least` of them. By
- * default `least` is the number of administrators who must sign. A caller passes 1 if other administrators will sign the same statement
- * elsewhere.
+ * All given keys must be those of administrators, and there must be `least` of them. That is 1 if others will sign the
+ * statement elsewhere.
  * @throws QuorateError NOT_ADMINISTRATOR
  */
 export function requireAdministrators(
@@ -45,9 +38,6 @@ export function requireAdministrators(
   if (count < least || !areAdministrators(view, given)) throw notAdministrators(view, given, cause);
 }
 
-/**
- * Returns the error for the case that too few administrators of this view have signed, or that one of the keys belongs to no administrator.
- */
 export function notAdministrators(
   view: View,
   given: readonly Pick<Identity, "signKey">[],
@@ -63,16 +53,15 @@ export function notAdministrators(
 }
 
 /**
- * Sends a signed statement, and returns the result that a quorum gave.
- * @throws QuorateError NOT_ADMINISTRATOR, BUSY (another statement came first), the reason of a refusal, and the errors of
- *   `Session.administer`
+ * @throws QuorateError NOT_ADMINISTRATOR, BUSY (another statement came first), the reason of a refusal, and the errors
+ * of `Session.administer`
  */
 export async function submitStatement(
   session: Session,
   signed: SignedStatement,
   wait: WaitOptions,
 ): Promise<Exclude<AdministrationResult, { type: "refused" | "overtaken" }>> {
-  /** Adds to the error how many signatures there are and how many are needed, as far as this client knows. */
+  /** Adds how many signatures there are and how many are needed, as far as the client knows. */
   const counted = (error: unknown): unknown => {
     if (!(error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR")) return error;
     const keys = signed.signatures.map(({ key }) => ({ signKey: key }));

@@ -1,11 +1,10 @@
 /**
- * Changes the membership, for callers that have administrators' keys (protocol section 7). This module signs a change. The
- * signature names the current view and the new view that results from the change. The cluster orders the change like any request. The
- * change is complete when this client has verified the view link to the new view. So the client knows whether the change was made even if
- * the cluster's answer is lost.
+ * Changes the membership (protocol section 7). A signed change names the current view and the resulting one. It is
+ * complete when the client has verified the view link to the new view, so the outcome is known even if the cluster's
+ * answer is lost.
  *
  * Guarantees:
- * 1. This module never sends a change that breaks a rule for views (`protocol/membership/next-view.ts`).
+ * 1. No change is sent that breaks a rule for views (protocol/membership/next-view.ts).
  * 2. The cluster never executes the same change twice.
  */
 
@@ -42,26 +41,19 @@ import { requireAdministrators, signersOf, submitStatement } from "./statements.
 const FOLLOW_PAUSE_MS = 100;
 
 export interface ViewAdministrationOptions {
-  /** The cluster, as the cluster file describes it. */
   readonly cluster: Cluster;
-  /**
-   * The administrators' keys. Their number must be at least the view's `administratorThreshold`, unless `partial` is true. The client
-   * connects with the first of these keys.
-   */
+  /** At least `administratorThreshold` keys, unless `partial`. The client connects with the first. */
   readonly administrators: readonly [Identity, ...Identity[]];
   readonly crypto: Crypto;
   readonly transport: Transport;
   readonly clock: Clock;
   readonly numbers: SessionNumbers;
   readonly store: ViewStore | null;
-  /** Milliseconds to wait for the cluster in each step. */
+  /** For each step. */
   readonly timeoutMs: number;
-  /** Milliseconds for which a signed change is valid, in the cluster's time. */
+  /** How long a signed change is valid, in the cluster's time. */
   readonly validMs: number;
-  /**
-   * True if this client may have fewer administrators' keys than `administratorThreshold`. Then other administrators sign the same change
-   * elsewhere (`countersigned`).
-   */
+  /** Other administrators sign the same change elsewhere (`countersigned`). */
   readonly partial?: boolean;
 }
 
@@ -75,8 +67,8 @@ export class ViewAdministration {
   }
 
   /**
-   * Connects to the cluster, and follows the chain of views up to the current view.
-   * @throws QuorateError NOT_ADMINISTRATOR, and the errors of `connect`
+   * Connects, and follows the chain to the current view. @throws QuorateError NOT_ADMINISTRATOR, and the errors of
+   * `connect`
    */
   static async open(options: ViewAdministrationOptions): Promise<ViewAdministration> {
     const { cluster, crypto, administrators, store, timeoutMs } = options;
@@ -91,8 +83,8 @@ export class ViewAdministration {
       return administration;
     } catch (error) {
       await session.close();
-      // If the key does not belong to an administrator any more, the replicas refuse the connection before the client can ask for the
-      // current view. So if the key is not in the newest view that this client knows, throw NOT_ADMINISTRATOR instead of REFUSED.
+      // Replicas refuse a former administrator's connection before it can ask for the current view. Name the real
+      // reason, if it is known.
       if (error instanceof QuorateError && error.code === "REFUSED") administration.#checkAdministrators(error);
       throw error;
     }
@@ -103,15 +95,11 @@ export class ViewAdministration {
     return this.#session.chain.newest;
   }
 
-  /** The newest view that this client knows, all earlier views, and the current addresses of the members. */
   get known(): KnownAddresses {
     return this.#session.known;
   }
 
-  /**
-   * Follows the chain of views and returns the current view. If no quorum answers within `timeoutMs`, returns the newest view that this
-   * client knows.
-   */
+  /** Returns the current view, or the newest known one if no quorum answers in time. */
   async follow(timeoutMs: number): Promise<View> {
     try {
       await followToNewest(this.#session, timeoutMs);
@@ -121,7 +109,7 @@ export class ViewAdministration {
     return this.view;
   }
 
-  /** Returns the view that would result from `change`. @throws QuorateError REFUSED when the change is not possible */
+  /** @throws QuorateError REFUSED if the change is not possible */
   preview(change: Change, instance: number): View {
     const made = changedView(this.#options.crypto, this.view, { change, instance });
     if ("view" in made) return made.view;
@@ -129,34 +117,31 @@ export class ViewAdministration {
     throw new QuorateError("REFUSED", `the change is refused: ${REFUSALS[refused]} (${refused})`, { reason: refused });
   }
 
-  /** Returns true if the cluster would accept `change` in the batch of this instance. */
   accepts(change: Change, instance: number): boolean {
     return "view" in changedView(this.#options.crypto, this.view, { change, instance });
   }
 
-  /** Returns a signed invitation. Members that get it let the replica `member` fetch the state. */
+  /** Members that get this invitation let `member` fetch the state. */
   invitation(member: Member): Uint8Array {
     return encodeSignedStatement(this.#sign("invite", encodeInvitation(member)));
   }
 
   /**
-   * Makes the change. `instance` is the instance of the READY in the change, or 0 if the change has no READY. Resolves with the new view
-   * when a quorum of the new view's members answers.
-   * @throws QuorateError REFUSED (`detail.reason` is a `RefusalCode`), NOT_ADMINISTRATOR, BUSY (another change came first),
-   *   UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
+   * `instance` is that of the READY in the change, or 0 without one. Resolves when a quorum of the new view answers.
+   * @throws QuorateError REFUSED (`detail.reason` is a `RefusalCode`), NOT_ADMINISTRATOR, BUSY (another change came
+   * first), UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
    */
   reconfigure(change: Change, instance: number): Promise<View> {
     return this.#make(this.signed(change, instance), this.preview(change, instance));
   }
 
-  /** Signs the change with the keys in `administrators`, but does not send it to the cluster. @throws QuorateError REFUSED */
+  /** Signs the change without sending it. @throws QuorateError REFUSED */
   signed(change: Change, instance: number): SignedStatement {
     const next = this.preview(change, instance);
     const body = encodeReconfiguration({ expected: this.view.digest, resulting: next.digest, change });
     return this.#sign("reconfigure", body);
   }
 
-  /** Adds signatures with the keys in `administrators` to a signed statement. */
   countersigned(signed: SignedStatement): SignedStatement {
     const { cluster, crypto } = this.#options;
     const { signatures } = signed;
@@ -178,7 +163,7 @@ export class ViewAdministration {
     try {
       await this.#order(signed);
     } catch (error) {
-      // The cluster may have made the change in spite of the error. It has made the change if it has the new view.
+      // The cluster may have made the change in spite of the error.
       if (!(await this.#reached(next, error instanceof QuorateError && error.code === "UNKNOWN_OUTCOME"))) throw error;
       return next;
     }
@@ -207,10 +192,7 @@ export class ViewAdministration {
     if (result.type !== "executed") throw unexpected("a list of clients");
   }
 
-  /**
-   * Follows the chain of views. Returns true if the chain contains the view `next`. If `patient` is true, this method tries again until the
-   * time limit. Otherwise it tries only once.
-   */
+  /** Whether the chain of views reaches `next`. Only a `patient` caller tries again until the time-out. */
   async #reached(next: View, patient: boolean): Promise<boolean> {
     const { clock, timeoutMs } = this.#options;
     const end = clock.monotonicMs() + timeoutMs;

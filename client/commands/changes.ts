@@ -1,4 +1,4 @@
-/** Converts changes of keys, as replicas send them, to the objects that `Kv.history` and `Kv.watch` return. */
+/** Converts changes, as replicas send them, to the objects of `Kv.history` and `Kv.watch`. */
 import { bytesField, hex } from "../../protocol/base/bytes.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { textOfKey } from "../base/arguments.ts";
@@ -8,7 +8,6 @@ import { StoredEntry, StoredKey, withJson } from "./entries.ts";
 import type { Scope } from "./scope.ts";
 import type { Deletion, KeyPut, Put } from "./watch-types.ts";
 
-/** A write of a key, without its value. */
 class StoredKeyPut extends StoredKey implements KeyPut {
   readonly type = "put";
   readonly revision: bigint;
@@ -25,7 +24,6 @@ class StoredKeyPut extends StoredKey implements KeyPut {
   }
 }
 
-/** A write of a key, with its value. */
 class StoredPut<T> extends StoredEntry<T> implements Put<T> {
   readonly type = "put";
   readonly revision: bigint;
@@ -59,10 +57,7 @@ class StoredDeletion implements Deletion {
   }
 }
 
-/**
- * Returns a change for the caller. The object has a method for `JSON.stringify`, which supports neither bigints nor bytes. `more` contains
- * additional fields for this object.
- */
+/** `more` holds further fields, which also appear in the JSON form. */
 export function changeOf<T>(
   scope: Scope<T>,
   change: WireChange,

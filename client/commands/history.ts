@@ -1,4 +1,4 @@
-/** Reads the history of a key, several keys at one revision, how much history the store keeps, and its level. */
+/** Reads the history of a key, several keys at one revision, the limits of the history, and the level. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
@@ -19,8 +19,7 @@ export async function* versionsOf<T>(
   const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false } = options;
   let left = countOf(limit, "limit");
   let below = before === undefined ? 0 : numberOf(before);
-  // End here, because no version is older than revision 1. The client must not send 0 as the revision: in the command, 0 means "begin with
-  // the newest version".
+  // No version is older than revision 1, and in the command 0 would mean "from the newest".
   if (before !== undefined && below <= 1) return;
   while (left > 0) {
     const size = Math.min(left, RANGE_ENTRIES_MAX);
@@ -53,8 +52,7 @@ export function entryAtOf(result: StoreResult): StoreResultOf<"entryAt"> {
 }
 
 /**
- * Reads several keys at one revision. All reads are sent in one request, so replicas normally answer all of them from one state. If the
- * answers have different revisions, the keys with an older revision are read again at the newest of these revisions.
+ * The reads share a request, so they normally see one revision. Otherwise the older ones are repeated at the newest.
  */
 export async function getMany<T>(
   commands: Commands,

@@ -1,6 +1,6 @@
 /**
- * Reads and deletes ranges of keys. All pages of a range show the store at the revision of its first page. If the cluster's level is below
- * 2, the store keeps no old revisions. Then each page shows the state at the time when this page is read.
+ * Reads and deletes ranges. All pages show the revision of the first, except below level 2, where the store keeps no
+ * history.
  */
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -26,10 +26,7 @@ import type { Scope } from "./scope.ts";
 
 type AnyPage<T> = Page<KeyEntry | Entry<T>>;
 
-/**
- * Returns the command that reads a page. The command is `rangeAt` only if the caller gives a revision, because a cluster below level 2 does
- * not know `rangeAt`.
- */
+/** Uses `rangeAt` only with a revision, because levels below 2 do not know it. */
 export function pageCommand(
   scope: Scope<unknown>,
   options: PageOptions,
@@ -114,7 +111,6 @@ export function countedOf(result: StoreResult): StoreResultOf<"counted"> {
   return result;
 }
 
-/** Counts the keys of a range at one revision. */
 export async function countKeys(commands: Commands, scope: Scope<unknown>, options: CountOptions): Promise<number> {
   let count = 0;
   let rest: { from?: Uint8Array; revision?: number } = {};
@@ -135,7 +131,7 @@ export function deletedRangeOf(result: StoreResult): StoreResultOf<"deletedRange
   return result;
 }
 
-/** Deletes all keys with a prefix. One command deletes a limited number of keys, so the client sends commands until no key is left. */
+/** One command deletes a limited number of keys, so this repeats until none is left. */
 export async function deletePrefix(
   commands: Commands,
   scope: Scope<unknown>,

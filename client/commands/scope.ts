@@ -1,6 +1,6 @@
 /**
- * Converts the keys and values of a `Kv` to those in the store, and back. A `Kv` has a codec for its values. In a namespace, all its keys
- * in the store begin with a prefix. Callers do not see this prefix, and they cannot access keys that do not begin with it.
+ * Converts the keys and values of a `Kv` to those in the store, and back: the codec, and the prefix of a namespace.
+ * Callers neither see the prefix nor reach keys outside it.
  */
 import { concat, EMPTY, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -23,7 +23,7 @@ export interface WireEntry extends WireRevisions {
   readonly value: Uint8Array | null;
 }
 
-/** The keys in the store with from <= key < to. If `to` is null, the range has no end. */
+/** from <= key < to, with the prefix. Null means no end. */
 export interface WireRange {
   readonly from: Uint8Array;
   readonly to: Uint8Array | null;
@@ -31,7 +31,7 @@ export interface WireRange {
 
 export class Scope<T> {
   readonly codec: Codec<T>;
-  /** The prefix of all keys of the namespace. It is empty if there is no namespace. */
+  /** Empty without a namespace. */
   readonly prefix: Uint8Array;
 
   constructor(codec: Codec<T>, prefix: Uint8Array = EMPTY) {
@@ -43,12 +43,10 @@ export class Scope<T> {
     return new Scope(codec, this.prefix);
   }
 
-  /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT */
   namespace(prefix: Key): Scope<T> {
     return new Scope(this.codec, this.key(prefix));
   }
 
-  /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT */
   key(key: Key): Uint8Array {
     const bytes = keyOf(key);
     const { prefix } = this;
@@ -61,10 +59,7 @@ export class Scope<T> {
     });
   }
 
-  /**
-   * Returns the range that the bounds select. Without bounds, the range has all keys.
-   * @throws QuorateError KEY_TOO_LARGE, INVALID_ARGUMENT
-   */
+  /** Without bounds, all keys. @throws QuorateError KEY_TOO_LARGE, INVALID_ARGUMENT */
   range({ prefix, from, to }: Bounds): WireRange {
     if (prefix === undefined) return { from: this.#from(boundOf(from ?? "")), to: this.#to(to) };
     if (from !== undefined || to !== undefined) {
@@ -74,19 +69,13 @@ export class Scope<T> {
     return { from: this.#from(start), to: prefixEndBytes(concat([this.prefix, start])) };
   }
 
-  /**
-   * Returns the part of a range that begins at `key`. In reverse order, returns the part that ends before `key`. `key` is the key as
-   * callers see it, without the prefix of the namespace.
-   */
+  /** The rest of a range from `key` on, or in reverse before it. `key` has no prefix. */
   after({ from, to }: WireRange, key: Uint8Array, reverse: boolean): WireRange {
     const bound = concat([this.prefix, key]);
     return reverse ? { from, to: bound } : { from: bound, to };
   }
 
-  /**
-   * Returns the first key of a range. A namespace does not contain the key that equals its prefix, because callers would see an empty key.
-   * So an empty bound stands for the first possible key after the prefix.
-   */
+  /** A namespace does not contain its bare prefix, because callers would see an empty key. */
   #from(bound: Uint8Array): Uint8Array {
     if (this.prefix.length === 0) return bound;
     return concat([this.prefix, bound.length === 0 ? Uint8Array.of(0) : bound]);
@@ -96,12 +85,11 @@ export class Scope<T> {
     return bound === undefined ? prefixEndBytes(this.prefix) : concat([this.prefix, boundOf(bound)]);
   }
 
-  /** Returns a copy of a key in the store without the prefix, as callers see it. */
+  /** A copy of the key without the prefix. */
   seen(key: Uint8Array): Uint8Array {
     return new Uint8Array(this.prefix.length === 0 ? key : key.subarray(this.prefix.length));
   }
 
-  /** @throws QuorateError VALUE_TOO_LARGE, and what the codec throws */
   value(value: T): Uint8Array {
     return valueBytes(this.codec, value);
   }
@@ -116,7 +104,6 @@ export class Scope<T> {
     }
   }
 
-  /** @throws QuorateError DECODE_FAILED */
   entry(entry: WireEntry): Entry<T> {
     const keyBytes = this.seen(entry.key);
     const key = textOfKey(keyBytes);
@@ -129,7 +116,6 @@ export class Scope<T> {
     return new StoredKey(textOfKey(keyBytes), keyBytes, revisions(entry));
   }
 
-  /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, VALUE_TOO_LARGE, INVALID_ARGUMENT */
   put(key: Key, value: T, options: PutOptions): StoreCommandOf<"put"> | StoreCommandOf<"set"> {
     const put = {
       type: "put",
@@ -141,10 +127,7 @@ export class Scope<T> {
   }
 }
 
-/**
- * Converts the result of a get for the caller. `sent` is the complete key in the store, with the prefix of the namespace.
- * @throws QuorateError DECODE_FAILED, or the code with which the cluster refused the get
- */
+/** `sent` is the key with the prefix. @throws QuorateError DECODE_FAILED, or the code of a refusal */
 export function foundOf<T>(scope: Scope<T>, key: Key, sent: Uint8Array, result: StoreResult): Entry<T> | null {
   if (result.type === "absent") return null;
   if (result.type !== "found") throw refusal(result);

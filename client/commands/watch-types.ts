@@ -1,4 +1,4 @@
-/** The types of the public API for watches, and for the changes in the history of a key. Revisions are bigints. */
+/** The public types for watches and for the history of a key. */
 import type { Bounds, Entry, Key, KeyEntry } from "../base/kv-types.ts";
 import type { LeaseId } from "../base/lease.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
@@ -8,8 +8,8 @@ export interface WatchOptions extends Bounds {
   /** Watch only this key. Use either `key`, or `prefix`, or `from` and `to`. */
   readonly key?: Key | undefined;
   /**
-   * The watch begins with the changes of this revision. To miss no change after a read, use the `revision` of the read plus one. By default
-   * the watch returns only changes that happen after the loop has begun.
+   * The watch begins with the changes of this revision. To miss none after a read, give the read's `revision` plus one.
+   * By default it begins when the loop does.
    */
   readonly fromRevision?: bigint | undefined;
   /** Return writes of keys. True by default. */
@@ -19,17 +19,18 @@ export interface WatchOptions extends Bounds {
   /** Leave the values out. False by default. */
   readonly keysOnly?: boolean | undefined;
   /**
-   * Add to each change the entry that the key had before. For this, the client sends one additional request for each group of up to 64
-   * changes. If a transaction creates a key and deletes it again, a watch without puts leaves this deletion out. False by default.
+   * Add to each change the entry that the key had before, at the cost of one more request for up to 64 changes. If a
+   * transaction creates a key and deletes it again, a watch without puts leaves this deletion out. False by default.
    */
   readonly previous?: boolean | undefined;
   /**
-   * Also return `Progress` objects, which say how far the watch has come, even if no key changes. The first `Progress` comes at the
-   * beginning. Another one comes about every 10 seconds, and also after changes if the watch has already come further than the last of them.
-   * False by default.
+   * Also return `Progress` objects: at the beginning, about every 10 seconds, and after changes if the watch is already
+   * beyond the last of them. False by default.
    */
   readonly progress?: boolean | undefined;
-  /** Learns that the watch is blind because it has lost its quorum, and that it goes on. If this function throws, the loop throws the error. */
+  /**
+   * Learns that the watch has lost its quorum, and that it goes on. If this function throws, the loop throws the error.
+   */
   readonly onQuorum?: QuorumListener | undefined;
   /** Ends the watch. The loop then throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
@@ -65,15 +66,13 @@ export interface Progress {
   readonly revision: bigint;
 }
 
-/** The type of the value that the caller gave for the option `K`. */
 type Given<O, K extends PropertyKey> = O extends { readonly [P in K]?: infer V } ? V : undefined;
 type If<F, Yes, No> = F extends true ? Yes : No;
 type EntryOf<T, O> = If<Given<O, "keysOnly">, KeyEntry, Entry<T>>;
 
 /**
- * The type of the objects that `Kv.watch` returns for the options `O`: a `Put` or a `Deletion`, and with `progress` also a `Progress`. With
- * `keysOnly` a put has no `value`. With `previous` each change has a field `previous`: the entry before the change, or null if the change
- * created the key.
+ * What `Kv.watch` returns for the options `O`: a `Put` or a `Deletion`, and with `progress` also a `Progress`. With
+ * `keysOnly` a put has no `value`. With `previous` each change has the entry before it, or null if it created the key.
  */
 export type Change<T, O extends WatchOptions = Record<never, never>> =
   | (Given<O, "puts"> extends false

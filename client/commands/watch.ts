@@ -1,8 +1,4 @@
-/**
- * `Kv.watch`: reads the options, and converts proven changes to the objects that callers get (docs/internals/store.md, "Watches"). With the option
- * `previous`, the client also reads from the history the entries that the keys had before the changes. It does this for several changes at
- * once.
- */
+/** `Kv.watch`: reads the options, and converts proven changes for the caller (docs/internals/store.md, "Watches"). */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { rangeOfKey } from "../../protocol/store/key-ranges.ts";
@@ -18,9 +14,7 @@ import { withJson } from "./entries.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import type { Change, WatchOptions } from "./watch-types.ts";
 
-/**
- * With the option `previous`, the client reads the previous entries for at most this many changes at once, because each entry may be large.
- */
+/** `previous` reads so many entries at once, because each may be large. */
 const TOLD_AT_ONCE = 64;
 
 export async function* watch<T, O extends WatchOptions>(
@@ -41,7 +35,7 @@ export async function* watch<T, O extends WatchOptions>(
   };
   const forget = onAbort(signal, () => end(aborted(signal)));
   const deafen = commands.service.onQuorum(guarded(options.onQuorum, end));
-  // The type of a change depends on the options of the watch, and the compiler cannot derive this type.
+  // The compiler cannot derive the type of a change from the options.
   const told = (change: object) => change as unknown as Change<T, O>;
   try {
     if (progress) yield told(progressAt(after));
@@ -54,18 +48,18 @@ export async function* watch<T, O extends WatchOptions>(
         for (const [index, change] of some.entries()) {
           if (signal?.aborted) throw aborted(signal);
           const entry = entries[index];
-          // The same transaction has created this key, and the watch does not return puts. So no revision ever had this key.
+          // One transaction has created and deleted this key, and the watch returns no puts. No revision ever had the
+          // key.
           if (entry === null && change.version === 0) continue;
           yield told(toldOf(scope, change, options, entry));
         }
       }
-      // If nothing changes after this, no other report comes. So the caller must learn now that the watch is further than the last change.
+      // No other report may come, so the caller must learn now that the watch is beyond the last change.
       if (progress && upTo > (changes.at(-1)?.revision ?? 0)) yield told(progressAt(upTo));
     }
   } catch (error) {
     const unnamed = error instanceof QuorateError && error.code === "COMPACTED" && error.detail.oldest === undefined;
     if (!unnamed) throw error;
-    // If the client cannot find out the oldest revision now, the error does not name it.
     const known = await oldest(commands, signal).catch((failure: unknown) => {
       if (signal?.aborted) throw failure;
       return null;
@@ -87,7 +81,6 @@ function rangeOf(scope: Scope<unknown>, { key, prefix, from, to }: WatchOptions)
   return { from: only, to: bytesOf(rangeOfKey(latin1(only)).to ?? "") };
 }
 
-/** Returns the revision before `fromRevision`. @throws QuorateError INVALID_ARGUMENT */
 function before(fromRevision: bigint): number {
   const first = conditionOf({ ifRevision: fromRevision }) ?? 0;
   if (first === 0) throw new QuorateError("INVALID_ARGUMENT", "fromRevision is at least 1n");
@@ -96,7 +89,7 @@ function before(fromRevision: bigint): number {
 
 const LINEARIZABLE = { consistency: "linearizable" } as const;
 
-/** Returns the newest revision. The client gets this revision by a read of the watched range, so it needs no right to read other keys. */
+/** Reads the revision with the watched range, so that it needs no right to other keys. */
 function newest(
   commands: Commands,
   range: ReturnType<typeof rangeOf>,
@@ -124,8 +117,8 @@ function oldest(commands: Commands, signal: AbortSignal | undefined): Promise<nu
 }
 
 /**
- * From level 4 on, a transaction may put a key and then delete it. No revision has the entry that this deletion removes, so the entry must
- * come from the put. Returns the puts of such keys, by their deletions.
+ * From level 4 on, a transaction may put a key and then delete it. No revision has that entry, so it must come from the
+ * put. Returns such puts by their deletions.
  */
 function deletedPuts(changes: readonly WireChange[]): ReadonlyMap<WireChange, WireChange> {
   const puts = new Map<string, WireChange>();
@@ -139,7 +132,6 @@ function deletedPuts(changes: readonly WireChange[]): ReadonlyMap<WireChange, Wi
   return deleted;
 }
 
-/** Returns the entries that the keys had before these changes. All reads are sent in one request. `deleted` comes from `deletedPuts`. */
 function entriesBefore(
   commands: Commands,
   changes: readonly WireChange[],
@@ -153,7 +145,7 @@ function entriesBefore(
   );
 }
 
-/** Returns the entry that a change replaced or deleted, or null if the transaction of this change has created the key. */
+/** Null if the transaction of this change has created the key. */
 async function entryBefore(
   commands: Commands,
   { key, revision, version }: WireChange,
@@ -178,10 +170,7 @@ function progressAt(upTo: number): object {
   return withJson({ type, revision: BigInt(upTo) }, () => ({ type, revision: `${upTo}` }));
 }
 
-/**
- * Converts a change for the caller. `entry` is the key's entry before the change, or null if the key did not exist then. If the caller did
- * not ask for the earlier entry, `entry` is undefined.
- */
+/** `entry` is the one before the change: null if there was none, undefined if the caller did not ask. */
 function toldOf<T>(scope: Scope<T>, change: WireChange, { keysOnly }: WatchOptions, entry?: WireEntry | null): object {
   if (entry === undefined) return changeOf(scope, change, { keysOnly });
   const previous = entry && (keysOnly ? scope.keyEntry(entry) : scope.entry(entry));

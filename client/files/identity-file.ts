@@ -1,7 +1,4 @@
-/**
- * Reads the public cluster file and the client's key file. Other users must not be able to read the key file (files/key-file-access.ts).
- * This module needs Node, so no module for browsers imports it.
- */
+/** Reads the cluster file and key files, for Node only. */
 import { readFile } from "node:fs/promises";
 import { refuseReadable } from "../../files/key-file-access.ts";
 import { systemCause } from "../../files/system-cause.ts";
@@ -26,10 +23,7 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
   return clusterFileFrom(bytes, path);
 }
 
-/**
- * Reads the keys of a client or an administrator.
- * @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS (others may read it), KEY_FILE_INVALID
- */
+/** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS (others may read it), KEY_FILE_INVALID */
 export async function readIdentityFile(path: string): Promise<Identity> {
   let bytes: Uint8Array;
   try {

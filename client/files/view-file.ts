@@ -1,6 +1,5 @@
 /**
- * A `ViewStore` that keeps the views in a file, for Node only. Each save writes a new file and renames it, so the file is always complete,
- * even if several processes write it.
+ * A `ViewStore` in files, for Node only. Each save is atomic (write and rename), so several processes may share a file.
  */
 
 import { randomBytes } from "node:crypto";
@@ -9,20 +8,19 @@ import { ADDRESSES_SUFFIX } from "../../protocol/membership/address-list.ts";
 import { VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
 import type { ViewStore } from "../connections/view-follower.ts";
 
-/** The maximum size of a file that is read. It is enough for thousands of views. */
+/** Enough for thousands of views. */
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Returns the path of the file in which `kv` stores the views that it has verified, for this cluster file. */
+/** Where `kv` keeps the views that it has verified. */
 export function viewsBeside(clusterPath: string): string {
   return `${clusterPath}${VIEWS_SUFFIX}`;
 }
 
-/** Returns the path of the file with the newest list of addresses for this cluster file. */
 export function addressesBeside(clusterPath: string): string {
   return `${clusterPath}${ADDRESSES_SUFFIX}`;
 }
 
-/** Creates the store. `addresses` is the path of the file for the newest list of addresses. Without it, no list is kept. */
+/** Without the path `addresses`, no list of addresses is kept. */
 export function viewFile(path: string, addresses?: string): ViewStore {
   const views = { load: () => read(path), save: (bytes: Uint8Array) => replace(path, bytes) };
   if (addresses === undefined) return views;

@@ -1,8 +1,7 @@
 /**
- * The queue of a lock, as one connection sees it (docs/internals/store.md, "Locks and elections"). Of this connection's callers, only the first one
- * looks at the store. So thousands of them cost no more reads and watches than one.
- *
- * Nobody gets into the queue before a key that exists. So one read shows everybody who can ever be ahead of the keys in it.
+ * The queue of a lock, as one connection sees it (docs/internals/store.md, "Locks and elections"). Only the first of
+ * its callers looks at the store, so thousands cost no more than one. Nobody gets into the queue before a key that
+ * exists, so one read shows everybody who can ever be ahead of the keys in it.
  */
 import { hex, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -17,7 +16,7 @@ import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { Scope } from "../commands/scope.ts";
 
 const WHOLE_PAGE = { limit: RANGE_ENTRIES_MAX, reverse: false, keysOnly: true } as const;
-/** This scope adds no prefix to keys. It is for complete keys in the store. */
+/** For complete keys in the store. */
 export const WHOLE = new Scope(bytes);
 /** So many keys are read one by one rather than with the whole queue. */
 const FEW = 32;
@@ -32,7 +31,7 @@ export interface Queued {
 export class Queue {
   readonly #commands: Commands;
   readonly #prefix: Uint8Array;
-  /** The createRevisions of the keys of this connection's callers, with the function that wakes a caller who is not the first. */
+  /** The createRevisions of this connection's callers, each with the function that wakes it. */
   readonly #own = new Map<number, (() => void) | null>();
   #known: readonly Queued[] = [];
 
@@ -59,10 +58,7 @@ export class Queue {
     this.#own.get(first)?.();
   }
 
-  /**
-   * Returns the key with this createRevision, and the key before it if there is one.
-   * @throws QuorateError LEASE_NOT_FOUND
-   */
+  /** The key with this createRevision, and the one before it. @throws QuorateError LEASE_NOT_FOUND */
   async around(createRevision: number, options: ReadOptions): Promise<{ own: Queued; before: Queued | undefined }> {
     const end = this.#known.findIndex((each) => each.createRevision === createRevision) + 1;
     let left: readonly Queued[];
@@ -87,7 +83,7 @@ export class Queue {
   }
 }
 
-/** Reads the keys of all clients that want a lock at one revision, in the order in which the clients get the lock. */
+/** Reads the keys at one revision, in the order in which their clients get the lock. */
 export async function readQueue(commands: Commands, prefix: Uint8Array, options: ReadOptions): Promise<Queued[]> {
   const all: Queued[] = [];
   const to = prefixEndBytes(prefix);

@@ -1,17 +1,14 @@
-/** Waits until a key is deleted: a waiter for the key before its own, and the holder of a lock for its own key. Any number may wait. */
+/** Waits until a key is deleted: a waiter for the key before its own, the holder for its own. Any number may wait. */
+import { WHOLE } from "./queue.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
 import { pause } from "../base/cancelling.ts";
-import { bytes } from "../base/codecs.ts";
 import type { Commands } from "../commands/commands.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
-import { Scope } from "../commands/scope.ts";
 import { watch } from "../commands/watch.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 
-/** This scope adds no prefix to keys. It is for complete keys in the store. */
-const WHOLE = new Scope(bytes);
-/** So many waits of a connection use a watch. The others read their keys regularly, all at the same time and so in few requests. */
+/** So many waits of a connection use a watch. The others poll, all at the same time and so in few requests. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 4;
 const READ_MS = 700;
 
