@@ -67,10 +67,7 @@ export function cancellable<T>(
   return generator;
 }
 
-/**
- * Waits `ms` milliseconds. If the signal aborts, the wait ends early without an error. The caller's next request with this signal then
- * rejects with ABORTED.
- */
+/** An abort ends the pause early, without an error: the caller's next request then rejects with ABORTED. */
 export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const timer = clock.after(ms, () => {

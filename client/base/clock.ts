@@ -1,18 +1,12 @@
-/** The `Clock` of a real process. It works in Node and in browsers, so it has no node: imports. */
+/** The `Clock` of a real process, in Node and in browsers. */
 import type { Clock } from "./ports.ts";
 
 const immediate = (globalThis as { setImmediate?: (run: () => void) => unknown }).setImmediate;
 
-/**
- * The longest delay of a timer, about 24 days. A timer with a longer delay would run immediately, so longer delays are reduced to this
- * value.
- */
+/** About 24 days. A timer with a longer delay would run at once. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
-/**
- * Browsers have no `setImmediate`. So this process sends a message to itself. The message arrives in the next task, without the minimum
- * delay of 4 ms that `setTimeout` has.
- */
+/** Browsers have no `setImmediate`. A message to oneself arrives in the next task, without the 4 ms of `setTimeout`. */
 function messageTurns(): (run: () => void) => void {
   const waiting: (() => void)[] = [];
   const channel = new MessageChannel();

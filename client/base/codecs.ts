@@ -1,7 +1,4 @@
-/**
- * Codecs convert values to bytes and back. If a codec cannot decode the bytes of a value, it throws an error. It never returns a value in
- * which invalid bytes were replaced.
- */
+/** Codecs for values. They throw on invalid bytes, and never replace them. */
 import { textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 
@@ -15,8 +12,7 @@ export interface Codec<T> {
 }
 
 /**
- * The part of Standard Schema (https://standardschema.dev) that `json(schema)` needs. The schemas of zod, valibot and arktype have this
- * part.
+ * The part of Standard Schema (https://standardschema.dev) that `json(schema)` needs. zod, valibot and arktype have it.
  */
 export interface StandardSchema<T> {
   readonly "~standard": {
@@ -30,7 +26,7 @@ type StandardResult<T> =
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-/** The UTF-8 bytes of a text. @throws QuorateError INVALID_ARGUMENT for a lone surrogate, which UTF-8 cannot hold. */
+/** @throws QuorateError INVALID_ARGUMENT for a lone surrogate, which UTF-8 cannot hold */
 export function textBytes(text: string, what: string): Uint8Array {
   if (LONE_SURROGATE.test(text)) {
     throw new QuorateError(

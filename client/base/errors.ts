@@ -1,4 +1,4 @@
-/** Errors of the SDK: `QuorateError` with a stable code, and two subclasses with details for callers. docs/reference/errors.md explains the codes. */
+/** The errors of the SDK. docs/reference/errors.md explains their codes. */
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 
 export { type ErrorCode, QuorateError };
@@ -7,7 +7,7 @@ export { type ErrorCode, QuorateError };
 export interface RequestId {
   readonly session: number;
   readonly sequence: number;
-  /** The position of the command among the commands of its request. A missing `index` means 0. */
+  /** The position of the command in its request; 0 if missing. */
   readonly index?: number;
 }
 
@@ -24,17 +24,14 @@ export class ConflictError extends QuorateError {
   }
 }
 
-/**
- * Error messages about an unknown outcome contain this advice for programs. The command line `kv` prints other advice, because its users
- * have no `error` object.
- */
+/** Advice for programs. `kv` replaces it, because its users have no `error` object. */
 export const ASK_OUTCOME = "ask with outcome(error.requestId) before writing again";
 
 /**
- * A write was sent and its result is not known. Perhaps the cluster has executed the write, perhaps it will execute the write later, and
- * perhaps it will never execute the write. Call `kv.outcome(error.requestId)` to find out. Codes: UNKNOWN_OUTCOME (the call timed out, or
- * the replicas have forgotten the session or the result), QUORUM_UNAVAILABLE (fewer than a quorum connected at the time-out), ABORTED (the
- * caller's signal), CLOSED (`kv.close()`).
+ * A write was sent and its result is not known: it may have been executed, or be executed later, or never.
+ * `kv.outcome(error.requestId)` finds out. Codes: UNKNOWN_OUTCOME (the call timed out, or the replicas have forgotten
+ * the session or the result), QUORUM_UNAVAILABLE (fewer than a quorum connected at the time-out), ABORTED (the caller's
+ * signal), CLOSED (`kv.close()`).
  */
 export class UnknownOutcomeError extends QuorateError {
   override name = "UnknownOutcomeError";

@@ -1,4 +1,4 @@
-/** The types of the options and results of `Kv`. Revisions and versions are bigints. */
+/** The public types of the options and results of `Kv`. */
 
 import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
@@ -9,11 +9,14 @@ export type Key = string | Uint8Array;
 
 /** Options of every call. */
 export interface CallOptions {
-  /** Aborts the call. If the call is a write that was already sent, its outcome is unknown (`UnknownOutcomeError`, code ABORTED). */
+  /**
+   * Aborts the call. The outcome of a write that was already sent is then unknown (`UnknownOutcomeError`, code
+   * ABORTED).
+   */
   readonly signal?: AbortSignal | undefined;
   /**
-   * The call ends after this many milliseconds at the latest. By default the connection's `timeoutMs` applies. This default does not count
-   * the time in which the cluster answers earlier calls.
+   * The call ends after this many milliseconds at the latest. By default the connection's `timeoutMs` applies, which
+   * does not count the time in which the cluster answers earlier calls.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -21,21 +24,20 @@ export interface CallOptions {
 /** Options of every write. */
 export interface WriteOptions extends CallOptions {
   /**
-   * The deadline of the write, in milliseconds since 1970 in the cluster's time. If the cluster orders the write after the deadline, the
-   * cluster does not execute the write (code DEADLINE). By default there is no deadline.
+   * A write that is ordered after this time is not executed (code DEADLINE). Milliseconds since 1970 in the cluster's
+   * time; none by default.
    */
   readonly deadlineMs?: number | undefined;
 }
 
 /** Options of `Kv.put`. */
 export interface PutOptions extends WriteOptions {
-  /** Write only if the key has this modRevision. 0n means: write only if the key is absent. */
+  /** Write only if the key has this modRevision; 0n means absent. */
   readonly ifRevision?: bigint | undefined;
   /** Write only if the key is absent. */
   readonly ifAbsent?: true | undefined;
   /**
-   * The lease of the key: the object that `kv.lease()` returned, or the id of the lease. When the lease ends, the key is deleted. A write
-   * without this option detaches the key from the lease that it had.
+   * When this lease ends, the key is deleted. A write without this option detaches the key from the lease that it had.
    */
   readonly lease?: Lease | LeaseId | undefined;
 }
@@ -55,12 +57,10 @@ export interface CasOptions<T> extends WriteOptions {
 }
 
 /**
- * The consistency of a read: what the read guarantees.
- * - "linearizable": a quorum gives the answer. It includes every write that was acknowledged before the read.
- * - "local": one replica answers from its last executed state. The answer may be out of date by any amount, a later read may return an
- *   older state, and the client believes a lying replica. Such a read costs one round trip to one replica and needs no quorum.
- *
- * Writes are always linearizable.
+ * What a read guarantees. Writes are always linearizable.
+ * - "linearizable": a quorum answers, and the answer includes every write that was acknowledged before the read.
+ * - "local": one replica answers, in one round trip and without a quorum. The answer may be out of date by any amount,
+ *   a later read may return an older state, and the client believes a lying replica.
  */
 export type Consistency = "linearizable" | "local";
 
@@ -69,8 +69,8 @@ export interface ReadOptions extends CallOptions {
   /** The consistency of this read. By default the `consistency` option of the connection. */
   readonly consistency?: Consistency | undefined;
   /**
-   * Order the read like a write, instead of asking a quorum directly. The read is linearizable in both cases. False by default. Not
-   * possible for "local" reads.
+   * Order the read like a write, instead of asking a quorum directly. Both are linearizable. False by default; not for
+   * "local" reads.
    */
   readonly ordered?: boolean | undefined;
 }
@@ -115,10 +115,7 @@ export interface Deleted {
   readonly revision: bigint;
 }
 
-/**
- * The result of `Kv.cas`. If `swapped` is true, `revision` is the key's new modRevision. Otherwise it is the key's current modRevision, or
- * 0n if the key is absent.
- */
+/** The result of `Kv.cas`. `revision` is the key's modRevision after the call, or 0n if the key is absent. */
 export type Swap = { readonly swapped: boolean; readonly revision: bigint };
 
 /** Selects keys: all keys that start with `prefix`, or all keys from `from` up to, but not including, `to`. By default all keys. */
@@ -150,8 +147,8 @@ export interface ScanOptions extends RangeOptions {
 /** Options of `Kv.page`. */
 export interface PageOptions extends RangeOptions {
   /**
-   * The `continuation` of the previous page: the new page begins where the previous page ended. All other options must be the same as for
-   * the previous page. To see the same state on all pages, set `revision` to the `revision` of the first page.
+   * The `continuation` of the previous page; all other options must stay the same. To see one state on all pages, give
+   * the `revision` of the first page.
    */
   readonly continuation?: string | undefined;
 }
@@ -168,9 +165,8 @@ export interface Page<E> {
 /** The outcome of a write whose result the client did not receive. */
 export type Outcome =
   /**
-   * The cluster executed the write, and the replicas still have its result. This can also be a refusal, for example because the condition
-   * of the write was false. `status` is "OK". `bytes` is the result as the client received it. `result` is the decoded result, or null if
-   * the bytes are not a result of the key-value service.
+   * The write was executed, and its result is still kept. That may be a refusal, such as a false condition. `status` is
+   * "OK". `result` is the decoded form of `bytes`, or null if they are no result of the key-value service.
    */
   | {
       readonly type: "replied";
@@ -188,8 +184,8 @@ export type Outcome =
 /** Options of `Kv.revokeLease`. */
 export interface RevokeOptions extends WriteOptions {
   /**
-   * Ends the lease only if it belongs to the client with this id, as `Kv.leases` shows it. A lease whose id another client has chosen, for
-   * example through etcd's API, can be revoked only in this way. It needs level 6.
+   * End the lease only if it belongs to the client with this id, as `Kv.leases` shows it. This is the only way to
+   * revoke a lease whose id another client has chosen, for example through etcd's API. It needs level 6.
    */
   readonly owner?: string | undefined;
 }

@@ -6,9 +6,12 @@ export type LeaseId = string;
 export interface KeptLease {
   readonly id: LeaseId;
   readonly seconds: number;
-  /** The time on the monotonic clock at which the lease counts as lost, unless a renewal succeeds before. */
+  /** When the lease counts as lost unless it is renewed, on the monotonic clock. */
   safeUntil: number;
-  /** True for a lease from below level 6. There, another client can take its id when it has ended, and renewals do not show this. */
+  /**
+   * Granted below level 6, where another client can take the id once the lease has ended, and renewals do not show
+   * this.
+   */
   readonly exposed?: boolean;
   readonly over: AbortController;
 }
@@ -28,8 +31,8 @@ export class Lease implements AsyncDisposable {
   /** The duration of the lease in seconds. It begins again with each renewal. */
   readonly seconds: number;
   /**
-   * This signal aborts when the lease is over or may be over, because no renewal succeeded in time. Its `reason` is a `QuorateError`. A
-   * suspended program learns this only after it continues, so protect writes with a condition: see `Lock.held`.
+   * Aborts with a `QuorateError` when the lease is over, or may be because no renewal succeeded in time. A suspended
+   * program learns this too late, so protect writes with a condition: see `Lock.held`.
    */
   readonly signal: AbortSignal;
   readonly #kept: KeptLease;

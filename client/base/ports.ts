@@ -1,13 +1,12 @@
 /**
- * The interfaces through which a client session reaches the outside: channels to replicas, time and randomness. `transport-ws.ts` (for
- * Node), `transport-browser.ts` and `clock.ts` implement them. A simulator has its own implementations, so it can replay every retry, every
- * time-out and every random choice of a client from a seed (protocol section 3; ARCHITECTURE.md, "The core's ports").
+ * How a session reaches the outside: channels, time and randomness. The simulator implements them too, so a seed
+ * replays every retry, time-out and random choice of a client.
  */
 import type { Member } from "../../protocol/ordering/view.ts";
 
 /**
- * A connection to one replica, open or being opened. Each binary message is one frame. Frames stay in order. If the channel closes, the
- * last frames may be lost.
+ * A connection to one replica, open or being opened. Frames stay in order. If the channel closes, the last ones may be
+ * lost.
  */
 export interface Channel {
   /** Queues one frame. The bytes may be shared with other channels and are never changed. */
@@ -17,8 +16,8 @@ export interface Channel {
   /** How many bytes of an incomplete frame have arrived. Missing if the channel cannot see this, as in browsers. */
   readonly arrivingBytes?: number | undefined;
   /**
-   * True if nobody on the way can read or change the frames. If this is false, an attacker may have turned off the encryption. Then the
-   * client sends no requests until the replica has proved that it does not encrypt (plain-gateway.ts).
+   * True if nobody on the way can read or change the frames. Otherwise an attacker may have turned the encryption off,
+   * so the client sends no requests until the replica has proved that it does not encrypt.
    */
   readonly encrypted?: boolean;
   /** True if the gateway can encrypt. Then the client's AUTH begins the encryption. */
@@ -40,7 +39,7 @@ export interface ChannelClosed {
   readonly reason: string;
 }
 
-/** Opens channels. `open` returns immediately. The channel reports no event before `open` has returned. */
+/** Opens channels. `open` returns at once, and no event comes before it has returned. */
 export interface Transport {
   open(member: Member, events: ChannelEvents): Channel;
 }
@@ -52,16 +51,13 @@ export interface Scheduled {
 
 /** Time and randomness. */
 export interface Clock {
-  /** A time in milliseconds that never goes back. It counts from an arbitrary moment, and it is used for time-outs. */
+  /** Milliseconds since an arbitrary moment, for time-outs. It never goes back. */
   monotonicMs(): number;
-  /** The time of the machine's clock, in milliseconds since 1970. It is used for session numbers. */
+  /** The machine's clock, in milliseconds since 1970, for session numbers. */
   wallMs(): number;
   /** Calls `run` once, after the delay. */
   after(delayMs: number, run: () => void): Scheduled;
-  /**
-   * Calls `run` at the end of this turn of the event loop, after everything else that is ready. So the client can send all commands that
-   * callers issue before that moment in one request.
-   */
+  /** Calls `run` at the end of this turn of the event loop, so that all commands of the turn can share a request. */
   turnEnd(run: () => void): void;
   /** Returns a random number from 0 up to, but not including, 1. Do not use it for secrets. */
   random(): number;

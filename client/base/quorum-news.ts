@@ -3,7 +3,7 @@
 /** Called with false and the reason when the client has had no quorum for 2 seconds, and with true when it has one again. */
 export type QuorumListener = (reached: boolean, why: string) => void;
 
-/** Returns a listener that does not throw: it gives the errors of a caller's listener to `fail`. */
+/** Gives the errors of a caller's listener to `fail`. */
 export function guarded(listener: QuorumListener | undefined, fail: (error: unknown) => void): QuorumListener {
   return (reached, why) => {
     try {

@@ -1,4 +1,4 @@
-/** Reads the results that a quorum gave for commands of the key-value service, and creates the errors for refused commands. */
+/** Converts the results of the key-value service to values and errors for callers. */
 
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
@@ -15,7 +15,7 @@ import {
 import { ConflictError } from "./errors.ts";
 import type { Deleted, Swap, Written } from "./kv-types.ts";
 
-/** The codes with which a service may refuse a command. Other codes are reported as REFUSED. */
+/** Other codes of a service are reported as REFUSED. */
 const REFUSAL_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   "INVALID_ARGUMENT",
   "KEY_EMPTY",
@@ -48,8 +48,7 @@ export function unexpected(what: string, orElse = ""): QuorateError {
 }
 
 /**
- * Checks the result of a valid command. If the cluster's level is too low for the command, the cluster answers that the bytes are not a
- * command. This function then throws an error that names the real reason.
+ * Below the level of a valid command, the cluster answers that it is no command. Names the real reason.
  * @throws QuorateError LEVEL_TOO_LOW
  */
 export function atLevel(command: StoreCommand, result: StoreResult): StoreResult {
@@ -69,7 +68,7 @@ export function levelTooLow(needed: number): QuorateError {
   return new QuorateError("LEVEL_TOO_LOW", message, { needed });
 }
 
-/** Returns the error for a result that says that the command was refused, or that does not fit the command. */
+/** The error for a refusal, or for a result that does not fit the command. */
 export function refusal(result: StoreResult): QuorateError {
   if (result.type === "compacted") {
     const message = `the revision is not kept any more; the oldest one that can be read is ${result.oldest}`;
@@ -83,7 +82,6 @@ export function refusal(result: StoreResult): QuorateError {
   return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });
 }
 
-/** Converts the result of a put for the caller. @throws ConflictError, QuorateError */
 export function writtenOf(result: StoreResult): Written {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "written") throw refusal(result);
@@ -91,26 +89,21 @@ export function writtenOf(result: StoreResult): Written {
   return { revision: BigInt(modRevision), createRevision: BigInt(createRevision), version: BigInt(version) };
 }
 
-/** Converts the result of a delete for the caller. @throws ConflictError, QuorateError */
 export function deletedOf(result: StoreResult): Deleted {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "deleted" && result.type !== "absent") throw refusal(result);
   return { deleted: result.type === "deleted", revision: BigInt(result.revision) };
 }
 
-/** Converts the result of a compare-and-swap for the caller. @throws QuorateError */
 export function swapOf(result: StoreResult): Swap {
   if (result.type !== "written" && result.type !== "conflict") throw refusal(result);
   return { swapped: result.type === "written", revision: BigInt(result.modRevision) };
 }
 
-/**
- * If a reply has no room for a result, it contains a refusal with the code BUSY instead. Every such refusal begins with these bytes, and
- * its message follows.
- */
+/** The beginning of the refusal that stands for a result for which the reply had no room. */
 const CROWDED_OUT = encodeResult({ type: "refused", code: "BUSY", message: "" }).slice(0, -1);
 
-/** Returns true if the reply had no room for this read's result, because earlier results of the same request filled the reply. */
+/** Earlier results of the same request have filled the reply. */
 export function crowdedOut(bytes: Uint8Array): boolean {
   return bytes[0] === CROWDED_OUT[0] && CROWDED_OUT.every((byte, index) => bytes[index] === byte);
 }

@@ -1,4 +1,4 @@
-/** Sends the commands of the key-value service, and reads their results. All `Kv` objects of one connection share one `Commands` object. */
+/** Sends the commands of the key-value service and reads their results, for all `Kv` objects of one connection. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { encodeStoreCommand, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
 import type { RequestId } from "../base/errors.ts";
@@ -8,8 +8,8 @@ import { atLevel, crowdedOut, readResult } from "../base/results.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 
 /**
- * If the reply to a request has no room for the result of a write, the replicas do not execute the write. The client then sends the write
- * again, at most this many times. Each time the request contains fewer other commands, because some of them have got their results.
+ * A write whose result has no room in the reply is not executed, so it is sent again, each time with fewer other
+ * commands.
  */
 const CROWDED_OUT_MAX = 8;
 /** How long a refusal is held back to find out the outcome. A cluster with full disks cannot answer. */
@@ -19,7 +19,6 @@ const isFuture = (result: StoreResult): boolean => result.type === "refused" && 
 
 export interface CommandsOptions {
   readonly clock: Clock;
-  /** True if all reads are ordered requests, like writes. */
   readonly orderedReads: boolean;
   readonly consistency: Consistency;
 }
@@ -35,10 +34,7 @@ export class Commands {
     this.#options = options;
   }
 
-  /**
-   * Sends a write. `command` is a function that creates the command. If this function throws because of a wrong argument, the promise
-   * rejects with the error.
-   */
+  /** `command` is a function so that a wrong argument rejects the promise instead of throwing. */
   async write<C extends StoreCommand, R>(
     options: WriteOptions,
     command: () => C,
@@ -49,7 +45,6 @@ export class Commands {
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
     let result = await this.#ordered(bytes, { timeoutMs, deadlineMs, signal });
-    // If earlier results of the same request filled the reply, the replicas have not executed this write. So the client can send it again.
     for (let again = 0; again < CROWDED_OUT_MAX && crowdedOut(result); again++) {
       const leftMs = timeoutMs === undefined ? undefined : begunAt + timeoutMs - this.clock.monotonicMs();
       result = await this.#ordered(bytes, { timeoutMs: leftMs, deadlineMs, signal });
@@ -57,7 +52,7 @@ export class Commands {
     return decode(atLevel(made, readResult(result)), made);
   }
 
-  /** A write that a quorum has refused may still be executed (docs/reference/errors.md). The cluster can say which it is, so it is asked. */
+  /** A write that a quorum has refused may still be executed, so the client asks for its outcome. */
   #ordered(bytes: Uint8Array, options: WriteOptions): Promise<Uint8Array> {
     return this.service.invokeOrderedHashed(bytes, options).catch(async (error: unknown) => {
       if (!(error instanceof QuorateError) || error.detail.reason === undefined || !error.detail.requestId) throw error;
@@ -87,10 +82,7 @@ export class Commands {
     return decode(atLevel(made, result), made);
   }
 
-  /**
-   * Sends a command that may be executed several times. The command is ordered. Its outcome is never unknown, because the client can always
-   * send it again.
-   */
+  /** Orders an idempotent command. It can always be sent again, so its outcome is never unknown. */
   repeat<C extends StoreCommand, R>(
     options: CallOptions,
     command: () => C,

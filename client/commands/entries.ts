@@ -8,7 +8,6 @@ interface Revisions {
   readonly version: bigint;
 }
 
-/** A key that was read without its value. */
 export class StoredKey implements KeyEntry {
   readonly key: string;
   readonly keyBytes: Uint8Array;
@@ -25,8 +24,8 @@ export class StoredKey implements KeyEntry {
   }
 
   /**
-   * Used by `JSON.stringify`, which supports neither bigints nor bytes. Revisions become text. Keys and values that are not UTF-8 become
-   * base64 under `keyBase64` and `valueBase64`, as `kv get -o json` prints them.
+   * JSON has neither bigints nor bytes. Revisions become text, and what is not UTF-8 becomes base64, as in `kv get -o
+   * json`.
    */
   toJSON(): object {
     const { createRevision, modRevision, version } = this;
@@ -35,7 +34,6 @@ export class StoredKey implements KeyEntry {
   }
 }
 
-/** A key with its value. */
 export class StoredEntry<T> extends StoredKey implements Entry<T> {
   readonly value: T;
 
@@ -50,7 +48,6 @@ export class StoredEntry<T> extends StoredKey implements Entry<T> {
   }
 }
 
-/** Gives an object the method that `JSON.stringify` calls. */
 export function withJson<T extends object>(value: T, toJSON: () => object): T {
   return Object.defineProperty(value, "toJSON", { value: toJSON });
 }

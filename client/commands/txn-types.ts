@@ -1,7 +1,4 @@
-/**
- * The types of the conditions and operations of transactions, and the result type of each operation. `compare` and `op` create conditions
- * and operations as plain objects, and transaction.ts sends them.
- */
+/** The public types of transactions: conditions, operations and their results. */
 import type { RELATIONS } from "../../protocol/store/store-commands.ts";
 import type { Bounds, Deleted, DeletedRange, Entry, Key, KeyEntry, Page, Written } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
@@ -10,12 +7,12 @@ import type { Lease, LeaseId } from "../base/lease.ts";
 export type Relation = (typeof RELATIONS)[number];
 
 /**
- * A condition of a transaction, created by `compare`. A condition on a range is true if it is true for each key in the range. For an absent
- * key and for an empty range, revisions and versions count as 0n, and a condition on the value is always false.
+ * A condition of a transaction, created by `compare`. On a range it must hold for each key. For an absent key or an
+ * empty range, revisions and versions count as 0n, and a condition on the value is false.
  */
 export type Condition<T> = {
   readonly of: Key | Bounds;
-  /** True if the field `of` contains the complete key in the store. Then a `Kv` of a namespace does not add its prefix to the key. */
+  /** True if `of` is the complete key in the store, to which a namespace adds no prefix. */
   readonly whole?: true;
   readonly relation: Relation;
 } & (
@@ -90,7 +87,7 @@ export type Operation<T> =
 /** The result of `op.count` in a transaction. */
 export interface Counted {
   readonly count: number;
-  /** True if the range has more than 100,000 keys. One command counts at most 100,000 keys. */
+  /** True if the range has more than the 100,000 keys that one command counts. */
   readonly more: boolean;
 }
 
@@ -117,8 +114,8 @@ export type ResultOf<T, O> = O extends { readonly type: "put" }
 export type ResultsOf<T, O> = { -readonly [I in keyof O]: ResultOf<T, O[I]> };
 
 /**
- * The result of a transaction: `succeeded` is true if all conditions were true. If `succeeded` is true, the operations of `do` were
- * executed, otherwise those of `else`.
+ * The result of a transaction. If all conditions were true, it has `succeeded` and the results are those of `do`,
+ * otherwise those of `else`.
  */
 export type TxnResult<T, S, F> =
   | { readonly succeeded: true; readonly revision: bigint; readonly results: ResultsOf<T, S> }

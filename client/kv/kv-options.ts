@@ -1,6 +1,6 @@
 /**
- * Finds misspelt options. A misspelling such as `ifrevision` would silently turn a conditional write into an unconditional one. Each
- * unknown option causes one warning and no error, so that programs that pass additional options keep working.
+ * Warns of misspelt options: `ifrevision` would silently make a write unconditional. It is one warning and no error, so
+ * that programs that pass further options keep working.
  */
 import type {
   CallOptions,
@@ -18,7 +18,7 @@ import type {
 import type { WatchOptions } from "../commands/watch-types.ts";
 import type { LockOptions } from "../locking/lock.ts";
 
-/** The names of all options of a call. The compiler checks that no name is missing. */
+/** The compiler checks that no name is missing. */
 export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
 
 const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
@@ -77,7 +77,6 @@ const OPTIONS = {
   watch: WATCH,
 } as const;
 
-/** Warns about each option in `options` that the method does not have. */
 export function checkCall(method: keyof typeof OPTIONS, options: object): void {
   checkOptions<object>(method, options, OPTIONS[method]);
 }
@@ -85,7 +84,6 @@ export function checkCall(method: keyof typeof OPTIONS, options: object): void {
 const WARNED_MAX = 100;
 const warned = new Set<string>();
 
-/** Warns about each name in `options` that is not in `known`. */
 export function checkOptions<O extends object>(call: string, options: O, known: Known<O>): void {
   for (const name in options) if (!Object.hasOwn(known, name)) warn(call, name, Object.keys(known));
 }
@@ -107,7 +105,7 @@ function warn(call: string, name: string, known: readonly string[]): void {
 
 const letters = (name: string): string => name.toLowerCase().replace(/[^a-z]/g, "");
 
-/** Returns true if the two names differ only in case and punctuation, or in one letter. */
+/** The names differ only in case and punctuation, or in one letter. */
 function resembles(known: string, name: string): boolean {
   const [a, b] = [letters(known), letters(name)];
   if (a === b) return true;

@@ -6,7 +6,7 @@ import { Scope } from "../commands/scope.ts";
 import { Leases } from "../leases/leases.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 
-/** The parts of a `Kv`. All `Kv` objects of one connection share them, except `scope`. */
+/** All `Kv` objects of one connection share them, except `scope`. */
 export interface KvParts<T> {
   readonly commands: Commands;
   readonly leases: Leases;

@@ -1,8 +1,4 @@
-/**
- * `Kv`: the key-value store for callers (protocol sections 3 and 8). Reads and writes are linearizable: a quorum of replicas gives
- * each answer, unless a read asks for `consistency: "local"`. For a missing key, a read returns `null`. Every failure is a `QuorateError`
- * with a code.
- */
+/** `Kv`: the key-value store for callers (docs/guides/sdk.md). */
 
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -64,8 +60,9 @@ import { type Updated, update } from "./update.ts";
 const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new Uint8Array(lengthBytes));
 
 /**
- * A connection to a cluster, with a codec for its values. Calls may run concurrently. Calls that are issued in one turn of the event loop
- * are sent in one request, and they may be executed in any order.
+ * A connection to a cluster, with a codec for its values. Reads and writes are linearizable, unless a read asks for
+ * `consistency: "local"`. Calls may run concurrently; those of one turn of the event loop share a request, and may be
+ * executed in any order.
  *
  * @example
  * ```ts
@@ -78,7 +75,7 @@ const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new U
  * ```
  */
 export class Kv<T> implements AsyncDisposable {
-  /** The same connection as a `ServiceProxy` object, which can send any bytes as a command. Every method of `Kv` uses it. */
+  /** The same connection as a `ServiceProxy`, which can send any bytes as a command. */
   readonly service: ServiceProxy;
   readonly #parts: KvParts<T>;
 
@@ -93,14 +90,14 @@ export class Kv<T> implements AsyncDisposable {
     this.#parts = parts;
   }
 
-  /** Returns the same connection with another codec: `kv.withCodec(json<User>())`. If you close one of the two objects, both are closed. */
+  /** Returns the same connection with another codec: `kv.withCodec(json<User>())`. Closing one closes both. */
   withCodec<U>(codec: Codec<U>): Kv<U> {
     return new Kv({ ...this.#parts, scope: this.#parts.scope.withCodec(codec) });
   }
 
   /**
-   * Returns the same connection for the keys below a prefix. Every method then takes and returns keys without the prefix. The names of
-   * locks and elections also get the prefix. The ids of leases get no prefix.
+   * Returns the same connection for the keys below a prefix, which its methods add and remove. The names of locks and
+   * elections get the prefix too, the ids of leases do not.
    * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT
    * @example
    * ```ts
@@ -117,10 +114,7 @@ export class Kv<T> implements AsyncDisposable {
     return this.service.clientId;
   }
 
-  /**
-   * The newest view of the cluster that this client knows: the members, and how many of them form a quorum. When administrators change the
-   * view, the client verifies the proof of the change and then uses the new view.
-   */
+  /** The newest view that this client has verified: the members, and how many of them form a quorum. */
   get view(): View {
     return this.service.view;
   }
@@ -221,8 +215,8 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Compare-and-swap: writes the value only if the key's modRevision is `expect`. If the key has another modRevision, the method returns
-   * `swapped: false` and does not reject. If the key belongs to a lease, this write takes the key out of the lease.
+   * Compare-and-swap: writes the value only if the key's modRevision is `expect`, and otherwise returns `swapped:
+   * false`. The write detaches the key from its lease.
    * @throws the errors of `put`, except CONFLICT.
    * @example
    * ```ts
@@ -246,10 +240,9 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Reads the value, passes it to `change`, and writes the value that `change` returns. If the key is absent, `change` gets null. If
-   * another client wrote the key in the meantime, the update starts again after a pause, so `change` may be called several times. An error
-   * that `change` throws ends the update, and nothing is written. The update repeats until it succeeds, unless `timeoutMs` is given. If the
-   * key belongs to a lease, this write takes the key out of the lease.
+   * Writes what `change` makes of the value, or of null if the key is absent. If another client wrote the key
+   * meanwhile, it starts again, until it succeeds or `timeoutMs` is over. So `change` may run several times. If it
+   * throws, nothing is written. The write detaches the key from its lease.
    * @throws the errors of `get` and `cas`. After an `UnknownOutcomeError` the change may have been written.
    * @example
    * ```ts
@@ -281,9 +274,8 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Reads the entries of a range in key order, page by page. All entries belong to one revision: `revision` if it is given, otherwise the
-   * revision of the first page. If the cluster's level is below 2, only each single page is atomic, and the iteration may or may not return
-   * writes that happen while it runs.
+   * Reads a range in key order, page by page, at `revision` or at that of the first page. Below level 2 only each page
+   * is atomic, and writes during the iteration may or may not appear.
    * @throws the errors of `page`, during the iteration.
    * @example
    * ```ts
@@ -381,8 +373,8 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Renews a lease once, so that its full duration begins again. This also works for a lease that another process created. The SDK itself
-   * renews the leases that `lease()` returned, so they do not need this call. Returns the duration of the lease in seconds.
+   * Renews a lease once, also one of another process, and returns its duration in seconds. The leases of `lease()` do
+   * not need this.
    * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`
    * @example
    * ```ts
@@ -439,8 +431,8 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Takes part in an election among clients, and waits until this client is elected. The clients are elected in the order in which they
-   * called `elect`. Other clients can read `value` to find out which client is the leader; see `leader`.
+   * Waits until this client is elected. Candidates are elected in the order of their calls. `leader` shows others the
+   * `value` of the elected one.
    * @throws the errors of `lock`
    * @example
    * ```ts
@@ -545,9 +537,8 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Finds out whether the cluster executed a write whose outcome is unknown. If the cluster has not executed the write yet, this method
-   * cancels the write permanently. After every answer except "unknown", you know whether the write was executed, and the cluster will not
-   * execute it later.
+   * Finds out whether a write was executed, and cancels it for good if it was not. Every answer except "unknown" is
+   * final.
    * @throws QuorateError TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: ask again
    * @example
    * ```ts
@@ -568,9 +559,9 @@ export class Kv<T> implements AsyncDisposable {
   }
 
   /**
-   * Returns the cluster's level. The level determines the rules by which the replicas execute commands (docs/operating/upgrading.md).
-   * In a cluster that release 0.1.0 created, the level is 0 until the first `kv view upgrade`. A call that needs a higher level rejects
-   * with LEVEL_TOO_LOW.
+   * Returns the cluster's level, which fixes the rules of execution (docs/operating/upgrading.md). A cluster that
+   * release 0.1.0 created is at level 0 until `kv view upgrade`. A call that needs a higher level rejects with
+   * LEVEL_TOO_LOW.
    * @throws the errors of `page`
    */
   level(options: ReadOptions = {}): Promise<number> {

@@ -1,4 +1,4 @@
-/** Creates the conditions and operations of transactions (txn-types.ts). Their arguments are checked when the transaction is sent. */
+/** Creates the conditions and operations of transactions. Their arguments are checked when the transaction is sent. */
 import type { Bounds, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
 import type {
@@ -64,10 +64,7 @@ export function compare(of: Key | Bounds): Comparable {
 export interface Operations {
   /** Writes a key. Without `lease`, the key is detached from the lease that it had. The result is `Written`. */
   put<T>(key: Key, value: T, options?: { readonly lease?: Lease | LeaseId | undefined }): PutOperation<T>;
-  /**
-   * Reads a key. The read sees the changes of earlier operations of the transaction. With `revision`, it reads the state at that revision
-   * instead. The result is an `Entry`, or null.
-   */
+  /** Reads a key as earlier operations have left it, or at `revision`. The result is an `Entry`, or null. */
   get(key: Key, options?: { readonly revision?: bigint | undefined }): GetOperation;
   /** Deletes a key. The result is `Deleted`. */
   delete(key: Key): DeleteOperation;

@@ -1,6 +1,6 @@
 /**
- * `Txn`: builds a transaction, sends it as one command, and reads the result of each operation. Replicas execute it as a whole or not at
- * all (docs/internals/store.md, "Transactions").
+ * `Txn`: builds a transaction, sends it as one command, and reads its results (docs/internals/store.md,
+ * "Transactions").
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
@@ -33,8 +33,8 @@ import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn
 import { checkCall } from "./kv-options.ts";
 
 /**
- * A transaction. It has conditions, operations to execute if all conditions are true, and operations to execute otherwise. Each method
- * returns a new object and does not change this one. You can also pass a transaction to `do` and `else`, as an operation.
+ * A transaction: conditions, operations for the case that all are true, and operations for the other case. It is
+ * immutable: each method returns a new one. It can itself be an operation of `do` and `else`.
  */
 export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly Operation<T>[] = []> {
   readonly type = "txn";
@@ -57,8 +57,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   }
 
   /**
-   * Adds conditions. All of them must be true. They are checked against the state before the transaction. The conditions of a nested
-   * transaction are checked against the state before the whole transaction.
+   * Adds conditions, all of which must be true. They see the state before the whole transaction, even in a nested one.
    * @example
    * ```ts
    * const txn = kv.txn().if(compare("seat/12").missing());
@@ -69,8 +68,8 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   }
 
   /**
-   * Adds operations that are executed if all conditions are true. They are executed in order, and a read sees the changes of the operations
-   * before it.
+   * Adds operations for the case that all conditions are true. They run in order, and a read sees the changes before
+   * it.
    * @example
    * ```ts
    * const txn = kv.txn().do(op.put("seat/12", "Ada"), op.get("price"));
@@ -92,9 +91,8 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   }
 
   /**
-   * Executes the transaction. All its changes get one revision, or nothing is changed. `succeeded` says whether the conditions were true,
-   * and `results` has the result of each executed operation. The answer is always linearizable. If a transaction has no operation that
-   * writes, the client sends it like a read.
+   * Executes the transaction: all its changes get one revision, or nothing is changed. The answer is always
+   * linearizable. A transaction that cannot write is sent like a read.
    * @throws UnknownOutcomeError: the errors of `Kv.put`. The `result` that `Kv.outcome` returns is then the result of the whole
    *   transaction.
    * @throws QuorateError DUPLICATE_KEY, TXN_TOO_LARGE, COMPACTED, LEASE_NOT_FOUND, LEVEL_TOO_LOW, and the errors of `Kv.put`, except
@@ -132,7 +130,6 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   }
 }
 
-/** Returns true if a transaction has an operation that writes. If there is none, the client sends the transaction as a read. */
 function changes<T>({ success, failure }: NestedTxn<T>): boolean {
   return [...success, ...failure].some((operation) => {
     if (operation.type === "txn") return changes(operation);
@@ -140,10 +137,7 @@ function changes<T>({ success, failure }: NestedTxn<T>): boolean {
   });
 }
 
-/**
- * Checks the size of a transaction, because replicas do not accept a transaction above the limits as a command.
- * @throws QuorateError TXN_TOO_LARGE
- */
+/** Replicas do not take a transaction above the limits as a command. @throws QuorateError TXN_TOO_LARGE */
 function requireSize<T>(txn: NestedTxn<T>): void {
   const { parts, depth, longest } = sizeOf(txn);
   if (parts <= TXN_PARTS_MAX && longest <= TXN_LIST_MAX && depth <= TXN_DEPTH_MAX) return;
@@ -217,14 +211,13 @@ function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Comparison {
   }
 }
 
-/** Returns the range of keys that a condition checks. For a single key, the range ends before the next possible key. */
+/** The range of a single key ends before the next possible key. */
 function rangeOf<T>(scope: Scope<T>, { of, whole }: Condition<T>): WireRange {
   if (typeof of !== "string" && !(of instanceof Uint8Array)) return scope.range(of);
   const from = whole ? keyOf(of) : scope.key(of);
   return { from, to: new Uint8Array([...from, 0]) };
 }
 
-/** Converts the replicas' result of the transaction `txn` to the result for the caller. */
 function resultOf<T>(scope: Scope<T>, txn: NestedTxn<T>, result: StoreResult): unknown {
   if (result.type !== "txn") throw refusal(result);
   const { succeeded, revision } = result;

@@ -1,4 +1,4 @@
-/** `Kv.update`: reads, changes and writes a value. It starts again when another client wrote the key in the meantime. */
+/** `Kv.update`: optimistic read, change and write, with exponential backoff. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
@@ -8,7 +8,7 @@ import type { CallOptions, CasOptions, Entry, Key, Swap } from "../base/kv-types
 export interface Updated<T> {
   /** The value that was written. */
   readonly value: T;
-  /** The revision at which the store wrote the value. It is also the key's new modRevision. */
+  /** The key's new modRevision. */
   readonly revision: bigint;
 }
 
@@ -17,7 +17,7 @@ interface Store<T> {
   cas(key: Key, options: CasOptions<T>): Promise<Swap>;
 }
 
-/** The pause doubles with each failed attempt, up to this many times the duration of an attempt. */
+/** The longest pause, as a multiple of the duration of an attempt. */
 const PAUSE_TRIES_MAX = 64;
 
 export async function update<T>(
@@ -40,7 +40,7 @@ export async function update<T>(
     const value = await change(entry === null ? null : entry.value);
     const { swapped, revision } = await kv.cas(key, { ...call, expect: entry?.modRevision ?? "absent", value });
     if (swapped) return { value, revision };
-    // Wait for a random time, so that clients that failed at the same time do not all try again at the same time.
+    // Jitter keeps the clients that lost together from trying again together.
     const tryMs = clock.monotonicMs() - begunAt;
     const pauseMs = clock.random() * tryMs * Math.min(PAUSE_TRIES_MAX, 2 ** (lost + 1));
     await pause(clock, Math.min(pauseMs, endsAt - clock.monotonicMs()), signal);

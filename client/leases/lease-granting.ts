@@ -1,6 +1,6 @@
 /**
- * Asks for leases whose ids the program does not choose (docs/internals/store.md, "Ids of leases"). Below level 6, replicas count their ids from 1, so
- * others can guess them, and a restored cluster gives them out again. So the client gives such a lease back, and chooses random ids itself.
+ * Asks for leases (docs/internals/store.md, "Ids of leases"). Below level 6, replicas count ids from 1, so others can
+ * guess them and a restored cluster repeats them. The client gives such a lease back, and chooses random ids itself.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { isCounted, randomReservedId } from "../../protocol/store/lease-ids.ts";
@@ -17,12 +17,11 @@ export class LeaseGranting {
     this.#random = random;
   }
 
-  /** True if the cluster was below level 6 at the last grant. There, another client can take the id of a lease that has ended. */
+  /** The cluster was below level 6 at the last grant. */
   get choosesIds(): boolean {
     return this.#choosesIds;
   }
 
-  /** @throws QuorateError */
   async grant(seconds: number, write: Write): Promise<StoreResultOf<"leaseGranted">> {
     if (this.#choosesIds) {
       const granted = await this.#choose(seconds, write);
@@ -35,7 +34,7 @@ export class LeaseGranting {
     return this.grant(seconds, write);
   }
 
-  /** Returns null if the cluster has reached level 6, where clients cannot choose reserved ids. */
+  /** Null if the cluster has reached level 6, where clients cannot choose reserved ids. */
   async #choose(seconds: number, write: Write): Promise<StoreResultOf<"leaseGranted"> | null> {
     const result = await write({ type: "grantLease", id: bytesOf(randomReservedId(this.#random(8))), seconds });
     if (result.type !== "refused" || result.code !== "LEASE_EXISTS") return grantedOf(result);

@@ -1,11 +1,10 @@
 /**
- * Renews a group of leases with one command, three times within the shortest duration of these leases. The signal of a lease aborts before
- * the cluster can end the lease. For this, the client counts the time from the moment when it sent the last successful renewal, and it does
- * not use the last part of the duration. The signal can come too late only if the client's clock runs much slower than the cluster's clock,
- * or if a lying leader ends a short lease too early (see `Kv.lease`).
+ * Renews a group of leases with one command. A lease's signal aborts before the cluster can end it: the client counts
+ * from the sending of the last successful renewal, and leaves the last part of the duration unused. The signal can be
+ * late only if the client's clock runs much slower than the cluster's, or if a lying leader ends a short lease early
+ * (see `Kv.lease`).
  *
- * A client with many leases has several groups, and renews each of them at another time. So if the program ends, the cluster does not have
- * to end all these leases at the same moment.
+ * Groups are renewed at different times, so that a program's leases do not all end at the same moment.
  */
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
@@ -17,24 +16,24 @@ import type { Scheduled } from "../base/ports.ts";
 import { refusal } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 
-/** The greatest number of leases in a group. Four replicas on two cores need about 0.2 seconds to end so many leases. */
+/** Four replicas on two cores need about 0.2 s to end so many leases. */
 export const GROUP_LEASES_MAX = 5_000;
-/** A lease is renewed this many times within its duration. */
+/** Within the shortest duration in the group. */
 const RENEWALS = 3;
-/** The multiples of this number, each without its whole part, are spread evenly between 0 and 1, for any number of groups. */
+/** Its multiples modulo 1 are spread evenly, for any number of groups. */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
-/** After a failed renewal, the client tries again earlier: the pause is this many times shorter than usual. */
+/** After a failed renewal, the pause is this many times shorter. */
 const SOONER = 4;
 /**
- * A lease counts as lost this many seconds before its end. A lease of less than 30 seconds counts as lost when two thirds of its duration
- * are over. So the program learns of the loss before the cluster deletes the keys, even if the client's clock is a little slow.
+ * A lease counts as lost so long before its end, or with a third of its duration left if that is less. This allows for
+ * a slow clock.
  */
 const UNUSED_SECONDS = 10;
 
-/** With each renewal, the client checks the owners of at most this many exposed leases. The leases take turns. */
+/** With each renewal, so many exposed leases have their owners checked, in turn. */
 const OWNERS_CHECKED_MAX = 64;
 
-/** Returns for how many milliseconds after sending a renewal the client can rely on the lease. */
+/** How long after sending a renewal the client can rely on the lease. */
 export function safeMsOf(seconds: number): number {
   return 1_000 * Math.max(seconds - UNUSED_SECONDS, (2 / 3) * seconds);
 }
@@ -47,17 +46,15 @@ export function renewalMsMaxOf(seconds: number): number {
 export class LeaseGroup {
   readonly #commands: Commands;
   readonly #leases = new Map<LeaseId, KeptLease>();
-  /** The first renewal comes earlier than the others: after this part of the usual time. */
+  /** The first renewal comes after this part of the usual time. */
   readonly #firstPeriod: number;
   #renewAt = Number.POSITIVE_INFINITY;
   #ownersChecked = 0;
-  /** Why the last renewal failed. */
   #failure: QuorateError | undefined;
   #timer: Scheduled | null = null;
-  /** The time for which the timer is set. */
   #wakeAt = Number.POSITIVE_INFINITY;
 
-  /** `index` is the number of groups that this client already has. */
+  /** `index` is the number of groups that the client already has. */
   constructor(commands: Commands, index: number) {
     this.#commands = commands;
     this.#firstPeriod = 1 - ((index * GOLDEN_RATIO) % 1);
@@ -67,7 +64,7 @@ export class LeaseGroup {
     return this.#leases.size >= GROUP_LEASES_MAX;
   }
 
-  /** Adds a new lease. The client sent the command for it at the time `sentAt`. */
+  /** `sentAt` is when its grant was sent. */
   add(lease: KeptLease, sentAt: number): void {
     const part = this.#leases.size === 0 ? this.#firstPeriod : 1;
     this.#leases.set(lease.id, lease);
@@ -76,7 +73,6 @@ export class LeaseGroup {
     this.#wakeBy(lease.safeUntil);
   }
 
-  /** Stops renewing a lease, and aborts its signal with this reason. */
   end(id: LeaseId, reason: QuorateError): void {
     const lease = this.#leases.get(id);
     if (!lease) return;
@@ -88,7 +84,6 @@ export class LeaseGroup {
     lease.over.abort(reason);
   }
 
-  /** Gives up all leases, because the `Kv` object is closed. */
   close(): void {
     const reason = new QuorateError("CLOSED", "the connection was closed, and does not renew the lease any more");
     for (const lease of [...this.#leases.values()]) this.end(lease.id, reason);
@@ -103,7 +98,6 @@ export class LeaseGroup {
     this.#wakeBy(this.#renewAt);
   }
 
-  /** Makes sure that `#tick` runs at this time at the latest. */
   #wakeBy(time: number): void {
     if (time >= this.#wakeAt) return;
     this.#stopTimer();
@@ -117,10 +111,7 @@ export class LeaseGroup {
     this.#wakeAt = Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Gives up lost leases first, and then renews the others. So a program that was suspended learns about lost leases before anything is
-   * sent.
-   */
+  /** Lost leases come first, so that a program that was suspended learns of them before anything is sent. */
   #tick(): void {
     const now = this.#now;
     const lateMs = now - this.#wakeAt;
@@ -132,7 +123,7 @@ export class LeaseGroup {
     if (leases.length === 0) return;
     if (now >= this.#renewAt) {
       const periodMs = shortestPeriodMs(leases);
-      // If this renewal is late, the next one is not. Otherwise all groups would be renewed together after the program was suspended.
+      // Keeps the phase. Otherwise all groups would be renewed together after the program was suspended.
       this.#renewAt = now + periodMs - ((now - this.#renewAt) % periodMs);
       void this.#renew(leases, now);
     }
@@ -150,7 +141,7 @@ export class LeaseGroup {
 
   async #renew(leases: readonly KeptLease[], sentAt: number): Promise<void> {
     const command = () => ({ type: "keepLeases", ids: leases.map(({ id }) => fromHex(id)) }) as const;
-    // An answer after this time would be useless, because a lease would already count as lost.
+    // A later answer is useless: a lease would already count as lost.
     const timeoutMs = leases.reduce(
       (shortest, { seconds }) => Math.min(shortest, safeMsOf(seconds)),
       Number.POSITIVE_INFINITY,
@@ -193,7 +184,7 @@ function shortestPeriodMs(leases: readonly KeptLease[]): number {
   return leases.reduce((shortest, lease) => Math.min(shortest, periodMsOf(lease)), Number.POSITIVE_INFINITY);
 }
 
-/** Returns the seconds of each renewed lease. @throws QuorateError */
+/** The seconds of each lease; 0 if it is over. */
 export function keptOf(result: StoreResult): number[] {
   if (result.type !== "leasesKept") throw refusal(result);
   return result.seconds;

@@ -18,7 +18,6 @@ import type { Commands } from "../commands/commands.ts";
 import { LeaseGranting } from "./lease-granting.ts";
 import { keptOf, LeaseGroup, renewalMsMaxOf, safeMsOf } from "./lease-group.ts";
 
-/** Sends the commands for leases, and renews the leases that it granted. */
 export class Leases {
   readonly #commands: Commands;
   readonly #granting: LeaseGranting;
@@ -112,7 +111,6 @@ export class Leases {
     }
   }
 
-  /** Gives up all leases, because the `Kv` object is closed. */
   close(): void {
     this.#closed = true;
     for (const group of this.#groups) group.close();
@@ -136,13 +134,11 @@ export class Leases {
   }
 }
 
-/** @throws QuorateError INVALID_ARGUMENT */
 function ownerOf(owner: string): Uint8Array {
   if (typeof owner === "string" && /^[0-9a-f]{64}$/i.test(owner)) return fromHex(owner.toLowerCase());
   throw new QuorateError("INVALID_ARGUMENT", "the owner of a lease is the id of a client, with 64 hexadecimal digits");
 }
 
-/** @throws QuorateError INVALID_ARGUMENT */
 function secondsOf(seconds: number): number {
   if (Number.isSafeInteger(seconds) && seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
   const message = `a lease has a whole number of seconds from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX}, not ${seconds}`;

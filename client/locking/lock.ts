@@ -1,11 +1,10 @@
 /**
- * Locks and elections (docs/internals/store.md, "Clients"). Each client that wants the lock puts its own key below `name/`, with a lease. The keys
- * form a queue in the order of their createRevisions. The client with the first key has the lock. Every other client waits until the key
- * before its own is deleted. The createRevision is also the fencing number, because it is higher than the createRevision of every earlier
- * holder.
+ * Locks and elections (docs/internals/store.md, "Locks and elections"). Each contender puts a key with a lease below
+ * `name/`. The keys form a queue by createRevision: the first has the lock, and each other one waits until the key
+ * before it is deleted. The createRevision is also the fencing number.
  *
- * The safety of a lock does not depend on time. A client that was suspended may believe that it still has the lock. So every write that
- * needs the lock must check the fencing number: `held` is the condition for this.
+ * Safety does not depend on time: a suspended client may believe that it still has the lock, so every write that needs
+ * it must check `held`.
  */
 
 import type { Lease } from "../base/lease.ts";
@@ -17,20 +16,20 @@ export interface LockOptions {
   /** Stops waiting for the lock, for example `AbortSignal.timeout(5_000)`. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * The lease of the lock. When it ends, this client loses the lock. By default the lock gets its own lease of 30 seconds, which the SDK
-   * releases together with the lock.
+   * When this lease ends, the lock is lost. By default the lock gets its own lease of 30 seconds, which is released
+   * with it.
    */
   readonly lease?: Lease | undefined;
   /** Learns that the quorum is lost while the call waits, and that it is back. If this function throws, the call rejects with the error. */
   readonly onQuorum?: QuorumListener | undefined;
 }
 
-/** A client's place in the queue of the clients that want the same lock. */
+/** A place in the queue of a lock. */
 export interface Place {
-  /** The complete key of this place in the store, with the prefix of a namespace. */
+  /** With the prefix of a namespace. */
   readonly key: Uint8Array;
   readonly lease: Lease;
-  /** True if the lease was created for this place and is used for nothing else. */
+  /** The lease serves only this place. */
   readonly ownLease: boolean;
 }
 
@@ -48,7 +47,7 @@ export type Holding = ConstructorParameters<typeof Lock>;
  */
 export class Lock implements AsyncDisposable {
   /**
-   * Each new holder of the lock gets a higher number. Systems outside of the store should refuse a number below the highest one that they
+   * Each new holder gets a higher number. Systems outside the store should refuse a number below the highest that they
    * have seen.
    */
   readonly fencingNumber: bigint;

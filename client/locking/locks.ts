@@ -1,8 +1,7 @@
 /**
- * Waits for locks and holds them, for one connection (docs/internals/store.md, "Locks and elections").
- *
- * Invariants: 1. A caller gets the lock only after a read has shown its key, and no key before it. 2. The key of a caller that does not wait
- * any more is deleted, as soon as the cluster can be reached.
+ * Waits for locks and holds them, for one connection (docs/internals/store.md, "Locks and elections"). Invariants:
+ * 1. A caller gets the lock only after a read has shown its key, and no key before it.
+ * 2. The key of a caller that has stopped waiting is deleted as soon as the cluster can be reached.
  */
 
 import { concat, EMPTY, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -22,7 +21,7 @@ import { type Place as HeldPlace, type Holding, Lock, type LockOptions } from ".
 import { Queue, readQueue, WHOLE } from "./queue.ts";
 import { waitUntilDeleted } from "./wait-until-deleted.ts";
 
-/** The duration of the lease of a lock, if the caller gives no lease. If the holder crashes, other clients wait this long for the lock. */
+/** The default lease. If the holder crashes, others wait this long. */
 const LOCK_SECONDS = 30;
 /** A lock that is released within this time needs no watch. */
 const UNWATCHED_MS = 200;
@@ -55,7 +54,9 @@ interface Place extends HeldPlace {
   requestId?: RequestId | undefined;
 }
 
-/** How often each lease was used to wait for a lock. The number is part of the key, so that one lease can wait for a lock several times. */
+/**
+ * How often each lease has waited for a lock. The count is part of the key, so that one lease can wait several times.
+ */
 const placesOf = new WeakMap<Lease, number>();
 
 const connections = new WeakMap<Leases, Locks>();
@@ -70,7 +71,6 @@ export function locksOf({ commands, leases }: LockParts<unknown>): Locks {
 const SLASH = 0x2f;
 const prefixOf = (scope: Scope<unknown>, name: Key): Uint8Array => concat([scope.key(name), Uint8Array.of(SLASH)]);
 
-/** Waits until this client has the lock or the leadership. */
 export async function waitFor(
   parts: LockParts<unknown>,
   name: Key,
@@ -96,7 +96,6 @@ export async function tryLock(parts: LockParts<unknown>, name: Key, options: Loc
   return holding && new Lock(...holding);
 }
 
-/** Returns the entry of the client that is the leader of this election, or null if there is none. */
 export async function leaderOf<T>(
   { commands, scope }: LockParts<T>,
   name: Key,

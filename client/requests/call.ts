@@ -1,6 +1,6 @@
 /**
- * A caller's command (`Call`), and the request that carries it (`InFlight`). `Calls` keeps the callers' promises, and settles each promise
- * exactly once. It also removes the abort listener of a settled call, and reduces the number of open calls in the request.
+ * A caller's command (`Call`), the request that carries it (`InFlight`), and `Calls`, which settles each promise
+ * exactly once.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -14,17 +14,13 @@ import type { Votes } from "./quorum.ts";
 /**
  * How a command is sent.
  * - `write` and `read` are ordered, in separate requests: a read may be sent again in a new request, a write may not.
- * - `query` is a read that is first sent unordered. If the replicas' answers differ or are late, it is sent again as a `read`.
- * - `local` is a read that is sent unordered to one replica. The answer of this replica is enough.
- * - `resolve` asks for the outcome of an earlier request. Such a request is called RESOLVE.
- * - `administer` is a statement of administrators. It may be sent any number of times, because its own number prevents a second execution.
+ * - `query` is an unordered read. If the answers differ or are late, it becomes a `read`.
+ * - `local` is an unordered read that one replica answers.
+ * - `resolve` asks for the outcome of an earlier request.
+ * - `administer` is a statement of administrators. Its own number prevents a second execution, so it may be repeated.
  */
 export type Lane = "write" | "read" | "query" | "local" | "resolve" | "administer";
 
-/**
- * Returns true if the requests of this lane are unordered. Unordered requests have their own sequence numbers, because replicas do not
- * execute them as part of the session.
- */
 export function isUnordered(lane: Lane): boolean {
   return lane === "query" || lane === "local";
 }
@@ -64,41 +60,32 @@ export interface ReplicaReply {
   readonly result: Uint8Array | null;
 }
 
-/** One command and its caller's promise. `done` is true once the promise is settled. */
 export interface Call {
   readonly command: Uint8Array;
-  /** The lane in use now. The client can choose another lane when it sends the command again. `asked` is the lane that the caller chose. */
+  /** The lane in use now. `asked` is the one that the caller chose. */
   lane: Lane;
   readonly asked: Lane;
-  /** The deadline of the command in the cluster's time, in milliseconds since 1970. 0 means that there is no deadline. */
+  /** In milliseconds since 1970; 0 means none. */
   readonly deadlineMs: number;
-  /** The time on the monotonic clock at which the call times out. */
+  /** On the monotonic clock. */
   readonly timeoutAt: number;
   /**
-   * How many milliseconds the call waits for its own answer. The time in which the cluster answers earlier calls does not count. If this is
-   * 0, the call waits until `timeoutAt` (timeouts.ts).
+   * The time-out without the time in which the cluster answers earlier calls (timeouts.ts). 0 if `timeoutAt` is final.
    */
   readonly ownMs: number;
   readonly settle: (result: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
-  /**
-   * Returns true if the reply has no room for the read's result, because earlier results of the same request fill the reply. The client
-   * then sends the read again in a new request.
-   */
+  /** Recognizes a read's result for which the reply had no room. The read is then sent again. */
   readonly crowdedOut: ((result: Uint8Array) => boolean) | null;
-  /**
-   * True if every replica sends a large result in full. If false, one replica sends the full result, and the others send only its digest.
-   */
+  /** Every replica sends a large result in full, not only the replier. */
   readonly everybody: boolean;
-  /** Receives every verified reply to the request that carries the command. */
   readonly onReply: ((reply: ReplicaReply) => void) | null;
-  /** The request whose outcome the call asks for, if the call is a RESOLVE for a request of this session. Otherwise null. */
+  /** The request of this session whose outcome a RESOLVE asks for. */
   readonly target: InFlight | null;
   done: boolean;
   /** The request that carries the command, and the command's position there. */
   entry: InFlight | null;
   index: number;
-  /** Stops listening to the caller's signal. */
   forget: (() => void) | null;
 }
 
@@ -106,9 +93,8 @@ export interface Call {
  * One request. Invariants:
  * 1. `bytes` and `digest` never change: a retry sends the same request again.
  * 2. `open` counts the calls that are not done.
- * 3. An `abandoned` request is a write that no caller waits for any more. It is not sent again.
- * 4. `ackedBelow` tells the replicas that the client has finished all requests with lower sequences. The client still needs the outcome of
- *    an abandoned request, so `ackedBelow` cannot rise above the sequence of this request.
+ * 3. An `abandoned` request is a write that no caller waits for. It is not sent again.
+ * 4. Its outcome is still needed, so `ackedBelow` cannot rise above the sequence of an abandoned request.
  */
 export interface InFlight {
   readonly lane: Lane;
@@ -120,22 +106,19 @@ export interface InFlight {
   readonly calls: readonly Call[];
   /** Callers of `outcome()` that ask about this request. */
   readonly waiters: Call[];
-  /** The replies of the members of one view, which count as votes for a result. `proof` authenticates the request for the same members. */
+  /** Of the members of one view, for which `proof` authenticates the request. */
   votes: Votes;
   readonly sentAt: number;
   proof: RequestProof;
-  /** The position of the member that must send the full result. With `everybody`, all members must send it. */
+  /** The position of the member that must send the full result. */
   replier: number;
   readonly everybody: boolean;
   route: Route;
   attempts: number;
   resendAt: number;
-  /** The bytes besides `bytes` for which the replicas get time before the answer counts as late: earlier requests and large results. */
+  /** Earlier requests and large results, for which the replicas get time, too. */
   otherBytes: number;
-  /**
-   * The time from which the replicas can work on the request: normally the time at which the client sent the request. If the replicas
-   * answered BUSY, this is Infinity until the client sends the request again.
-   */
+  /** Since when the replicas can work on the request. Infinity from a BUSY until the resend. */
   heldSince: number;
   timeoutAt: number;
   open: number;
@@ -144,11 +127,10 @@ export interface InFlight {
   resolver: Call | null;
 }
 
-/** The options that a caller gives for one call. */
 export interface CallOptions {
   readonly lane: Lane;
   readonly timeoutMs: number;
-  /** True if the time in which the cluster answers earlier calls does not count towards `timeoutMs`. */
+  /** The time in which the cluster answers earlier calls does not count towards `timeoutMs`. */
   readonly extendable?: boolean;
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -158,7 +140,6 @@ export interface CallOptions {
   readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
 }
 
-/** The functions that settle the caller's promise. */
 export interface Caller {
   readonly settle: (result: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
@@ -174,7 +155,6 @@ export class Calls {
     this.#onAbort = onAbort;
   }
 
-  /** The number of calls that are not settled. */
   get pending(): number {
     return this.#pending;
   }

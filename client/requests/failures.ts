@@ -1,4 +1,4 @@
-/** Creates the errors with which calls reject. All functions here are pure. */
+/** The errors with which calls reject. */
 
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { blockedText } from "../base/blocked.ts";
@@ -12,7 +12,7 @@ function requestIdOf(call: Call): RequestId | null {
   return entry === null ? null : { session: entry.session, sequence: entry.sequence, index };
 }
 
-/** Returns the request id if the call is a write that was sent, otherwise null. The outcome of such a write is unknown. */
+/** The outcome of a write that was sent is unknown. */
 function sentWrite(call: Call): RequestId | null {
   return call.lane === "write" ? requestIdOf(call) : null;
 }
@@ -40,7 +40,6 @@ export function timedOut(call: Call, reach: Reach, blockedMs = 0): QuorateError 
   return new QuorateError(short ? "QUORUM_UNAVAILABLE" : "TIMEOUT", `${timedOut}: ${why}; try again`, detail);
 }
 
-/** Returns the error for a call that ended because the caller's signal aborted or the connection was closed. */
 export function interrupted(call: Call, code: "ABORTED" | "CLOSED", cause: unknown): QuorateError {
   const what = code === "ABORTED" ? "aborted by the caller's signal" : "the connection was closed";
   const requestId = sentWrite(call);
@@ -48,7 +47,7 @@ export function interrupted(call: Call, code: "ABORTED" | "CLOSED", cause: unkno
   return new QuorateError(code, what, call.lane === "write" ? { outcome: "not-sent" } : {}, cause);
 }
 
-/** The same error for a write of which it is proven that it was executed, although no quorum has given its result. */
+/** The same error for a write that is proven to be executed, although no quorum has given its result. */
 export function asExecuted(error: unknown): unknown {
   if (!(error instanceof UnknownOutcomeError)) return error;
   const { code, message, requestId, detail, cause } = error;
@@ -92,7 +91,6 @@ export function endedWith(status: EndStatus): QuorateError {
   return new QuorateError(status, ENDED[status], { outcome: "not-executed" });
 }
 
-/** Advice for the user, by the reason of the refusal. Other reasons have no advice. */
 const ADVICE: Readonly<Record<string, string>> = {
   STORAGE_FULL:
     'the replicas\' disks are nearly full; make room on them or, unless kv status says "disk full", delete keys and then the history (kv compact)',

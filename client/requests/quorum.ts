@@ -1,13 +1,12 @@
 /**
- * Counts the members' replies to a request as votes (protocol section 3). This module uses neither time nor network. Only the
- * latest reply of each member counts, and only verified replies are added. The client accepts a result if `view.quorum` members sent the
- * same status and result digest, and if it has the bytes with that digest.
+ * Counts the members' verified replies to a request as votes (protocol section 3). Only the latest reply of each member
+ * counts.
  */
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 
-/** The verified replies to one request, by the members' positions in the view. */
+/** By the members' positions in the view. */
 export class Votes {
   readonly #replies: (Reply | undefined)[] = [];
   #voters = 0;
@@ -16,10 +15,7 @@ export class Votes {
     for (let position = 0; position < n; position++) this.#replies.push(undefined);
   }
 
-  /**
-   * Records a member's vote, which replaces its earlier vote. If both votes have the same result, the function keeps the result's bytes
-   * that the member sent with its earlier vote.
-   */
+  /** A vote for the same result keeps the bytes that came with the earlier one. */
   add(position: number, reply: Reply): void {
     const earlier = this.#replies[position];
     if (earlier === undefined) this.#voters++;
@@ -35,15 +31,13 @@ export class Votes {
   }
 
   /**
-   * Removes the result's bytes from a vote, because they do not match the digest. The vote itself stays: it is a vote for the digest, and
-   * the MAC proves that the member sent this digest.
+   * For bytes that do not match the digest. The vote stays, because the MAC proves that the member sent this digest.
    */
   dropBody(position: number): void {
     const reply = this.#replies[position];
     if (reply) this.#replies[position] = { ...reply, body: "digest", result: EMPTY };
   }
 
-  /** Removes every vote with one of these statuses. */
   forget(statuses: ReadonlySet<ReplyStatus>): void {
     for (let position = 0; position < this.#replies.length; position++) {
       const reply = this.#replies[position];
@@ -61,7 +55,6 @@ export class Votes {
     return this.#voters;
   }
 
-  /** Returns how many members sent this status and result digest. */
   count(status: ReplyStatus, resultDigest: Digest): number {
     let count = 0;
     for (const reply of this.#replies) {
@@ -76,7 +69,7 @@ export class Votes {
     return count;
   }
 
-  /** Returns how many of the members that sent this status and digest do not have the result's bytes any more. */
+  /** Counts the members that do not have the result's bytes any more. */
   countGone(status: ReplyStatus, resultDigest: Digest): number {
     let count = 0;
     for (const reply of this.#replies) {
@@ -85,7 +78,7 @@ export class Votes {
     return count;
   }
 
-  /** Returns the position of a member that sent the full result, or -1 if there is none. */
+  /** The position of a member that sent the bytes, or -1. */
   fullAt(status: ReplyStatus, resultDigest: Digest): number {
     return this.#replies.findIndex(
       (reply) => reply?.body === "full" && reply.status === status && reply.resultDigest === resultDigest,
@@ -96,7 +89,7 @@ export class Votes {
     return this.#replies[position];
   }
 
-  /** Returns true if a result with status OK can still get `need` votes, provided that `pending` more members answer. */
+  /** Whether an OK result can still get `need` votes from `pending` more members. */
   okPossible(need: number, pending: number): boolean {
     if (pending >= need) return true;
     for (const reply of this.#replies) {
@@ -105,7 +98,6 @@ export class Votes {
     return false;
   }
 
-  /** Returns the replies with this status that contain the full result. */
   full(status: ReplyStatus): Reply[] {
     const replies: Reply[] = [];
     for (const reply of this.#replies) if (reply?.body === "full" && reply.status === status) replies.push(reply);
@@ -113,10 +105,7 @@ export class Votes {
   }
 }
 
-/**
- * Returns the W-th highest of the numbers that the members claim (W is a weak quorum). At most f members lie, so at least one correct
- * member claims this value or a higher one. Returns 0 if fewer than W members claim a number.
- */
+/** The W-th highest claim: a correct member claims this value or a higher one. 0 with fewer than W claims. */
 export function credibleMaximum(view: Pick<View, "weakQuorum">, claims: readonly number[]): number {
   return [...claims].sort((a, b) => b - a)[view.weakQuorum - 1] ?? 0;
 }

@@ -1,8 +1,4 @@
-/**
- * Handles the replicas' replies to a session's requests (protocol section 3). This module verifies each reply before the reply
- * counts as a vote. `verdict.ts` decides from the votes what happens to the request. This module then answers the callers or causes the
- * client to send the request again.
- */
+/** Verifies the replies to a session's requests, counts them as votes, and acts on the verdict (protocol section 3). */
 
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
@@ -34,10 +30,7 @@ export class Replies {
     this.#requests = options.requests;
   }
 
-  /**
-   * Handles a reply. If the request is already finished, this method ignores the reply, which saves the work of checking the MAC. Otherwise
-   * it verifies the reply before the reply counts as a vote.
-   */
+  /** A reply to a finished request is dropped before its MAC costs any work. */
   receive(position: number, reply: Reply): void {
     const { view, connections } = this.#options.replicas;
     const connection = connections[position];
@@ -69,9 +62,7 @@ export class Replies {
     }
   }
 
-  /**
-   * Handles the replies of several members that the leader has collected. Each reply with a correct MAC counts as the reply of its member.
-   */
+  /** Each reply with a right MAC counts as that of its member. */
   receiveCollected(position: number, { own, others }: CollectedReply): void {
     const { view, connections } = this.#options.replicas;
     const entry = this.#requests.answeredBy(own);
@@ -104,7 +95,6 @@ export class Replies {
     return lane === "query" ? judgeUnordered(judge, reply, replicas.unanswered(votes)) : judgeOrdered(judge, reply);
   }
 
-  /** Call this when a quorum agrees on the result of the request. Resolves each caller's promise with the result of its command. */
   #answer(entry: InFlight, result: Uint8Array): void {
     const { clock, calls: promises, sender } = this.#options;
     const now = clock.monotonicMs();
@@ -134,7 +124,7 @@ export class Replies {
     }
   }
 
-  /** Passes the reply to the callers that gave an `onReply` function. If that function throws, the call ends as if it had been aborted. */
+  /** If an `onReply` throws, its call ends as if it had been aborted. */
   #tellObservers({ calls }: InFlight, reply: Reply): void {
     if (!calls.some(isObserved)) return;
     const said = heardIn(this.#options.crypto, reply);
@@ -147,7 +137,6 @@ export class Replies {
     }
   }
 
-  /** Does what a verdict requires, for every verdict except "wait" and "result". */
   #actOn(entry: InFlight, verdict: Exclude<Verdict, { type: "wait" | "result" }>): void {
     const { clock, opening, congestion, sender } = this.#options;
     const requests = this.#requests;
@@ -160,8 +149,7 @@ export class Replies {
         requests.issueAgain(entry);
         return;
       case "elsewhere":
-        // The local read is sent again at the next tick. Without that pause, the client would ask the replicas in an endless loop if none
-        // of them can answer.
+        // Waits for the next tick. Otherwise the client would spin if no replica can answer.
         entry.resendAt = now;
         return;
       case "gone":
@@ -178,8 +166,7 @@ export class Replies {
         const errorOf = (call: Call) => refusedBy(call, verdict.reason);
         if (verdict.reason === "SESSION_AHEAD") opening.refusedAsAhead();
         requests.queues[entry.lane].refused();
-        // A replica that did not refuse the write may have executed it. So the client remembers the write, and the caller can still ask for
-        // its outcome.
+        // A replica that did not refuse may have executed the write, so its outcome stays open.
         if (entry.lane === "write") this.#giveUpAll(entry, errorOf);
         else this.#fail(entry, errorOf, { type: "unknown" });
         return;
@@ -202,8 +189,8 @@ export class Replies {
   #end(entry: InFlight, status: EndStatus): void {
     const { clock, opening } = this.#options;
     if (status === "WINDOW_FULL" || status === "SEQUENCE_CONFLICT") opening.mustEnd = true;
-    // The cluster says that the deadline has passed, but it has not passed on the client's clock. So the client has computed a wrong
-    // difference between the two clocks. Begin a new session: when its connections open, the replicas report their time again.
+    // The deadline has not passed on the own clock, so the correction is wrong. In a new session the replicas report
+    // their time again.
     if (status === "DEADLINE" && (entry.calls[0]?.deadlineMs ?? 0) > clock.wallMs()) opening.mustEnd = true;
     const again = entry.lane !== "write" && status !== "DEADLINE" && status !== "CANCELLED";
     if (again) this.#requests.issueAgain(entry);
@@ -223,8 +210,8 @@ export class Replies {
   }
 
   /**
-   * Call this when a quorum agrees on a result but the client does not have the result's bytes. The replica that must send the full result
-   * gets a little more time. After that, the client asks all replicas for the full result.
+   * A quorum agrees on a digest, but the bytes are missing. The replier gets a little more time before all replicas are
+   * asked for them.
    */
   #hurry(entry: InFlight, now: number): void {
     const { replicas, router, sender } = this.#options;
@@ -250,7 +237,7 @@ function isObserved(call: Call): boolean {
   return call.onReply !== null && !call.done;
 }
 
-/** Returns a function that takes the position of a command in the request, and returns the replica's reply to that command. */
+/** The reply to each command of the request, by its index. */
 function heardIn(crypto: Crypto, reply: Reply): (index: number) => ReplicaReply {
   const { replica, status, resultDigest } = reply;
   const digest = hex(bytesOf(resultDigest));

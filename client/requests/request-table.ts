@@ -1,11 +1,11 @@
 /**
- * The unfinished requests of one session (protocol section 3). Each ordered request contains `ackedBelow`: the client has finished
- * all requests with lower sequences. Invariants:
+ * The unfinished requests of one session (protocol section 3). Each ordered request says with `ackedBelow` that all
+ * lower sequences are finished. Invariants:
  * 1. The ordered table is sorted by sequence, so `ackedBelow` is never higher than the first sequence in it.
- * 2. The sequence of every write and ordered read is below the request's own `ackedBelow` + SESSION_WINDOW. Replicas first move the
- *    beginning of the session's window to `ackedBelow`, and then check the request. So the request is inside the window.
+ * 2. The sequence of every write and ordered read is below its own `ackedBelow` + SESSION_WINDOW. Replicas move the
+ *    window before they check a request, so it is inside.
  *
- * Unordered requests have their own sequences, because replicas never execute them in the session. So they take no place in the session's
+ * Unordered requests are never executed in the session, so they have their own sequences and take no place in the
  * window.
  */
 
@@ -48,7 +48,7 @@ export class RequestTable {
     return this.ordered.get(this.#lowest) ?? this.unordered.get(this.#nextUnordered - 1);
   }
 
-  /** Returns the numbers for the next ordered request. The caller must `add` this request immediately. */
+  /** The caller must `add` the request at once. */
   nextOrdered(): { sequence: number; ackedBelow: number } {
     const ackedBelow = this.#lowest;
     return { sequence: this.#nextOrdered++, ackedBelow };
@@ -67,14 +67,13 @@ export class RequestTable {
     this.#count(entry, 1);
   }
 
-  /** Returns the request to which a reply belongs, or undefined if the request is finished or was never sent. */
   find(reply: Reply): InFlight | undefined {
     if (reply.kind === "unordered") return this.unordered.get(reply.sequence);
     const entry = this.ordered.get(reply.sequence);
     return entry && LANE_KINDS[entry.lane] === reply.kind ? entry : undefined;
   }
 
-  /** Removes the request. Returns false if it was already removed. */
+  /** False if it was already removed. */
   remove(entry: InFlight): boolean {
     const table = isUnordered(entry.lane) ? this.unordered : this.ordered;
     if (table.get(entry.sequence) !== entry) return false;
@@ -85,8 +84,7 @@ export class RequestTable {
   }
 
   /**
-   * Call this when no caller waits for a request any more. The request stays in the table until its outcome is known, because a caller may
-   * still ask for the outcome.
+   * No caller waits any more. The request stays until its outcome is known, because a caller may still ask for that.
    */
   abandon(entry: InFlight): void {
     this.#count(entry, -1);
@@ -98,7 +96,7 @@ export class RequestTable {
     yield* this.unordered.values();
   }
 
-  /** Empties both tables and starts the sequences again, for another session. Returns the requests that were in the tables. */
+  /** For another session. Returns the requests that were in the tables. */
   reset(): InFlight[] {
     const entries = [...this.all()];
     this.ordered.clear();

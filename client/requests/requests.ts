@@ -1,16 +1,18 @@
 /**
- * Manages the requests of one client session, from a caller's command to the end of the request (protocol section 3). The commands
- * that callers issue in one turn of the event loop are sent in one request. Each request is sent to the leader alone or to every replica
- * (collector.ts). `replies.ts` receives the answers and decides how a request ends. A request that gets no answer is sent again
- * (retry-policy.ts).
+ * The life of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, sends them
+ * within the windows (congestion.ts) along their routes (router.ts), and handles resends, time-outs and unknown
+ * outcomes. replies.ts ends them.
  *
  * Invariants:
  * 1. A sequence is never used for two requests.
- * 2. A write is sent under a second sequence only if replicas have reported that the first one is never executed (unexecuted.ts).
- * 3. `ackedBelow` (request-table.ts) never exceeds the lowest unfinished sequence. A request whose outcome is unknown counts as unfinished.
- * 4. The sequence of every write and ordered read is inside the session's window. If the window is full, further commands wait.
- * 5. All votes on a request come from members of one view, and the request was authenticated for these members. If the view changes, the
- *    client counts the votes from zero again, for the same bytes and the same sequence.
+ * 2. A write is sent under a second sequence only if replicas have reported that the first one is never executed
+ *    (unexecuted.ts).
+ * 3. `ackedBelow` never exceeds the lowest unfinished sequence. A request whose outcome is unknown counts as
+ *    unfinished.
+ * 4. The sequence of every write and ordered read is inside the session's window. If the window is full, further
+ *    commands wait.
+ * 5. All votes on a request come from members of one view, for which the request was authenticated. In a new view the
+ *    votes count from zero, for the same bytes and the same sequence.
  */
 
 import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
@@ -33,12 +35,9 @@ import { Timeouts } from "./timeouts.ts";
 import { Unexecuted } from "./unexecuted.ts";
 
 const TICK_MS = 50;
-/** How long the client waits for further reports about an expired session before it calls the outcome of its writes unknown. */
+/** How long the client waits for further expiry reports before it calls the outcome of its writes unknown. */
 const REPORTS_MS_MAX = 1_000;
-/**
- * The greatest number of local reads in flight. Each local read has its own request, so a read with a large result cannot delay other
- * reads.
- */
+/** Each local read has its own request, so that a large result cannot delay the others. */
 const LOCAL_IN_FLIGHT_MAX = 256;
 
 export interface RequestsOptions {
@@ -52,7 +51,6 @@ export interface RequestsOptions {
 }
 
 export class Requests {
-  /** The commands that wait to be sent. */
   readonly queues: Readonly<Record<Lane, LaneQueue>> = {
     write: new LaneQueue("write"),
     read: new LaneQueue("read"),
@@ -75,11 +73,10 @@ export class Requests {
   readonly #outcomes = new Outcomes();
   /** When a quorum first said that this session has expired. */
   #expiredAt: number | null = null;
-  /** When the next flush was asked for. */
   #flushAskedAt: number | null = null;
   #armedAt = 0;
   #timer: Scheduled | null = null;
-  /** The time at which `#timer` ends, or Infinity if there is no timer. */
+  /** Infinity without a timer. */
   #tickAt = Number.POSITIVE_INFINITY;
   #closed = false;
 
@@ -93,7 +90,6 @@ export class Requests {
     this.#router = options.router;
   }
 
-  /** Queues a call. The client sends all queued calls in one request at the end of this turn of the event loop. */
   enqueue(call: Call): void {
     this.queues[call.lane].push(call);
     this.#scheduleFlush();
@@ -115,15 +111,11 @@ export class Requests {
     this.arm(now);
   };
 
-  /**
-   * Sends waiting commands until the maximum number of requests is in flight. Without a connected quorum, sends only local reads. The kinds
-   * of commands (`Lane`) take turns: each kind sends one request at a time.
-   */
+  /** The lanes take turns, one request each. Without a connected quorum only local reads are sent. */
   #sendWaiting(now: number): void {
     this.#keepWindowOpen();
     const { write, read, query, local, resolve, administer } = this.queues;
     const { requestBytes } = this.#congestion;
-    // One connected replica is enough for local reads.
     while (!local.empty && this.#table.unordered.size < LOCAL_IN_FLIGHT_MAX && this.#replicas.readyCount > 0) {
       this.#dispatch("local", local.take(requestBytes), now);
     }
@@ -148,7 +140,7 @@ export class Requests {
     }
   }
 
-  /** Only writes wait for the byte window. So a client can still read while many of its large writes wait. */
+  /** Only writes wait for the byte window, so that a client can still read while its large writes wait. */
   get #writeRoom(): boolean {
     return this.#orderedRoom && this.#table.liveBytes < this.#congestion.bytes;
   }
@@ -163,7 +155,6 @@ export class Requests {
     );
   }
 
-  /** Sends the calls as one request to every replica, or to the leader alone (collector.ts). A local read goes to one replica. */
   #dispatch(lane: Lane, calls: Call[], now: number): boolean {
     if (calls.length === 0) return false;
     const { sequence, ackedBelow } = isUnordered(lane)
@@ -178,7 +169,7 @@ export class Requests {
     return true;
   }
 
-  /** Estimates the bytes that the replicas must handle for this session before a new request has its answer: requests and large results. */
+  /** The requests and large results that the replicas must handle for this session before a new request. */
   #otherBytes(lane: Lane): number {
     if (lane === "local") return 0;
     return (isUnordered(lane) ? 0 : this.#table.liveBytes) + this.queues[lane].largeResultBytes(this.#calls.pending);
@@ -197,8 +188,8 @@ export class Requests {
   }
 
   /**
-   * If so many replicas refuse this client that the others are no quorum, rejects the waiting commands immediately. The client has sent
-   * none of these commands. A call without a time-out, such as one of a lock, ends only like a watch. If no answer can ever come, also rejects those that were sent.
+   * Rejects the unsent commands if so many replicas refuse this client that the others are no quorum. Sent commands,
+   * and calls without a time-out such as those of locks, end only if no answer can ever come.
    */
   #turnedAway(): void {
     const { ending } = this.#replicas;
@@ -215,19 +206,19 @@ export class Requests {
     }
   }
 
-  /** Returns the session and a new sequence for an unordered request that is not kept in the request table. */
+  /** The numbers for an unordered request outside the table. */
   nextAlone(): { session: number; sequence: number } {
     return { session: this.#opening.number, sequence: this.#table.nextUnordered().sequence };
   }
 
-  /** Returns the unfinished request of this session to which the reply belongs, if there is one. The reply is not verified yet. */
+  /** The reply is not verified yet. */
   answeredBy(reply: Reply): InFlight | undefined {
     if (reply.session !== this.#opening.number) return undefined;
     const entry = this.#table.find(reply);
     return entry?.digest === reply.requestDigest ? entry : undefined;
   }
 
-  /** Removes a request whose outcome is final, so that `ackedBelow` can rise. This method does not answer the callers. */
+  /** Removes a request whose outcome is final, so that `ackedBelow` can rise. It does not answer the callers. */
   conclude(entry: InFlight, resolution: Resolution): void {
     if (!this.#table.remove(entry)) return;
     this.#scheduleFlush();
@@ -236,10 +227,7 @@ export class Requests {
     this.#tellWaiters(entry, resolution);
   }
 
-  /**
-   * Sends the commands of a request again, in a new request. An unordered read becomes an ordered read, except a local read. If the read
-   * was already ordered, the client first pauses.
-   */
+  /** Sends the commands in a new request. An unordered read becomes an ordered one, unless it is local. */
   issueAgain(entry: InFlight): void {
     this.#table.remove(entry);
     if (entry.lane === "read") this.#congestion.pause(this.#clock.monotonicMs());
@@ -255,8 +243,8 @@ export class Requests {
   }
 
   /**
-   * Call this when the replicas are too busy to answer a read. After a pause, the client sends the read again as an unordered request. An
-   * ordered one would cost the busy replicas more. Also, the cluster cannot order anything while too many disks are full.
+   * After BUSY, a read is sent unordered again. Ordering it would cost the busy replicas more, and is impossible while
+   * too many disks are full.
    */
   postpone(entry: InFlight): void {
     this.#table.remove(entry);
@@ -268,7 +256,7 @@ export class Requests {
     }
   }
 
-  /** Rejects a call because its caller does not wait any more. If other callers wait for the same request, the request continues. */
+  /** Rejects one call. The request continues if other callers wait for it. */
   giveUp(call: Call, error: unknown): void {
     const { entry } = call;
     // One of W replicas is correct.
@@ -285,15 +273,11 @@ export class Requests {
     this.#scheduleFlush();
   }
 
-  /** Returns the outcome of a request, if this process knows it. */
   knownOutcome(target: ResolveTarget): Resolution | undefined {
     return this.#outcomes.get(target);
   }
 
-  /**
-   * Answers `call` with the outcome of `target`. If this session still waits for the result of `target`, that result is the answer.
-   * Otherwise the client sends a RESOLVE.
-   */
+  /** If callers still wait for `target`, its result is the answer. Otherwise a RESOLVE is sent. */
   enqueueResolve(target: ResolveTarget, call: Call): void {
     const entry = target.session === this.#opening.number ? this.#table.ordered.get(target.sequence) : undefined;
     if (entry?.lane !== "write") {
@@ -305,7 +289,6 @@ export class Requests {
     this.arm(this.#clock.monotonicMs());
   }
 
-  /** Sends a RESOLVE for a write for which no caller waits any more (`abandoned`), unless an earlier RESOLVE for it has no answer yet. */
   #resolve(entry: InFlight): void {
     if (entry.resolver) return;
     const { session, sequence } = entry;
@@ -321,8 +304,8 @@ export class Requests {
   }
 
   /**
-   * Handles a RESOLVE that got no answer. Normally the client keeps the write `entry`, so that callers can ask for its outcome again. But
-   * if the session must end, or if half of its window is used, the client gives the write up. The outcome of the write then stays unknown.
+   * A RESOLVE has failed. The write is kept so that callers can ask again, unless the window narrows: then its outcome
+   * stays unknown.
    */
   #unresolved(entry: InFlight, error: unknown): void {
     if (this.#windowNarrows) {
@@ -333,7 +316,6 @@ export class Requests {
     for (const waiter of entry.waiters.splice(0)) this.#calls.reject(waiter, error);
   }
 
-  /** Answers the callers that asked for this request's outcome. A RESOLVE that was sent for it is not needed any more. */
   #tellWaiters(entry: InFlight, resolution: Resolution): void {
     const { resolver, waiters } = entry;
     if (waiters.length > 0) {
@@ -343,18 +325,12 @@ export class Requests {
     if (resolver && this.#calls.detach(resolver) && resolver.entry) this.#table.remove(resolver.entry);
   }
 
-  /**
-   * Returns true if the session must end, or if half of its window is used. Then the client does not wait any longer for requests with an
-   * unknown outcome: it asks for the outcome with a RESOLVE, or gives the request up.
-   */
+  /** Requests with an unknown outcome must now be resolved or given up. */
   get #windowNarrows(): boolean {
     return this.#opening.mustEnd || this.#table.windowUsed >= SESSION_WINDOW / 2;
   }
 
-  /**
-   * Finds out the outcome of requests before the window is full, even if no caller asks for it. The window cannot move on while the outcome
-   * of its first request is unknown.
-   */
+  /** The window cannot move past an unknown outcome, so the client resolves it even if no caller asks. */
   #keepWindowOpen(): void {
     if (!this.#windowNarrows) return;
     for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.#resolve(entry);
@@ -371,7 +347,7 @@ export class Requests {
     if (!waits) this.#newSession(watermark);
   }
 
-  /** Opens a new session. The outcome of writes that may have been executed becomes unknown. All other commands are sent again. */
+  /** The outcome of writes that may have been executed becomes unknown. All other commands are sent again. */
   #newSession(watermark: number): void {
     const entries = this.#table.reset();
     this.#opening.begin(watermark, this.#replicas.clockCorrectionMs);
@@ -392,10 +368,7 @@ export class Requests {
     this.#scheduleFlush();
   }
 
-  /**
-   * Call this when a replica has reported who the leader is. If the client sent a request only to another leader, it sends this request to
-   * all replicas, because the other leader perhaps does not order it any more.
-   */
+  /** A former leader may never order what it alone has got, so all replicas get these requests. */
   leaderTold(): void {
     if (!this.#router.leader.refresh()) return;
     const now = this.#clock.monotonicMs();
@@ -407,7 +380,6 @@ export class Requests {
     }
   }
 
-  /** Called when a replica is connected. Sends it the unfinished requests, and sends commands that waited for a quorum. */
   connected(position: number): void {
     this.unexecuted.connected(this.#memberAt(position), this.#table.nextSequence);
     for (const entry of this.#table.all()) {
@@ -420,17 +392,13 @@ export class Requests {
     return this.#replicas.view.members[position]?.id ?? -1;
   }
 
-  /** Called when a replica cannot be used for a while. Rejects the waiting commands if too many replicas refuse this client. */
   disconnected(position: number): void {
     this.unexecuted.giveUp(this.#memberAt(position));
     this.leaderTold();
     this.#scheduleFlush();
   }
 
-  /**
-   * Call this when the cluster has a new view. Sends unfinished ordered requests again with the same sequences. Unordered reads become
-   * ordered reads, except local reads.
-   */
+  /** Ordered requests keep their sequences. Unordered ones are issued again. */
   viewChanged(): void {
     const now = this.#clock.monotonicMs();
     this.#router.leader.refresh();
@@ -470,9 +438,8 @@ export class Requests {
   }
 
   /**
-   * Makes sure that the next tick comes in time. Call this when a request must be sent again earlier than planned. Ticks come every
-   * `TICK_MS`. But if all callers wait for one request, the ticks before its resend or its time-out are left out. So a process with many
-   * sessions does not spend its time on timers.
+   * Sets the timer; needed whenever a resend moves earlier. Ticks come every `TICK_MS`, but if all callers wait for one
+   * request, only at its resend or time-out. So a process with many sessions does not spend its time on timers.
    */
   arm(now: number): void {
     const { pending } = this.#calls;
@@ -496,7 +463,7 @@ export class Requests {
     this.#tickAt = Number.POSITIVE_INFINITY;
   }
 
-  /** Handles time-outs and resends. It runs only while a caller waits. */
+  /** Time-outs and resends. It runs only while a caller waits. */
   readonly #tick = (): void => {
     const now = this.#clock.monotonicMs();
     this.timeouts.late(this.#armedAt, now, now - this.#tickAt);

@@ -1,8 +1,7 @@
 /**
- * Encodes, authenticates and sends requests (protocol sections 2 and 3). A request is encoded and authenticated once. A resend
- * contains the same bytes and also the client's public keys, and it asks every replica for the full result. A request without a signature
- * contains the MACs for all replicas, so all of them get the same frame. A signed request contains a MAC for its receiver before the
- * signature, so each replica gets a different frame.
+ * Encodes, authenticates and sends requests (protocol sections 2 and 3). A resend has the same bytes, adds the client's
+ * public keys, and asks every replica for the full result. An unsigned request has the MACs for all replicas, so they
+ * share a frame. A signed one has only its receiver's MAC.
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -24,16 +23,13 @@ import { Votes } from "./quorum.ts";
 import type { Router } from "./router.ts";
 import { ADVICE } from "./verdict.ts";
 
-/**
- * A request that the client sends to single replicas, for a watch. Each replica may answer it many times. Such a request is not in the
- * request table.
- */
+/** A watch's request: it goes to single replicas, may be answered many times, and is not in the request table. */
 export type LoneRequest = Pick<InFlight, "sequence" | "bytes" | "digest" | "proof">;
 
 export class Sender {
-  /** True if requests must be signed, because the cluster, the caller or a weak quorum of replicas demands it. */
+  /** The cluster, the caller or a weak quorum demands signatures. */
   signed: boolean;
-  /** True if the replicas know this client's public keys, because a quorum has executed an ordered request of this session. */
+  /** The replicas know the client's public keys, because a quorum has executed an ordered request of this session. */
   keysKnown = false;
   #cluster: Cluster;
   readonly #crypto: Crypto;
@@ -57,16 +53,12 @@ export class Sender {
     this.signed = options.signed;
   }
 
-  /** From now on, sends requests to the members of the view in `cluster`, with proofs for these members. */
   adopt(cluster: Cluster, credentials: Credentials): void {
     this.#cluster = cluster;
     this.#credentials = credentials;
   }
 
-  /**
-   * Prepares a request for a new view. The request's bytes stay the same. The request gets a new proof, and the votes of the old view's
-   * members are removed.
-   */
+  /** For a new view: the same bytes with a new proof, and no votes. */
   renew(entry: InFlight): void {
     entry.votes = new Votes(this.#cluster.view.n);
     entry.proof = this.#credentials.prove(entry.digest, this.signed);
@@ -87,8 +79,7 @@ export class Sender {
     const { id: cluster, view } = this.#cluster;
     const { client } = this.#credentials;
     const givenMs = calls[0]?.deadlineMs ?? 0;
-    // Convert the deadline to the cluster's time, because replicas compare the deadline with that time. The result is at least 1, because 0
-    // means no deadline.
+    // In the cluster's time, and at least 1, because 0 means no deadline.
     const deadlineMs = givenMs === 0 ? 0 : Math.max(1, givenMs + this.#replicas.clockCorrectionMs);
     const fields = { cluster, client, session, sequence, ackedBelow, kind: LANE_KINDS[lane], deadlineMs, commands };
     const bytes = encodeRequest(fields);
@@ -128,7 +119,6 @@ export class Sender {
     return entry;
   }
 
-  /** Creates an unordered request with one command, for `transmitAlone`. */
   buildAlone(
     command: Uint8Array,
     { session, sequence, signed }: { session: number; sequence: number; signed: boolean },
@@ -141,7 +131,7 @@ export class Sender {
     return { sequence, bytes, digest, proof: this.#credentials.prove(digest, signed || this.signed) };
   }
 
-  /** Sends the request to the replica at `position`. The replica at position `replier` sends results in full. */
+  /** The replica at `replier` sends results in full. */
   transmitAlone(request: LoneRequest, position: number, replier: number): void {
     const { view } = this.#cluster;
     const keys = this.#credentials.publicKeys;
@@ -204,22 +194,17 @@ export class Sender {
 
 interface FrameOptions {
   readonly view: View;
-  /**
-   * The client's public keys, or null if the replicas know these keys. When the client sends a request again, the request always contains
-   * the keys.
-   */
+  /** Null if the replicas know the client's public keys. */
   readonly keys: Uint8Array | null;
-  /** The replica that must send the full result. */
   readonly replier: number;
 }
 
-/** Returns the frame that is sent to every replica, or null if the request is signed. */
+/** Null if the request is signed. */
 function sharedFrame(entry: LoneRequest, options: FrameOptions): Uint8Array | null {
   const { macs, signature } = entry.proof;
   return signature ? null : frameWith(entry, options, { type: "vector", macs });
 }
 
-/** Returns the frame of a signed request for one member. */
 function signedFrame(entry: LoneRequest, options: FrameOptions, position: number): Uint8Array {
   const { macs, signature } = entry.proof;
   return frameWith(entry, options, {

@@ -1,7 +1,7 @@
 /**
- * Decides when a call times out. A call with its own `timeoutMs` ends after exactly that time. For other calls the connection's `timeoutMs`
- * applies, which does not count the time in which the cluster answers earlier calls. So a client can issue any number of calls at the same
- * time. A call still times out if the cluster answers nothing for `timeoutMs`. No call times out right after this program was blocked.
+ * Decides when a call times out. A call's own `timeoutMs` is exact. The connection's does not count the time in which
+ * the cluster answers earlier calls, so a burst of any size can finish; it still ends a call if the cluster answers
+ * nothing for that long. No call times out right after this program was blocked.
  */
 import { graceMs } from "../base/blocked.ts";
 import { type Call, type InFlight, isUnordered } from "./call.ts";
@@ -9,20 +9,17 @@ import { type Call, type InFlight, isUnordered } from "./call.ts";
 const RECENT_MS = 200;
 
 export class Timeouts {
-  /**
-   * The time-outs of ordered calls count from this time: the time of the last answer to an ordered request. But if the client sends an
-   * ordered request while no other one is unfinished, the time-outs count from that moment.
-   */
+  /** Time-outs count from the last answer of the same kind, or from `begin`. */
   #ordered = Number.NEGATIVE_INFINITY;
   #unordered = Number.NEGATIVE_INFINITY;
-  /** The oldest unfinished ordered request. `#oldestSince` is the time at which it became the oldest. */
+  /** The oldest unfinished ordered request. */
   #oldest: InFlight | undefined;
   #oldestSince = Number.NEGATIVE_INFINITY;
   #blocked = { from: 0, graceUntil: Number.NEGATIVE_INFINITY, lateMs: 0 };
 
   /**
-   * Call this when an ordered request is sent while no other ordered request is unfinished. Time-outs count from this moment. So they do
-   * not include the time for which the caller kept the event loop busy before.
+   * The only unfinished ordered request is sent. The time for which the caller kept the event loop busy before does not
+   * count.
    */
   begin(now: number): void {
     this.#ordered = now;
@@ -39,13 +36,12 @@ export class Timeouts {
     return now < this.#blocked.graceUntil + RECENT_MS ? this.#blocked.lateMs : 0;
   }
 
-  /** Call this when a request got its result. */
   served({ lane }: InFlight, now: number): void {
     if (isUnordered(lane)) this.#unordered = now;
     else this.#ordered = now;
   }
 
-  /** Finds the oldest unfinished ordered request. The requests come in the order of their sequences. */
+  /** `ordered` is sorted by sequence. */
   look(ordered: Iterable<InFlight>, now: number): void {
     let oldest: InFlight | undefined;
     for (const entry of ordered) {
@@ -58,27 +54,21 @@ export class Timeouts {
     this.#oldestSince = now;
   }
 
-  /** Returns the time at which the call times out if the cluster answers no other request before that time. */
+  /** When the call times out if no other answer comes first. */
   endOf({ timeoutAt, ownMs, entry, lane }: Call): number {
     const end = ownMs === 0 ? timeoutAt : Math.max(timeoutAt, this.#countedFrom(entry, lane) + ownMs);
     return end > this.#blocked.from ? Math.max(end, this.#blocked.graceUntil) : end;
   }
 
-  /**
-   * Returns the time from which the call's `ownMs` counts. Normally, this is the time at which the cluster last answered a request of
-   * the same kind, ordered or unordered. So a call does not time out while the cluster answers earlier requests. But if the call's own
-   * request is the oldest one without an answer, answers to other requests do not give the call more time.
-   */
+  /** Answers to other requests give a call more time, unless its own request is the oldest without an answer. */
   #countedFrom(entry: InFlight | null, lane: Call["lane"]): number {
     const served = isUnordered(lane) ? this.#unordered : this.#ordered;
     if (entry === null) return served;
-    // An unordered request does not wait for earlier requests. So after the client has sent it, answers to other requests do not give the
-    // call more time. If the request gets no answer soon, the client sends it again.
+    // An unordered request does not wait for earlier ones, so later answers give it no time.
     if (isUnordered(lane)) return Math.min(served, entry.sentAt);
     return entry === this.#oldest ? Math.min(served, Math.max(this.#oldestSince, entry.heldSince)) : served;
   }
 
-  /** Returns the calls of a request that have timed out. */
   overdue(entry: InFlight, now: number): Call[] {
     if (now < entry.timeoutAt || entry.abandoned) return [];
     const overdue: Call[] = [];

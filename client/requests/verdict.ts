@@ -1,7 +1,6 @@
 /**
- * Decides from the verified votes when and how a request ends (protocol section 3). This module uses neither time nor network. A
- * request ends only if `view.quorum` votes are equal. There is one exception: a local read ends with the answer of one replica. Advice
- * (BUSY, MUST_SIGN) counts if at least `view.weakQuorum` replicas give it, because then one of them is correct.
+ * Decides from the votes how a request ends (protocol section 3). It needs a quorum of equal votes, except for a local
+ * read. Advice (BUSY, MUST_SIGN) needs a weak quorum, so that one correct replica gives it.
  */
 import { textOf } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -26,9 +25,9 @@ export type Verdict =
   | { readonly type: "refused"; readonly reason: string }
   | { readonly type: "busy" }
   | { readonly type: "mustSign" }
-  /** For unordered requests only: a quorum of equal votes is not possible any more, so the client must send an ordered request. */
+  /** An unordered request cannot get a quorum of equal votes any more. */
   | { readonly type: "reorder" }
-  /** For local reads only: the replica that was asked cannot answer now, so the client must ask another replica. */
+  /** The replica cannot answer a local read now. */
   | { readonly type: "elsewhere" };
 
 const WAIT: Verdict = { type: "wait" };
@@ -39,10 +38,7 @@ const MUST_SIGN: Verdict = { type: "mustSign" };
 const REORDER: Verdict = { type: "reorder" };
 const ELSEWHERE: Verdict = { type: "elsewhere" };
 
-/**
- * Statuses with which a replica gives advice instead of a result. When the client sends the request again, it removes this advice from the
- * votes, because the replicas give their advice again.
- */
+/** These votes are removed at a resend, because the replicas give their advice again. */
 export const ADVICE: ReadonlySet<ReplyStatus> = new Set([
   "BUSY",
   "MUST_SIGN",
@@ -57,7 +53,7 @@ export interface Judge {
   readonly votes: Votes;
 }
 
-/** Returns the verdict on an ordered request or a RESOLVE. Call it after `reply` was added to the votes. */
+/** For an ordered request or a RESOLVE. `reply` is already among the votes. */
 export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
   const { view, votes } = judge;
   const { status } = reply;
@@ -88,10 +84,7 @@ export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
   }
 }
 
-/**
- * Returns the verdict on an unordered request. Call it after `reply` was added to the votes. `pending` is the number of members that may
- * still answer.
- */
+/** `reply` is already among the votes, and `pending` members may still answer. */
 export function judgeUnordered(judge: Judge, reply: Reply, pending: number): Verdict {
   const { view, votes } = judge;
   if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= view.quorum) {
@@ -103,7 +96,6 @@ export function judgeUnordered(judge: Judge, reply: Reply, pending: number): Ver
   return votes.okPossible(view.quorum, pending) ? WAIT : REORDER;
 }
 
-/** Returns the verdict on a local read. One replica gives the answer, and no other replica confirms it. */
 export function judgeLocal({ crypto }: Pick<Judge, "crypto">, reply: Reply): Verdict {
   switch (reply.status) {
     case "OK":
@@ -116,10 +108,6 @@ export function judgeLocal({ crypto }: Pick<Judge, "crypto">, reply: Reply): Ver
   }
 }
 
-/**
- * Returns the verdict with the bytes that match the quorum's digest. If the bytes in a reply do not match the digest in the reply's header,
- * the client ignores the bytes but keeps the member's vote.
- */
 function resultOf({ crypto, view, votes }: Judge, reply: Reply): Verdict {
   const { status, resultDigest } = reply;
   for (;;) {

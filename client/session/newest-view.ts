@@ -5,9 +5,7 @@ import { encodeCommand } from "../../protocol/store/commands.ts";
 import type { Session } from "./session.ts";
 
 /**
- * Makes the session follow the chain of views to the current view. For this, the function sends an ordered read. Only a quorum of the
- * current view can answer this read, so the session must know the current view before it gets the answer. If a quorum refuses the read,
- * this function also ends without an error.
+ * Sends an ordered read, which only a quorum of the current view can answer. A refusal serves as well.
  * @throws QuorateError: the errors of `Session.submit`
  */
 export async function followToNewest(session: Session, timeoutMs: number): Promise<void> {

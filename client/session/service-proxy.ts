@@ -1,8 +1,4 @@
-/**
- * `ServiceProxy` sends commands to a replicated service. It does not interpret the commands (docs/guides/own-service.md). A quorum of replicas gives
- * every answer, unless a call asks for `consistency: "local"`. An ordered command is executed exactly once or not at all (protocol
- * section 3). `Kv` is built on this class.
- */
+/** `ServiceProxy` sends opaque commands to a replicated service (docs/guides/own-service.md). `Kv` is built on it. */
 import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
@@ -35,7 +31,7 @@ export interface UnorderedOptions extends InvokeOptions {
   /** Order the command instead of asking a quorum directly. False by default. Not possible with the consistency "local". */
   readonly ordered?: boolean | undefined;
   /**
-   * Returns true if the service gave no real result, because earlier results of the same request filled the reply
+   * Recognizes the result that a service gives when earlier results have filled the reply
    * (`ExecutionContext.replyFull`). The client then sends the command again.
    */
   readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
@@ -57,8 +53,7 @@ export interface Invocation {
   /** Resolves with the result of the command. Callers may ignore this promise, even if it rejects. */
   readonly result: Promise<Uint8Array>;
   /**
-   * Stops waiting for the result. The promise `result` then rejects with ABORTED, unless it is already settled. The cluster may still
-   * execute a command that was already sent.
+   * Stops waiting: `result` rejects with ABORTED, unless it is settled. A command that was sent may still be executed.
    */
   cancel(reason?: unknown): void;
 }
@@ -66,8 +61,8 @@ export interface Invocation {
 /** An ordered command that was submitted and may have no result yet. */
 export interface OrderedInvocation extends Invocation {
   /**
-   * Waits until `result` is settled, and returns the outcome of the command. If the caller stopped waiting and the cluster has not executed
-   * the command yet, this method cancels the command permanently.
+   * Waits until `result` is settled, and returns the outcome. If the caller stopped waiting, a command that is not
+   * executed yet is cancelled for good.
    * @throws QuorateError: the errors of `ServiceProxy.outcome`
    */
   outcome(options?: CallOptions): Promise<ServiceOutcome>;
@@ -139,10 +134,11 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Sends a command that changes nothing, without ordering it. Every replica sends the whole result. If no quorum gives the same answer
-   * within 100 ms, or if the service says that the command is not a query, the client sends it again as an ordered command. So the command
-   * may be executed more than once. With `consistency: "local"` the client asks only one replica, believes its answer, and orders nothing.
-   * @throws QuorateError INVALID_ARGUMENT, REQUEST_TOO_LARGE, BUSY, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED
+   * Sends a command that changes nothing, without ordering it. Every replica sends the whole result. If no quorum
+   * agrees within 100 ms, or the service says that it is not a query, the client orders it, so it may be executed more
+   * than once. With `consistency: "local"` the client believes one replica and orders nothing.
+   * @throws QuorateError INVALID_ARGUMENT, REQUEST_TOO_LARGE, BUSY, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED,
+   * CLOSED
    */
   invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
     return this.#ask(command, options, { everybody: true });
@@ -157,7 +153,8 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Like `invokeOrdered` or `invokeOrderedHashed`, but returns immediately, with an object to wait for the result or to cancel the command.
+   * Like `invokeOrdered` or `invokeOrderedHashed`, but returns an object to wait for the result or to cancel the
+   * command.
    */
   invokeOrderedAsync(command: Uint8Array, options: OrderedOptions & { hashed?: boolean } = {}): OrderedInvocation {
     const everybody = options.hashed !== true;
@@ -168,7 +165,7 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Like `invokeUnordered` or `invokeUnorderedHashed`, but returns immediately, with an object to wait for the result or to cancel the
+   * Like `invokeUnordered` or `invokeUnorderedHashed`, but returns an object to wait for the result or to cancel the
    * command.
    */
   invokeUnorderedAsync(command: Uint8Array, options: UnorderedOptions & { hashed?: boolean } = {}): Invocation {
@@ -177,9 +174,8 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Finds out whether the cluster executed an ordered command whose outcome is unknown. If the cluster has not executed the command yet,
-   * this method cancels the command permanently. After every answer except "unknown", you know whether the command was executed, and the
-   * cluster will not execute it later.
+   * Finds out whether an ordered command was executed, and cancels it for good if it was not. Every answer except
+   * "unknown" is final.
    * @throws QuorateError INVALID_ARGUMENT; TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: ask again
    */
   async outcome(requestId: RequestId, options: CallOptions = {}): Promise<ServiceOutcome> {
@@ -230,7 +226,7 @@ export class ServiceProxy implements AsyncDisposable {
     };
   }
 
-  /** The function is async, so that invalid options reject the promise like every other error. */
+  /** Async, so that invalid options reject the promise like every other error. */
   async #ask(
     command: Uint8Array,
     options: UnorderedOptions,
@@ -249,10 +245,6 @@ export class ServiceProxy implements AsyncDisposable {
     });
   }
 
-  /**
-   * Returns how a command with the requested consistency is sent (`Lane`). If a linearizable read fails, the client never replaces it with
-   * a local read.
-   */
   #laneOf({ consistency = this.#consistency, ordered = false }: UnorderedOptions): SubmitOptions["lane"] {
     switch (consistency) {
       case "local":
@@ -269,7 +261,7 @@ export class ServiceProxy implements AsyncDisposable {
     const cancelled = new AbortController();
     const either = signal ? AbortSignal.any([signal, cancelled.signal]) : cancelled.signal;
     const result = submit(either);
-    // The caller may use `outcome()` and ignore `result`. So a rejection of `result` must not count as unhandled.
+    // The caller may use `outcome()` alone, so a rejection of `result` must not count as unhandled.
     result.catch(() => undefined);
     return { result, cancel: (reason) => cancelled.abort(reason) };
   }

@@ -1,7 +1,6 @@
 /**
- * One client session for the public API (protocol section 3): the session connects the parts of the client, and returns a promise
- * for each command. Every promise is settled exactly once: by the replies of a quorum, by the time-out, by the caller's signal, or by
- * `close()`. The parts are synchronous and use only the ports of `ports.ts`.
+ * One client session (protocol section 3). It joins the synchronous parts of the client, and returns a promise for each
+ * command. Each is settled exactly once: by a quorum, the time-out, the caller's signal or `close()`.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -34,11 +33,9 @@ import { type Subscription, Watches } from "../watch/watches.ts";
 const QUEUE_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface SessionOptions {
-  /** The cluster, as the cluster file describes it. */
+  /** As the cluster file describes it, with the first view. */
   readonly cluster: Cluster;
-  /** The chain of views, from the first view to the newest view that the client knows. */
   readonly chain: ViewChain;
-  /** The newest list of addresses that the client knows. */
   readonly list?: KnownAddresses["list"];
   readonly store: ViewStore | null;
   readonly identity: Identity;
@@ -47,14 +44,10 @@ export interface SessionOptions {
   readonly clock: Clock;
   readonly numbers: SessionNumbers;
   readonly signed: boolean;
-  /**
-   * True if the client is an administrator. The session cannot always see this in `chain`, because the administrator's key may belong to a
-   * view that the client does not know yet.
-   */
+  /** `chain` does not always show this: the key may belong to a view that the client does not know yet. */
   readonly administers?: boolean;
 }
 
-/** How many milliseconds a caller waits, and the signal that ends the wait. */
 export interface WaitOptions {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
@@ -62,24 +55,15 @@ export interface WaitOptions {
 
 export interface SubmitOptions extends WaitOptions {
   readonly lane: "write" | "read" | "query" | "local";
-  /** True if the time in which the cluster answers earlier calls does not count towards `timeoutMs`. */
   readonly extendable?: boolean;
   readonly deadlineMs?: number | undefined;
-  /**
-   * For reads only. Returns true if the reply has no room for the read's result, because earlier results of the same request fill the
-   * reply. The client then sends the read again.
-   */
   readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
-  /**
-   * True if every replica sends a large result in full. If false, one replica sends the full result, and the others send only its digest.
-   */
   readonly everybody?: boolean | undefined;
-  /** Receives each replica's verified reply. */
   readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
 }
 
 export class Session {
-  /** The client id: a hash of its public keys. */
+  /** A hash of the public keys. */
   readonly client: Digest;
   readonly #options: SessionOptions;
   readonly #views: ViewFollower;
@@ -145,20 +129,15 @@ export class Session {
     this.#replicas.open(opening.number);
   }
 
-  /** The chain of views that this client has verified. */
   get chain(): ViewChain {
     return this.#views.chain;
   }
 
-  /** The newest addresses of the members that this client knows. */
   get known(): KnownAddresses {
     return this.#views.known;
   }
 
-  /**
-   * The cluster's time, in milliseconds since 1970. This is the time of the client's own clock, unless the replicas report that this clock
-   * is wrong.
-   */
+  /** The cluster's time, in milliseconds since 1970: the own clock, unless the replicas report that it is wrong. */
   get clusterMs(): number {
     return this.#options.clock.wallMs() + this.#replicas.clockCorrectionMs;
   }
@@ -167,25 +146,19 @@ export class Session {
     return this.#replicas.states;
   }
 
-  /** @see QuorumNews.listen */
   onQuorum(listener: QuorumListener): () => void {
     return this.#replicas.news.listen(listener);
   }
 
-  /** @see Replicas.noticeWithin */
   noticeWithin(ms: number): void {
     this.#replicas.noticeWithin(ms);
   }
 
-  /** @see Replicas.whenQuorumReady */
   ready(options: WaitOptions & { readonly need?: number }): Promise<void> {
     return this.#replicas.whenQuorumReady(options);
   }
 
-  /**
-   * Queues one command. The client sends all queued commands in one request at the end of this turn of the event loop. Resolves with the
-   * result that a quorum gave.
-   */
+  /** The commands of one turn of the event loop share a request. */
   submit(command: Uint8Array, options: SubmitOptions): Promise<Uint8Array> {
     return new Promise((settle, reject) => {
       const call = this.#newCall(command, options, { settle, reject });
@@ -205,9 +178,8 @@ export class Session {
   }
 
   /**
-   * Finds out whether a request of this client was executed. The request may belong to an earlier session. If it was not executed, this
-   * method cancels it permanently. If callers in this session still wait for the request, this method waits for its result and cancels
-   * nothing.
+   * The outcome of a request, also of an earlier session. Cancels it for good if it was not executed, unless callers in
+   * this session still wait for it: then it waits for the result.
    */
   resolve(target: ResolveTarget, options: WaitOptions): Promise<Resolution> {
     return new Promise((resolve, reject) => {
@@ -229,7 +201,6 @@ export class Session {
     });
   }
 
-  /** Sends a signed statement of administrators. Resolves with the bytes of the result that a quorum gave. */
   administer(command: Uint8Array, options: WaitOptions): Promise<Uint8Array> {
     return new Promise((settle, reject) => {
       const call = this.#newCall(command, { lane: "administer", ...options }, { settle, reject });
@@ -237,16 +208,13 @@ export class Session {
     });
   }
 
-  /**
-   * Watches keys. The watch begins with the first revision that is higher than the argument `after` (docs/internals/store.md, "Watches").
-   * @throws QuorateError CLOSED, BUSY
-   */
+  /** Begins with the first revision above `after`. @throws QuorateError CLOSED, BUSY */
   watch(wanted: Wanted, after: number): Subscription {
     if (this.#closed) throw closed();
     return this.#watches.open(wanted, after);
   }
 
-  /** Rejects all pending calls with CLOSED and closes every connection. Resolves when all sockets are closed and no timer is left. */
+  /** Rejects all pending calls with CLOSED. Resolves when no socket and no timer is left. */
   close(): Promise<unknown> {
     if (this.#closed === null) {
       this.#requests.endSession();
@@ -257,7 +225,6 @@ export class Session {
     return this.#closed;
   }
 
-  /** Call this when the cluster has a new view. Sends the unfinished requests to the members of the new view, with new proofs. */
   #adopt(view: View): void {
     const { crypto, identity } = this.#options;
     const cluster = { ...this.#options.cluster, view };
@@ -268,7 +235,7 @@ export class Session {
     this.#watches.viewChanged();
   }
 
-  /** Creates a call. If the session cannot send the call any more, this method rejects the call and returns null. */
+  /** Null if the call is rejected at once. */
   #newCall(command: Uint8Array, options: CallOptions, caller: Caller): Call | null {
     const { signal } = options;
     const call = this.#calls.create(command, options, caller);

@@ -1,4 +1,4 @@
-/** Decides when a watch is over, and creates the error for it (docs/internals/store.md, "Watches"). All functions are pure. */
+/** Decides when a watch is over, and with which error (docs/internals/store.md, "Watches"). */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { STORE_LEVEL } from "../../protocol/base/levels.ts";
@@ -8,17 +8,12 @@ import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { levelTooLow, refusal, unexpected } from "../base/results.ts";
 
 /**
- * Returns an error if the watch is over, otherwise null. For each member, `ends` contains the result with which the member ended the watch,
- * or null.
- *
- * - "Compacted" ends the watch if so many members say it that the other members cannot form a quorum. Then at least one correct member says
- *   it, and removed changes never come back.
- * - A refusal ends the watch only if a quorum refuses. Fewer members are not enough, because a correct member may be late: then it does not
- *   know yet that the client has got the right to watch.
- *
- * BUSY does not end the stream of a single watch, because the client can ask the member again later. But BUSY ends a stream that several
- * watches share (`shared`). The client then divides these watches into two groups and begins a new stream for each, because the replicas
- * may have room for some of the watches.
+ * `ends` has the result with which each member ended the stream, or null.
+ * - "Compacted" counts if the other members are no quorum. Then a correct member says it, and removed changes never
+ *   come back.
+ * - A refusal needs a quorum, because a correct member that is late may not know the client's new rights yet.
+ * - BUSY ends only a `shared` stream: the replicas may have room for half of its watches. A single watch asks again
+ *   later.
  */
 export function endOfWatch(view: View, ends: readonly (StoreResult | null)[], shared = false): QuorateError | null {
   const counts = new Map<string, number>();
@@ -40,10 +35,7 @@ function errorOf(end: StoreResult): QuorateError {
   return end.message === NO_COMMAND.message ? levelTooLow(STORE_LEVEL) : refusal(end);
 }
 
-/**
- * Returns the error for a watch whose next changes are not kept any more. `oldest` is the oldest revision that can be read, or null if the
- * client does not know it.
- */
+/** `oldest` is the oldest revision that can be read, or null if the client does not know it. */
 export function compacted(oldest: number | null): QuorateError {
   const kept =
     oldest === null ? "has forgotten the changes that come next" : `only keeps changes from revision ${oldest + 1} on`;

@@ -1,7 +1,7 @@
 /**
- * A queue of proven changes. A watch writes to it, and the caller's loop reads from it (docs/internals/store.md, "Watches"). Invariants: 1. Every
- * change that was put in is returned once and in order. 2. With `FEED_BYTES_MAX` bytes the feed is full. The watch then asks for no further
- * changes until the feed has been read.
+ * The queue of proven changes between a watch and the caller's loop. Invariants:
+ * 1. Every change is returned once and in order.
+ * 2. Backpressure: while the feed is full, the watch asks for no further changes.
  */
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { bytesOf, type Proven } from "./proof.ts";
@@ -12,7 +12,7 @@ export class Feed {
   readonly #onRead: () => void;
   #changes: WireChange[] = [];
   #bytes = 0;
-  /** The feed contains all changes up to this revision. This is null if there is nothing new to read. */
+  /** The feed has all changes up to this revision. Null if there is nothing new. */
   #upTo: number | null = null;
   #end: { readonly error: unknown } | null = null;
   #wake: (() => void) | null = null;
@@ -22,7 +22,6 @@ export class Feed {
     this.#onRead = onRead;
   }
 
-  /** True if the feed is full, because the caller's loop reads too slowly. */
   get full(): boolean {
     return this.#bytes >= FEED_BYTES_MAX;
   }
@@ -36,16 +35,14 @@ export class Feed {
     this.#wake?.();
   }
 
-  /** Ends the feed with an error. The reader gets the error after all changes in the feed, or immediately if `atOnce` is true. */
+  /** The reader gets the error after the queued changes, unless `atOnce`. */
   fail(error: unknown, { atOnce = false } = {}): void {
     this.#end ??= { error };
     if (atOnce) this.#upTo = null;
     this.#wake?.();
   }
 
-  /**
-   * Waits until there is something new, and returns everything that was put in since the last call. @throws the error that `fail` received
-   */
+  /** Waits for something new, and returns all of it. @throws the error of `fail` */
   async next(): Promise<Proven> {
     while (this.#upTo === null) {
       if (this.#end !== null) throw this.#end.error;

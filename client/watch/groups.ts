@@ -1,7 +1,6 @@
 /**
- * Decides which watches of a session share a *stream*, that is, a common request to the replicas (docs/internals/store.md, "Watches"). A shared
- * stream needs one answer for the changes of all its watches, so it costs the replicas and the client much less than one stream for each
- * watch.
+ * Decides which watches of a session share a *stream*: one request to the replicas, and one answer for all their
+ * changes (docs/internals/store.md, "Watches").
  */
 import type { Feed } from "./feed.ts";
 import type { Wanted } from "./stream.ts";
@@ -10,21 +9,20 @@ import type { Wanted } from "./stream.ts";
 export interface Watch {
   readonly wanted: Wanted;
   readonly feed: Feed;
-  /** The next change of the watch is the first one after this revision. */
+  /** The watch has all changes up to this revision. */
   after: number;
   /** At most this many watches may share the stream of this watch. */
   groupMax: number;
 }
 
 /**
- * Each watch has a revision `after`, up to which it has got all changes. Watches can begin to share a stream if these revisions differ by
- * at most this much. The stream begins at the lowest one, so the replicas repeat some changes for the other watches.
+ * How far `after` may differ within a new group. The stream begins at the lowest, so it repeats changes for the others.
  */
 const DISTANCE_MAX = 1_000;
-/** The greatest total length of the keys in the request for one stream. */
+/** Of all keys in the request for one stream. */
 const KEY_BYTES_MAX = 64 * 1024;
 
-/** Divides the watches into groups. The watches of a group want the same kinds of changes, and begin at nearly the same revision. */
+/** The watches of a group want the same kinds of changes, and begin at nearly the same revision. */
 export function groupsOf(watches: Iterable<Watch>): Watch[][] {
   const groups: Watch[][] = [];
   let group: Watch[] = [];

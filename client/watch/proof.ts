@@ -1,14 +1,11 @@
 /**
- * Decides which changes of a watch are proven (docs/internals/store.md, "Watches"). This module uses neither time nor network.
- *
- * One member, the sender, sends the changes themselves. Every member, also the sender, sends reports (`Report`). A report covers the
- * revisions after the member's last report, up to the revision that it names, and it contains a digest of all changes at these revisions.
- * This module computes the same digest from the changes that the sender sent. If the two digests are equal, the member has confirmed these
- * changes (`confirmed`). The members need not report at the same revisions.
+ * Decides which changes of a watch are proven (docs/internals/store.md, "Watches"). One member, the *sender*, sends the
+ * changes. Every member sends reports, each with a digest of the changes since its last one; members need not report at
+ * the same revisions. A member has *confirmed* changes if its digest equals that of the sender's changes.
  *
  * Invariants:
- * 1. Changes are proven up to the revision that a quorum has confirmed. So these changes really happened, and no quorum can give an older
- *    answer to a later read.
+ * 1. Changes are proven up to the revision that a quorum has confirmed. So they really happened, and no quorum can give
+ *    an older answer to a later read.
  * 2. A proven change never changes again.
  * 3. Changes are returned once and in the order of the history.
  */
@@ -19,31 +16,23 @@ import { encodeResults } from "../../protocol/store/commands.ts";
 import { encodeStoreResult, type WireChange } from "../../protocol/store/store-commands.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
 
-/**
- * The maximum bytes of changes that are kept in memory until the members have confirmed these changes. All changes of one revision must fit,
- * with `CHANGE_BYTES` for each of them.
- */
+/** Of changes that wait for confirmation. All changes of one revision must fit, with `CHANGE_BYTES` each. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
-/**
- * A member can confirm changes before the sender has sent them. This is the maximum number of such reports that are kept for each member.
- */
+/** Reports of one member that are ahead of the sender. */
 const WAITING_MAX = 4_096;
-/** How many digests are kept. Members often confirm the same interval of revisions, and then one digest is enough for all of them. */
+/** Members often confirm the same interval, so digests are cached. */
 const DIGESTS_MAX = 32;
 /** The approximate memory that a change needs, without key and value. */
 const CHANGE_BYTES = 128;
 
-/** A member's report about changes. It covers the revisions after the member's last report, up to `upTo`. */
+/** Covers the revisions after the member's last report, up to `upTo`. */
 export interface Report {
   readonly upTo: number;
-  /** The SHA-256 digest of the result that contains all changes in this report. */
+  /** SHA-256 of the result with all these changes. */
   readonly digest: Digest;
 }
 
-/**
- * What the sender reports: all changes after the revision `after`, up to `upTo`. The client has computed the digest from the bytes that it
- * received.
- */
+/** The sender's report. The client has computed its digest from the bytes that it received. */
 export interface Supply extends Report {
   readonly after: number;
   readonly changes: readonly WireChange[];
@@ -51,20 +40,16 @@ export interface Supply extends Report {
 
 interface Member {
   /**
-   * - `asked`: the member was asked for changes, and its reports count.
-   * - `contradicts`: the member reported other changes than the sender sent. Its later reports are ignored.
-   * - `absent`: the member was not asked, or it does not answer.
+   * Only the reports of a member that is `asked` count. One that `contradicts` has reported other changes than the
+   * sender. One that is `absent` was not asked, or does not answer.
    */
   state: "absent" | "asked" | "contradicts";
   confirmed: number;
-  /**
-   * The member's reports that this module cannot check yet, because the sender has not sent all changes that they cover. The first of these
-   * reports covers the changes after `confirmed`.
-   */
+  /** Reports that are ahead of the sender. The first begins after `confirmed`. */
   readonly waiting: Report[];
 }
 
-/** Proven changes. There are no other changes up to the revision `upTo`. */
+/** All changes up to `upTo`. */
 export interface Proven {
   readonly upTo: number;
   readonly changes: readonly WireChange[];
@@ -74,17 +59,16 @@ export class Proof {
   readonly #crypto: Pick<Crypto, "sha256">;
   readonly #view: View;
   readonly #members: readonly Member[];
-  /** The changes that the sender sent, in order. Each change is kept until the other members have confirmed it. */
+  /** The sender's changes, in order, until all members have confirmed them. */
   readonly #changes: WireChange[] = [];
   #bytes = 0;
   /** The sender has sent all changes up to this revision. */
   #sent: number;
   #proven: number;
   #taken: number;
-  /** Digests of all changes in an interval of revisions. The key names the interval, for example `4-9` for the revisions 5 to 9. */
+  /** By interval: `4-9` stands for the revisions 5 to 9. */
   readonly #digests = new Map<string, Digest>();
 
-  /** The watch begins with the first change whose revision is higher than `after`. */
   constructor({ crypto, view, after }: { crypto: Pick<Crypto, "sha256">; view: View; after: number }) {
     this.#crypto = crypto;
     this.#view = view;
@@ -94,7 +78,7 @@ export class Proof {
     this.#members = view.members.map(() => ({ state: "absent", confirmed: after, waiting: [] }));
   }
 
-  /** A quorum has confirmed all changes up to this revision. A member that is asked now confirms only changes after this revision. */
+  /** A member that is asked now reports from this revision on. */
   get proven(): number {
     return this.#proven;
   }
@@ -104,17 +88,16 @@ export class Proof {
     return this.#sent;
   }
 
-  /** True if a member has reported more than a quorum has confirmed. */
   get isAhead(): boolean {
     return this.#members.some(({ confirmed, waiting }) => confirmed > this.#proven || waiting.length > 0);
   }
 
-  /** Call this when the client has asked the member for the changes after `proven`. Answers to earlier requests do not count any more. */
+  /** The member is asked for the changes after `proven`. Its answers to earlier requests do not count. */
   asked(position: number): void {
     this.#restart(position, "asked");
   }
 
-  /** Call this when the connection to the member was lost. Until the client asks this member again, no changes are kept for it. */
+  /** No changes are kept for the member until it is asked again. */
   lost(position: number): void {
     this.#restart(position, "absent");
   }
@@ -128,12 +111,10 @@ export class Proof {
     this.#forget();
   }
 
-  /** Returns true if this member has reported other changes than the sender sent. */
   contradicts(position: number): boolean {
     return this.#members[position]?.state === "contradicts";
   }
 
-  /** Handles a member's next report (`Report`). It contains a digest of all changes after the member's last report. */
   report(position: number, report: Report): void {
     const member = this.#members[position];
     if (member?.state !== "asked") return;
@@ -149,7 +130,6 @@ export class Proof {
     this.#advance();
   }
 
-  /** Handles the sender's next report, which contains the changes themselves. */
   supply(position: number, supply: Supply): void {
     const sender = this.#members[position];
     if (sender?.state !== "asked") return;
@@ -160,8 +140,7 @@ export class Proof {
     const { after, upTo, digest, changes } = supply;
     const [first] = changes;
     if (first !== undefined) this.#add(changes, first.revision);
-    // Normally, this report begins where the sender's last report ended. Then the sender's digest covers exactly these changes, and this
-    // module need not compute the digest again.
+    // The sender's digest then covers exactly these changes, so it need not be computed again.
     if (after === this.#sent) this.#keepDigest(nameOf(after, upTo), digest);
     this.#sent = Math.max(this.#sent, upTo);
     this.report(position, supply);
@@ -169,10 +148,7 @@ export class Proof {
     this.#advance();
   }
 
-  /**
-   * Returns true if these changes can be added: they are in order, none of them is after `upTo`, and they are newer than all changes that
-   * were already sent or proven.
-   */
+  /** The changes are in order, none is after `upTo`, and all are newer than those sent or proven. */
   #continues({ upTo, changes }: Supply): boolean {
     let last = Math.max(this.#sent, this.#proven) + 1;
     for (const { revision } of changes) {
@@ -188,8 +164,8 @@ export class Proof {
       this.#bytes += bytesOf(change);
     }
     this.#digests.clear();
-    // Example: a member has confirmed that nothing changed at the revisions 5 to 9, but the sender now sends a change with revision 7. So
-    // the member contradicts the sender, and the member's confirmation counts only up to revision 6.
+    // A member that has confirmed "no change from 5 to 9" contradicts a change at 7. Its confirmation then counts up to
+    // 6.
     for (const member of this.#members) {
       if (member.confirmed < from) continue;
       contradict(member);
@@ -197,7 +173,6 @@ export class Proof {
     }
   }
 
-  /** Compares the member's reports that are not checked yet with the changes that the sender has sent. */
   #judge(member: Member): void {
     for (let first = member.waiting[0]; first !== undefined; first = member.waiting[0]) {
       if (this.#digestOf(member.confirmed, first.upTo) === first.digest) {
@@ -230,7 +205,6 @@ export class Proof {
     this.#proven = Math.max(this.#proven, confirmed[this.#view.quorum - 1] ?? 0);
   }
 
-  /** Returns the proven changes that were not returned yet, or null if nothing new is proven. */
   take(): Proven | null {
     const upTo = this.#proven;
     if (upTo === this.#taken) return null;
@@ -241,8 +215,8 @@ export class Proof {
   }
 
   /**
-   * Returns the revision up to which a correct member knows changes that the sender has not sent. W members have reported this revision or
-   * a higher one, so at least one of them is correct. Returns 0 if nothing is missing, and Infinity if the sender sent wrong changes.
+   * The revision up to which W members, and so a correct one, know changes that the sender has not sent. 0 if none are
+   * missing, Infinity if the sender's are wrong.
    */
   get missing(): number {
     const claims = this.#members.map(({ state, waiting }) =>
@@ -252,9 +226,8 @@ export class Proof {
   }
 
   /**
-   * Frees memory if too many bytes of changes are kept. Changes are kept for members that have not confirmed them yet. This method stops
-   * waiting for these members, and returns their positions in `behind`: the caller must ask them again. `room` is false if there are still
-   * too many bytes, because the sender is too far ahead of the other members.
+   * Above the limit, stops keeping changes for the members that are `behind`; they must be asked again. `room` is false
+   * if that is not enough, because the sender is too far ahead.
    */
   makeRoom(): { readonly room: boolean; readonly behind: readonly number[] } {
     const behind: number[] = [];
@@ -267,14 +240,13 @@ export class Proof {
     return { room: this.#bytes <= HELD_BYTES_MAX, behind };
   }
 
-  /** Deletes changes that are not needed any more: they were returned, and all members that were asked have confirmed them. */
+  /** Drops the changes that were returned, and that all asked members have confirmed. */
   #forget(): void {
     let needed = this.#taken;
     for (const { state, confirmed } of this.#members) if (state === "asked") needed = Math.min(needed, confirmed);
     for (const change of this.#changes.splice(0, this.#indexAfter(needed))) this.#bytes -= bytesOf(change);
   }
 
-  /** Returns the index of the first change after this revision. */
   #indexAfter(revision: number): number {
     let low = 0;
     let high = this.#changes.length;
@@ -296,7 +268,6 @@ function contradict(member: Member): void {
   member.waiting.length = 0;
 }
 
-/** Returns the approximate memory that a change needs. */
 export function bytesOf({ key, value }: WireChange): number {
   return CHANGE_BYTES + key.length + (value?.length ?? 0);
 }

@@ -1,7 +1,6 @@
 /**
- * Finds the watches that want a change, by the key of the change (docs/internals/store.md, "Watches"). The places where ranges begin or end divide
- * the keys into sections. If a watch wants one key of a section, it wants all keys of this section. So this module searches for the watches
- * only once per section.
+ * Finds the watches that want a key. The bounds of all ranges divide the keys into *sections*. A watch wants a whole
+ * section or nothing of it, so the search runs once for each section.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
@@ -13,10 +12,7 @@ interface Route<T> extends KeyRange {
 
 export class Routes<T extends { readonly wanted: Wanted }> {
   readonly #routes: readonly Route<T>[];
-  /**
-   * The first key of each section, in ascending order. If a watch wants one key of a section, it wants all of them. No watch wants a key
-   * below the first section.
-   */
+  /** The first key of each section, ascending. */
   readonly #begins: readonly string[];
   readonly #owners = new Map<number, readonly T[]>();
 
@@ -28,7 +24,6 @@ export class Routes<T extends { readonly wanted: Wanted }> {
     this.#begins = [...new Set(ends)].sort();
   }
 
-  /** Returns the watches that have a range with this key. */
   to(key: Uint8Array): readonly T[] {
     const section = this.#sectionOf(latin1(key));
     const known = this.#owners.get(section);
@@ -42,7 +37,7 @@ export class Routes<T extends { readonly wanted: Wanted }> {
     return owners;
   }
 
-  /** Returns the index of the last section that begins at this key or before it, or -1. */
+  /** -1 for a key below the first section, which no watch wants. */
   #sectionOf(key: string): number {
     let low = 0;
     let high = this.#begins.length;

@@ -1,10 +1,7 @@
 /**
- * A stream of changes that one or more watches share (docs/internals/store.md, "Watches"). It gives each proven change to the watches that want it.
- * Each watch has a revision `after`: it has already got all changes up to this revision.
- *
- * Invariants
- * 1. The stream begins at the lowest `after` of its watches. So no watch misses a change.
- * 2. A watch gets only changes whose revision is higher than its own `after`. So no watch gets a change twice.
+ * Gives the proven changes of one stream to the watches that share it. Invariants:
+ * 1. The stream begins at the lowest `after` of its watches, so no watch misses a change.
+ * 2. A watch gets only changes above its own `after`, so it gets none twice.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../protocol/base/errors.ts";
@@ -15,26 +12,20 @@ import { bytesOf, type Proven } from "./proof.ts";
 import { Routes } from "./routes.ts";
 import { Stream, type StreamOptions, type Wanted } from "./stream.ts";
 
-/**
- * Each watch gets a report about its progress at least this often, even if all new changes are for other watches. The report names the
- * revision up to which the watch has received all its changes.
- */
+/** Each watch learns its progress at least this often, even if all changes are for others. */
 const PROGRESS_MS = 10_000;
-/** A stream with at least this many answers a second is busy. Watches with busy streams should share one stream, which costs less. */
+/** Watches whose streams have so many answers should share one. */
 const BUSY_PER_SECOND = 5;
-/**
- * If a stream carries more bytes a second than this, its cost is mostly the transport of the changes. This cost would be the same if
- * watches shared the stream.
- */
+/** Above this, the cost is mostly transport, which sharing does not save. */
 const BYTES_PER_SECOND_MAX = 1024 * 1024;
-/** After this many changes that no watch wants any more, the stream should begin again for the watches that are left. */
+/** After so many changes for ended watches, the stream should begin again. */
 const UNWANTED_MAX = 64;
 
 export interface SharedStreamOptions
   extends Omit<StreamOptions, "wanted" | "after" | "shared" | "onProven" | "onEnded"> {
   readonly clock: Clock;
   readonly watches: readonly Watch[];
-  /** Called after these watches have got changes. This function may close the stream. */
+  /** May close the stream. */
   onDelivered(stream: SharedStream, watches: Iterable<Watch>): void;
   onEnded(stream: SharedStream, error: QuorateError): void;
 }
@@ -45,7 +36,7 @@ export class SharedStream {
   readonly #watches: Set<Watch>;
   readonly #routes: Routes<Watch>;
   #progressAt = 0;
-  /** The number of answers with changes since the last call of `wasBusy`. `#bytes` is the size of these changes. */
+  /** Answers with changes, and their bytes, since the last `wasBusy`. */
   #answers = 0;
   #bytes = 0;
   #unwanted = 0;
@@ -65,7 +56,7 @@ export class SharedStream {
     });
   }
 
-  /** Returns the watches that use this stream. Before that, this method sets `after` of each watch to the newest delivered revision. */
+  /** The remaining watches, with `after` brought up to date. */
   present(): readonly Watch[] {
     for (const watch of this.#watches) this.#move(watch);
     return [...this.#watches];
@@ -75,23 +66,22 @@ export class SharedStream {
     watch.after = Math.max(watch.after, this.stream.after);
   }
 
-  /** Gives this watch no further changes. The replicas still send them. */
+  /** The replicas still send its changes. */
   remove(watch: Watch): void {
     this.#move(watch);
     this.#watches.delete(watch);
   }
 
-  /** True if the replicas send too many changes that no watch wants any more. */
   get isWasteful(): boolean {
     return this.#watches.size * 2 <= this.#options.watches.length || this.#unwanted > UNWANTED_MAX;
   }
 
-  /** True if some watches of this stream have ended, but the replicas still serve them. */
+  /** Some watches have ended, but the replicas still serve them. */
   get isPartlyUnused(): boolean {
     return this.#watches.size < this.#options.watches.length;
   }
 
-  /** Returns true if this stream had many answers with few bytes since the last call, `seconds` ago. */
+  /** Many answers with few bytes since the last call, `seconds` ago. */
   wasBusy(seconds: number): boolean {
     const busy = this.#answers >= BUSY_PER_SECOND * seconds && this.#bytes <= BYTES_PER_SECOND_MAX * seconds;
     this.#answers = 0;
@@ -123,10 +113,7 @@ export class SharedStream {
   }
 }
 
-/**
- * Returns what all these watches want together. Equal sets of watches get equal results. So if several clients have the same watches, a
- * replica can send the same answer to all of them.
- */
+/** Canonical, so that a replica can send one answer to all clients with the same watches. */
 function wantedBy(watches: readonly Watch[]): Wanted {
   const [first] = watches as [Watch];
   const ranges = new Map(watches.flatMap(({ wanted }) => wanted.ranges).map((range) => [nameOf(range), range]));
@@ -134,7 +121,6 @@ function wantedBy(watches: readonly Watch[]): Wanted {
   return { ...first.wanted, ranges: sorted.map(([, range]) => range) };
 }
 
-/** Returns a different text for each range. */
 function nameOf({ from, to }: Wanted["ranges"][number]): string {
   return `${from.length}:${latin1(from)}${to === null ? "" : `:${latin1(to)}`}`;
 }

@@ -1,13 +1,13 @@
 /**
- * A stream of changes from the replicas, for one or more watches of a session (docs/internals/store.md, "Watches"). The stream asks every connected
- * replica for the changes after the last delivered change. Only one replica, the sender, sends the changes in full; the others send
- * digests. Replicas answer one request many times. `proof.ts` decides which changes are proven.
+ * A stream of changes from the replicas (docs/internals/store.md, "Watches"). It asks every connected replica for the
+ * changes after the last delivered one, and each answers many times: the sender in full, the others with digests
+ * (proof.ts).
  *
- * If the sender fails, a new round begins: the next replica becomes the sender, and it sends the changes after the last delivered one. The
- * stream continues in the same way after a reconnect, a restart or a change of the view, so replicas need not remember it. Replicas that do
- * not answer are asked again, and each pause is longer than the one before.
- *
- * Invariants: 1. Only answers to the newest request to a replica count. 2. Every proven change is delivered once and in order.
+ * If the sender fails, a new *round* begins with the next replica as the sender. The same happens after a reconnect, a
+ * restart or a change of the view, so replicas need not remember the stream. Silent replicas are asked again with
+ * exponential backoff. Invariants:
+ * 1. Only answers to the newest request to a replica count.
+ * 2. Every proven change is delivered once and in order.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
@@ -27,19 +27,22 @@ import type { LoneRequest } from "../requests/sender.ts";
 import { endOfWatch } from "./ending.ts";
 import { Proof, type Proven } from "./proof.ts";
 
-/** When a correct replica knows of changes, the sender must send them within this time. The time doubles with each failure. */
+/**
+ * The sender's time for changes that a correct replica knows. It doubles with each failure, because the connections may
+ * be slow.
+ */
 const LATE_MS = 200;
 const LATE_MS_MAX = 120_000;
-/** Each time the sender sends its changes in time, the number of failures falls by this much. */
+/** The failures that a timely answer cancels. */
 const LATE_PER_ANSWER = 1 / 8;
-/** The pause before the next attempt, after every replica has failed as the sender. */
+/** After every replica has failed as the sender. */
 const PAUSE_MS = 100;
 const PAUSE_MS_MAX = 1_000;
-/** If a replica does not answer the first request, the stream asks it again after this time. The next pause is twice as long. */
+/** The first pause before a silent replica is asked again. */
 const UNANSWERED_MS = 500;
-/** If a replica says that it cannot answer yet, the stream asks it again after this time at the latest. */
+/** The longest pause after NOT_READY. */
 const NOT_READY_MS_MAX = 2_000;
-/** A replica reports its progress at least every 10 s. If a replica is silent for this long, it has forgotten the request. */
+/** A replica reports at least every 10 s. After this silence it has forgotten the request. */
 const SILENCE_MS_MAX = 25_000;
 
 /** The watched keys, and which kinds of changes the watches want. */
@@ -48,11 +51,11 @@ export type Wanted = Omit<StoreCommandOf<"watch">, "type" | "after">;
 /** Sends requests to single replicas. */
 export interface Post {
   build(command: StoreCommand): LoneRequest;
-  /** Sends a request to the replica at `position`. Answers to it belong to `stream`. */
+  /** Answers belong to `stream`. */
   send(request: LoneRequest, to: { position: number; sender: number; stream: Stream | null }): void;
   /** Ignores all further answers to this request. */
   forget(position: number, digest: Digest): void;
-  /** Call this when a replica demands signatures. All further requests are then signed. */
+  /** Signs all further requests, because a replica demands it. */
   sign(): void;
 }
 
@@ -64,18 +67,16 @@ export interface StreamOptions {
   readonly wanted: Wanted;
   /** The stream begins with the first change after this revision. */
   readonly after: number;
-  /** True if several watches share the stream. */
   readonly shared: boolean;
-  /** Receives the proven changes. It may close the stream. */
+  /** May close the stream. */
   onProven(proven: Proven): void;
-  /** Called when the replicas have ended the stream. Nothing follows. */
+  /** The replicas have ended the stream. Nothing follows. */
   onEnded(error: QuorateError): void;
 }
 
-/** What the stream knows of the member at one position. */
 interface Asked {
   request: LoneRequest | null;
-  /** How often the member was asked since its last answer. */
+  /** Since its last answer. */
   attempts: number;
   againAt: number;
   /** The result with which the member ended the stream, or null. */
@@ -85,22 +86,20 @@ interface Asked {
 export class Stream {
   readonly #options: StreamOptions;
   #after: number;
-  /** The object that decides which changes are proven. Null while the stream asks no replica for changes. */
+  /** Null while no replica is asked. */
   #proof: Proof | null = null;
   #asked: Asked[] = [];
   /** The ids of the members of this view that have reported. */
   readonly #answered = new Set<number>();
-  /** The position of the member that sends the changes. */
   #sender = -1;
   #over = false;
-  /** When the last proven changes were delivered. */
   #deliveredAt = 0;
-  /** How many rounds have begun since the last delivered change. In each round, another replica is the sender. */
+  /** Since the last delivered change. */
   #rounds = 0;
   #roundAt = Number.POSITIVE_INFINITY;
-  /** How often senders were late. Changes that came in time reduce this number. */
+  /** The failures of senders, less what timely answers have cancelled. */
   #late = 0;
-  /** The sender must send all changes up to this revision before `#lateAt`. 0 means that no changes are missing. */
+  /** The sender must send the changes up to this revision before `#lateAt`. 0 if none are missing. */
   #due = 0;
   #lateAt = Number.POSITIVE_INFINITY;
   #timer: { readonly at: number; readonly scheduled: Scheduled } | null = null;
@@ -110,7 +109,6 @@ export class Stream {
     this.#after = options.after;
   }
 
-  /** All changes up to this revision were delivered. */
   get after(): number {
     return this.#after;
   }
@@ -126,7 +124,7 @@ export class Stream {
     this.#answered.clear();
     const before = new Set(this.#asked.map(({ request }) => request));
     this.#asked = view.members.map(() => ({ request: null, attempts: 0, againAt: 0, end: null }));
-    // End the old requests at all members, because a member's position may differ from its position in the previous view.
+    // At all members, because positions may differ from those of the previous view.
     for (const request of before) if (request) this.#unwatch([...view.members.keys()], request);
     this.#begin();
   }
@@ -137,7 +135,7 @@ export class Stream {
     this.#stop();
   }
 
-  /** Call this when a replica is connected. The replica does not know this stream yet. */
+  /** The replica does not know this stream yet. */
   connected(position: number): void {
     const asked = this.#asked[position];
     if (asked === undefined) return;
@@ -154,7 +152,6 @@ export class Stream {
     if (this.#asked[position]?.request) this.#giveUp(position);
   }
 
-  /** Handles a verified reply of the member at `position`. */
   receive(position: number, reply: Reply): void {
     const asked = this.#asked[position];
     const proof = this.#proof;
@@ -172,9 +169,8 @@ export class Stream {
     const digest = reply.resultDigest;
     if (position === this.#sender && result !== null) proof.supply(position, { ...result, digest });
     else proof.report(position, { upTo: reply.position, digest });
-    // After a normal answer, the stream gives the member more time before it asks the member again. A member that contradicts the sender
-    // gets no more time, so the stream soon asks it again. This makes sense, because perhaps the sender was wrong, or somebody repairs the
-    // member.
+    // A member that contradicts the sender is soon asked again: the sender may have been wrong, or the member may be
+    // repaired.
     if (!proof.contradicts(position)) {
       asked.attempts = 0;
       asked.end = null;
@@ -187,10 +183,7 @@ export class Stream {
     return this.#options.clock.monotonicMs();
   }
 
-  /**
-   * Returns the result in the reply, or null if the reply has no bytes that match its digest. A large result is accepted only from the
-   * sender.
-   */
+  /** Null without bytes that match the digest. Only the sender may send a large result. */
   #resultOf(position: number, { body, result, resultDigest }: Reply): StoreResult | null {
     if (body !== "full" || (position !== this.#sender && result.length > LARGE_RESULT_BYTES)) return null;
     if (this.#options.crypto.sha256(result) !== resultDigest) return null;
@@ -220,10 +213,6 @@ export class Stream {
     this.#schedule();
   }
 
-  /**
-   * If a correct replica knows changes that the sender has not sent, the sender must send them before `#lateAt`. This method sets that
-   * time, and removes it when the sender has sent the changes.
-   */
   #judgeSender({ sent, missing }: Proof): void {
     if (this.#due > 0 && (sent >= this.#due || missing === 0)) {
       this.#due = 0;
@@ -234,14 +223,13 @@ export class Stream {
     this.#lateAt = this.#now + this.#lateMs;
   }
 
-  /** How long the sender may need for its next changes. After failures it gets more time, because the connections may be slow. */
   get #lateMs(): number {
     return Math.min(LATE_MS_MAX, LATE_MS * 2 ** Math.floor(this.#late));
   }
 
   /**
-   * Handles a reply that contains advice instead of changes, for example BUSY. Normally, the stream asks the replica again later. But a
-   * refusal ends the stream at this replica. BUSY also does so if several watches share the stream.
+   * After advice the replica is asked again later. A refusal ends the stream at this replica, and so does BUSY for a
+   * shared stream.
    */
   #declined(position: number, reply: Reply): void {
     if (reply.status === "MUST_SIGN") this.#options.post.sign();
@@ -265,10 +253,6 @@ export class Stream {
     this.#giveUp(position);
   }
 
-  /**
-   * Handles a reply with which a replica ends the stream. The stream is over if so many replicas end it that the other replicas cannot form
-   * a quorum. Then at least one correct replica has ended it.
-   */
   #ended(position: number, result: StoreResult): void {
     const { view } = this.#options.replicas;
     const asked = this.#asked[position] as Asked;
@@ -286,9 +270,8 @@ export class Stream {
   }
 
   /**
-   * True if a replica has ended the stream, and the others cannot prove the next changes, because too few of them answer or confirm. Example:
-   * the history does not contain these changes any more, but some replicas have sent them before. If all replicas are asked again for the
-   * same changes, all correct ones give the same answer.
+   * A replica has ended the stream, and too few others answer or confirm. For example, the history has lost changes
+   * that some replicas sent before. Asked again for the same changes, all correct replicas give the same answer.
    */
   #lacksQuorum(proof: Proof): boolean {
     const { view, connections } = this.#options.replicas;
@@ -300,7 +283,6 @@ export class Stream {
     return answering.length < view.quorum || isStuck;
   }
 
-  /** Gives up the request to a replica that does not answer it. If this replica was the sender, another replica becomes the sender. */
   #giveUp(position: number): void {
     this.#drop(position);
     this.#proof?.lost(position);
@@ -315,10 +297,6 @@ export class Stream {
     asked.request = null;
   }
 
-  /**
-   * Makes the next replica the sender. The new sender continues after the last delivered change. If all replicas have failed, there is a
-   * pause first.
-   */
   #replaceSender(): void {
     this.#options.replicas.suspect(this.#sender);
     const extra = ++this.#rounds - this.#asked.length;
@@ -381,7 +359,6 @@ export class Stream {
     }
   }
 
-  /** Sets the timer for the next time at which the stream must do something. */
   #schedule(): void {
     if (this.#over) return;
     const { clock, replicas } = this.#options;
@@ -405,7 +382,7 @@ export class Stream {
       return;
     }
     if (this.#proof === null) {
-      // The timer of a pause may fire a little too early. Then wait for the rest of the pause.
+      // The timer of a pause may fire a little early.
       this.#schedule();
       return;
     }

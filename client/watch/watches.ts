@@ -1,10 +1,8 @@
 /**
- * Manages all watches of one session (docs/internals/store.md, "Watches"). It decides which watches share a stream, sends the requests of the
- * streams, finds the stream to which a reply belongs, and verifies the reply.
- *
- * Invariants
- *  1. A stream gets only verified replies, and only from members of the newest view that this client knows.
- *  2. A watch has at most one stream. It has none while its reader is too slow.
+ * The watches of one session: gives them streams, and the streams their verified replies (docs/internals/store.md,
+ * "Watches"). Invariants:
+ * 1. A stream gets only verified replies, and only from members of the newest known view.
+ * 2. A watch has at most one stream. It has none while its reader is too slow.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -22,9 +20,9 @@ import { groupsOf, type Watch } from "./groups.ts";
 import { SharedStream } from "./shared-stream.ts";
 import type { Post, Stream, Wanted } from "./stream.ts";
 
-/** How often this module looks for busy streams that could be one stream. */
+/** How often busy streams are merged. */
 const LOOK_MS = 1_000;
-/** After this time, twice as many watches may share a stream, because the replicas may have room for larger streams again. */
+/** After this time `groupMax` doubles, because the replicas may have room again. */
 const GROW_MS = 60_000;
 
 export interface WatchesOptions {
@@ -37,7 +35,6 @@ export interface WatchesOptions {
   read(command: Uint8Array): Promise<Uint8Array>;
 }
 
-/** An open watch. `feed` returns its changes, and `close` ends it. */
 export interface Subscription {
   readonly feed: Feed;
   close(): void;
@@ -45,19 +42,15 @@ export interface Subscription {
 
 export class Watches implements Post {
   readonly #options: WatchesOptions;
-  /** All open watches with their streams. */
   readonly #watches = new Map<Watch, SharedStream | null>();
   readonly #streams = new Set<SharedStream>();
   /** The watches that get a stream at the end of this turn of the event loop. */
   readonly #joining = new Set<Watch>();
   #lookedAt = 0;
   #grownAt = 0;
-  /** The streams that wait for answers, by the position of the member and the digest of the request. */
+  /** By the member's position and the request's digest. */
   readonly #waiting = new Map<string, Stream>();
-  /**
-   * True if the client must sign the requests of watches. One replica alone can demand signatures here, because a signature costs little
-   * and only watches are affected.
-   */
+  /** One replica alone can demand signatures here, because they cost little and only watches are affected. */
   #signed = false;
 
   constructor(options: WatchesOptions) {
@@ -83,9 +76,8 @@ export class Watches implements Post {
     return { feed, close };
   }
 
-  // ---- which watches share a stream
 
-  /** Gives this watch a stream at the end of this turn of the event loop, unless the watch is over or already has a stream. */
+  /** Does nothing if the watch is over or has a stream. */
   #join(watch: Watch): void {
     if (this.#watches.get(watch) !== null) return;
     if (this.#joining.size === 0) this.#options.clock.turnEnd(this.#arrange);
@@ -135,7 +127,6 @@ export class Watches implements Post {
     if (now >= this.#lookedAt + LOOK_MS) this.#merge(now);
   };
 
-  /** If the watches of the busy streams can share fewer streams, ends these streams. Their watches then get new streams. */
   #merge(now: number): void {
     const seconds = (now - this.#lookedAt) / 1_000;
     this.#lookedAt = now;
@@ -148,10 +139,7 @@ export class Watches implements Post {
     for (const stream of busy) this.#release(stream);
   }
 
-  /**
-   * The replicas have ended a stream. If several watches shared it, the reason may concern only one of them. So all of them begin again in
-   * two groups. This is repeated until the watch that the reason concerns has its own stream.
-   */
+  /** The reason may concern only one watch of a shared stream. So its group is halved until that watch is alone. */
   readonly #ended = (stream: SharedStream, error: QuorateError): void => {
     const watches = stream.present();
     this.#release(stream);
@@ -168,14 +156,13 @@ export class Watches implements Post {
     for (const watch of watches) this.#fail(watch, error);
   };
 
-  /** Ends a watch with an error. The reader gets the error after all delivered changes. */
+  /** The reader gets the error after the delivered changes. */
   #fail(watch: Watch, error: unknown): void {
     this.#leave(watch);
     this.#watches.delete(watch);
     watch.feed.fail(error);
   }
 
-  // ---- requests and replies
 
   build(command: StoreCommand): LoneRequest {
     const { sender, requests } = this.#options;
@@ -198,7 +185,7 @@ export class Watches implements Post {
     this.#signed = true;
   }
 
-  /** Returns true when the reply belongs to a watch. */
+  /** Returns whether the reply belongs to a watch. */
   receive(position: number, reply: Reply): boolean {
     if (this.#waiting.size === 0) return false;
     const stream = this.#waiting.get(`${position} ${reply.requestDigest}`);
@@ -227,20 +214,18 @@ export class Watches implements Post {
     this.fail(new QuorateError("CLUSTER_MISMATCH", message));
   }
 
-  /** Called when a replica cannot be used for a while. If the replicas refuse this client or were replaced, all watches end. */
+  /** If the replicas refuse this client or were replaced, all watches end. */
   disconnected(position: number): void {
     const error = this.#watches.size === 0 ? null : this.#options.replicas.ending;
     if (error) this.fail(error);
     else for (const { stream } of this.#streams) stream.disconnected(position);
   }
 
-  /** Call this when the cluster has a new view. Sends the streams' requests to the members of the new view, with new MACs or signatures. */
   viewChanged(): void {
     this.#waiting.clear();
     for (const { stream } of this.#streams) stream.begin();
   }
 
-  /** Ends all watches with this error. */
   fail(error: unknown): void {
     for (const watch of [...this.#watches.keys()]) this.#fail(watch, error);
   }
