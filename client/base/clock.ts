@@ -1,5 +1,8 @@
-/** The `Clock` of a real process, in Node and in browsers. */
-import type { Clock } from "./ports.ts";
+/**
+ * The `Clock` of a real process, in Node and in browsers, and the grace after a late timer. Such a timer shows that the program was
+ * blocked: by a long computation, a debugger, or a suspended machine.
+ */
+import type { Clock, Scheduled } from "./ports.ts";
 
 const immediate = (globalThis as { setImmediate?: (run: () => void) => unknown }).setImmediate;
 
@@ -37,4 +40,27 @@ export function systemClock(): Clock {
     turnEnd,
     random: () => Math.random(),
   };
+}
+
+const BLOCKED_MS_MIN = 250;
+const GRACE_MS_MAX = 2_000;
+
+/** How much time the cluster gets after a timer was this late. It could not get requests or deliver answers meanwhile. */
+export function graceMs(lateMs: number): number {
+  return lateMs < BLOCKED_MS_MIN ? 0 : Math.min(lateMs, GRACE_MS_MAX);
+}
+
+export function blockedText(lateMs: number): string {
+  return `this program was suspended, or its event loop was blocked, for at least ${(lateMs / 1_000).toFixed(1)} s`;
+}
+
+/** Like `clock.after`, with one grace. */
+export function afterAwake(clock: Clock, delayMs: number, run: () => void): Scheduled {
+  const dueAt = clock.monotonicMs() + delayMs;
+  let timer = clock.after(delayMs, () => {
+    const moreMs = graceMs(clock.monotonicMs() - dueAt);
+    if (moreMs > 0) timer = clock.after(moreMs, run);
+    else run();
+  });
+  return { cancel: () => timer.cancel() };
 }

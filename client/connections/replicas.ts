@@ -11,7 +11,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Links } from "../../protocol/gateway/capabilities.ts";
 import type { CollectedReply, Reply } from "../../protocol/gateway/client-frames.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
-import { afterAwake } from "../base/blocked.ts";
+import { afterAwake } from "../base/clock.ts";
 import type { Clock, Scheduled, Transport } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
 import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN } from "./connection.ts";

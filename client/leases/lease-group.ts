@@ -10,7 +10,7 @@
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
-import { blockedText, graceMs } from "../base/blocked.ts";
+import { blockedText, graceMs } from "../base/clock.ts";
 import type { KeptLease, LeaseId } from "../base/lease.ts";
 import type { Scheduled } from "../base/ports.ts";
 import { refusal } from "../base/results.ts";

@@ -1,5 +1,5 @@
 /** Waits until a key is deleted: a waiter for the key before its own, the holder for its own. Any number may wait. */
-import { WHOLE } from "./queue.ts";
+
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
 import { pause } from "../base/cancelling.ts";
@@ -7,6 +7,7 @@ import type { Commands } from "../commands/commands.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { watch } from "../commands/watch.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
+import { WHOLE } from "./queue.ts";
 
 /** So many waits of a connection use a watch. The others poll, all at the same time and so in few requests. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 4;

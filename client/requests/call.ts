@@ -80,8 +80,6 @@ export interface Call {
   /** Every replica sends a large result in full, not only the replier. */
   readonly everybody: boolean;
   readonly onReply: ((reply: ReplicaReply) => void) | null;
-  /** The request of this session whose outcome a RESOLVE asks for. */
-  readonly target: InFlight | null;
   done: boolean;
   /** The request that carries the command, and the command's position there. */
   entry: InFlight | null;
@@ -134,7 +132,6 @@ export interface CallOptions {
   readonly extendable?: boolean;
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  readonly target?: InFlight;
   readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
   readonly everybody?: boolean | undefined;
   readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
@@ -170,7 +167,6 @@ export class Calls {
       ownMs: options.extendable ? options.timeoutMs : 0,
       settle,
       reject,
-      target: options.target ?? null,
       crowdedOut: options.crowdedOut ?? null,
       everybody: options.everybody ?? false,
       onReply: options.onReply ?? null,

@@ -1,7 +1,7 @@
 /** The errors with which calls reject. */
 
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
-import { blockedText } from "../base/blocked.ts";
+import { blockedText } from "../base/clock.ts";
 import { ASK_OUTCOME, type RequestId, UnknownOutcomeError } from "../base/errors.ts";
 import type { Reach } from "../connections/replicas.ts";
 import type { Call } from "./call.ts";

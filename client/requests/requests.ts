@@ -292,7 +292,7 @@ export class Requests {
   #resolve(entry: InFlight): void {
     if (entry.resolver) return;
     const { session, sequence } = entry;
-    const asked = { lane: "resolve", timeoutMs: Number.POSITIVE_INFINITY, target: entry } as const;
+    const asked = { lane: "resolve", timeoutMs: Number.POSITIVE_INFINITY } as const;
     entry.resolver = this.#calls.create(encodeResolve({ session, sequence }), asked, {
       settle: (result) => {
         const resolution = decoded(() => decodeResolution(result));

@@ -3,7 +3,7 @@
  * the cluster answers earlier calls, so a burst of any size can finish; it still ends a call if the cluster answers
  * nothing for that long. No call times out right after this program was blocked.
  */
-import { graceMs } from "../base/blocked.ts";
+import { graceMs } from "../base/clock.ts";
 import { type Call, type InFlight, isUnordered } from "./call.ts";
 
 const RECENT_MS = 200;

@@ -18,7 +18,7 @@ import type { QuorumListener } from "../base/quorum-news.ts";
 import { Credentials } from "../connections/credentials.ts";
 import { type ReplicaState, Replicas } from "../connections/replicas.ts";
 import { ViewFollower, type ViewStore } from "../connections/view-follower.ts";
-import { type Call, type Caller, type CallOptions, Calls, type ReplicaReply } from "../requests/call.ts";
+import { type Call, type Caller, type CallOptions, Calls } from "../requests/call.ts";
 import { Congestion } from "../requests/congestion.ts";
 import { interrupted } from "../requests/failures.ts";
 import { COMMAND_BYTES_MAX } from "../requests/lane-queue.ts";
@@ -53,13 +53,8 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface SubmitOptions extends WaitOptions {
+export interface SubmitOptions extends CallOptions {
   readonly lane: "write" | "read" | "query" | "local";
-  readonly extendable?: boolean;
-  readonly deadlineMs?: number | undefined;
-  readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
-  readonly everybody?: boolean | undefined;
-  readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
 }
 
 export class Session {

@@ -76,7 +76,6 @@ export class Watches implements Post {
     return { feed, close };
   }
 
-
   /** Does nothing if the watch is over or has a stream. */
   #join(watch: Watch): void {
     if (this.#watches.get(watch) !== null) return;
@@ -162,7 +161,6 @@ export class Watches implements Post {
     this.#watches.delete(watch);
     watch.feed.fail(error);
   }
-
 
   build(command: StoreCommand): LoneRequest {
     const { sender, requests } = this.#options;
