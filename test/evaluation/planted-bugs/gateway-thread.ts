@@ -30,14 +30,14 @@ export const GATEWAY_THREAD_BUGS: readonly Mutation[] = [
   {
     name: "thread-sends-plain-frames",
     rule: "2: every frame after the handshake is encrypted",
-    changes: [{ file: RELAY, find: "this.lock?.seal(frame) ?? keepable(frame)", replace: "keepable(frame)" }],
+    changes: [{ file: RELAY, find: "this.cipher?.seal(frame) ?? keepable(frame)", replace: "keepable(frame)" }],
     suite: "unit",
     tests: TESTS,
   },
   {
     name: "thread-passes-changed-frames",
     rule: "2: a changed frame ends the connection",
-    changes: [{ file: RELAY, find: "this.lock.open(bytes);", replace: "this.lock.open(bytes) ?? bytes;" }],
+    changes: [{ file: RELAY, find: "payloadOf(this.cipher.open(bytes));", replace: "payloadOf(this.cipher.open(bytes)) ?? bytes;" }],
     suite: "unit",
     tests: TESTS,
   },
