@@ -1,7 +1,6 @@
 /**
- * Functions for byte strings. Keys, digests and client ids are stored as *latin1 strings* (one character per byte), because maps need
- * strings as keys. V8 stores such strings with one byte per character, and `<` compares them byte by byte. This module also works in
- * browsers. It uses Buffer if there is one.
+ * Byte strings, in Node and in browsers. Keys, digests and client ids are kept as *latin1 strings*, one character per
+ * byte: maps need strings as keys, V8 stores these compactly, and `<` compares them bytewise.
  */
 
 declare const digestBrand: unique symbol;
@@ -15,11 +14,10 @@ const node = (globalThis as { Buffer?: typeof Buffer }).Buffer;
 export const EMPTY = new Uint8Array(0);
 
 /**
- * `utf8` encodes texts up to this length into a shared buffer and copies the result. This is several times faster than a new buffer for
- * each text.
+ * Texts up to this length are encoded into a shared buffer and copied, which is several times faster than a new buffer.
  */
 const SHORT_CHARACTERS = 256;
-/** The shared buffer for `utf8`. UTF-8 needs at most three bytes for a character of a JavaScript string. */
+/** UTF-8 needs at most three bytes for a character of a JavaScript string. */
 const encoded = new Uint8Array(3 * SHORT_CHARACTERS);
 
 /** Returns the UTF-8 bytes of a text. */
@@ -28,7 +26,7 @@ export function utf8(text: string): Uint8Array {
   return encoded.slice(0, encoder.encodeInto(text, encoded).written);
 }
 
-/** Decodes UTF-8 bytes. Returns `null` if the bytes are not valid UTF-8. It never replaces invalid bytes by other characters. */
+/** Decodes UTF-8 bytes, or returns `null` if they are not valid UTF-8. */
 export function textOf(bytes: Uint8Array): string | null {
   try {
     return decoder.decode(bytes);
@@ -37,20 +35,17 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-/** The type of the buffers in `layout.ts`: a Buffer in Node, and a Uint8Array in browsers. */
+/** A Buffer in Node, and a Uint8Array in browsers. */
 export type ByteBuffer = Uint8Array & {
   latin1Slice?(start: number, end: number): string;
   latin1Write?(text: string, at: number): void;
 };
 
-/**
- * Returns a buffer with undefined content. In Node, small buffers come from a pool, which is several times faster than a new Uint8Array.
- */
+/** The content is undefined. In Node, small buffers come from a pool, which is several times faster. */
 export function allocate(length: number): ByteBuffer {
   return node ? node.allocUnsafe(length) : new Uint8Array(length);
 }
 
-/** Returns a copy of the bytes in new memory. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   const copy = allocate(bytes.length);
   copy.set(bytes);
@@ -58,14 +53,12 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a copy of the bytes, or the same bytes if they are at least half of their buffer. Use this for bytes that are stored for a long
- * time: without a copy, a small part of a buffer keeps the whole buffer in memory.
+ * For bytes that are kept long: copies them if they are less than half of their buffer, which they would keep alive.
  */
 export function keepable(bytes: Uint8Array): Uint8Array {
   return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : copyOf(bytes);
 }
 
-/** Returns the same bytes as a Buffer, without copying them. In browsers, returns `bytes`. */
 export function bufferOver(bytes: Uint8Array): ByteBuffer {
   return !node || bytes instanceof node ? bytes : node.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
@@ -84,10 +77,7 @@ export function latin1(bytes: Uint8Array): string {
   return latin1Slice(bufferOver(bytes), 0, bytes.length);
 }
 
-/**
- * Returns a part of a latin1 string. Use this for parts that are stored for a long time: the result of `slice` would keep the whole string
- * in memory.
- */
+/** For parts that are kept long: the result of `slice` would keep the whole string alive. */
 export function latin1Part(text: string, start: number, end = text.length): string {
   return latin1Slice(bufferOver(bytesOf(text)), start, end);
 }
@@ -99,10 +89,7 @@ export function bytesOf(text: string): Uint8Array {
   return bytes;
 }
 
-/**
- * A loop writes strings up to this length, and native code writes longer strings. For a short string, a call of native code takes longer
- * than the loop.
- */
+/** Up to this length, a loop is faster than a call of native code. */
 const LOOPED_CHARACTERS_MAX = 32;
 
 export function writeLatin1(target: ByteBuffer, at: number, text: string): void {
@@ -118,7 +105,7 @@ export function hex(bytes: Uint8Array | string): string {
   return text;
 }
 
-/** Converts hexadecimal digits to bytes. @throws RangeError if `text` is not an even number of hexadecimal digits */
+/** @throws RangeError if `text` is not an even number of hexadecimal digits */
 export function fromHex(text: string): Uint8Array {
   if (text.length % 2 !== 0 || !/^[0-9a-fA-F]*$/.test(text)) throw new RangeError("not hexadecimal");
   const bytes = new Uint8Array(text.length / 2);
@@ -139,13 +126,10 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
   return joined;
 }
 
-/** In Node, native code compares byte strings that are longer than this. */
+/** In Node, native code compares longer byte strings. */
 const LOOPED_BYTES_MAX = 256;
 
-/**
- * Compares two byte strings. Use it only for public data, because the time of the comparison depends on the content. For MACs use
- * `equalMacs`.
- */
+/** Not in constant time, so only for public data. MACs need `equalMacs`. */
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   if (node && a.length > LOOPED_BYTES_MAX) return node.compare(a, b) === 0;
@@ -153,7 +137,7 @@ export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
-/** Returns the smallest string that sorts after all strings with this prefix (latin1). Returns `null` if there is none. */
+/** The smallest latin1 string above all strings with this prefix, or null if there is none. */
 export function prefixEnd(prefix: string): string | null {
   for (let length = prefix.length; length > 0; length--) {
     const last = prefix.charCodeAt(length - 1);
@@ -162,13 +146,12 @@ export function prefixEnd(prefix: string): string | null {
   return null;
 }
 
-/** Returns the smallest byte string that sorts after all byte strings with this prefix. Returns `null` if there is none. */
 export function prefixEndBytes(prefix: Uint8Array): Uint8Array | null {
   const end = prefixEnd(latin1(prefix));
   return end === null ? null : bytesOf(end);
 }
 
-/** Returns a key or value as a field for JSON output: `{ key: text }` if the bytes are UTF-8, and otherwise `{ keyBase64: ... }`. */
+/** A field for JSON output: `{ key: text }` if the bytes are UTF-8, and otherwise `{ keyBase64: ... }`. */
 export function bytesField(name: "key" | "value", bytes: Uint8Array): Record<string, string> {
   const text = textOf(bytes);
   return text === null ? { [`${name}Base64`]: btoa(latin1(bytes)) } : { [name]: text };

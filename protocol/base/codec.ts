@@ -1,8 +1,7 @@
 /**
- * Encodes and decodes messages as CBOR. Each message is an array that must match a schema. The library cbor-x does the decoding. Each value
- * has only one valid encoding. So before cbor-x decodes the input, `scan` reads the input once and rejects all other encodings: tags, maps,
- * floats, indefinite or over-long lengths, and deep nesting. So decoding a message and encoding it again gives the same bytes. The time to
- * decode a frame depends only on its length, even if an attacker made the frame.
+ * Messages as canonical CBOR: arrays that match a schema. Before cbor-x decodes an input, `scan` rejects tags, maps,
+ * floats, indefinite or overlong lengths, and deep nesting. So each value has one encoding, and the time to decode
+ * depends only on the length of the input, even if an attacker made it.
  */
 import { Encoder } from "cbor-x/index-no-eval";
 import { Malformed } from "./errors.ts";
@@ -33,17 +32,16 @@ const cbor = new Encoder({
   copyBuffers: false,
 } as ConstructorParameters<typeof Encoder>[0]);
 
-/** The types of values that a message may contain. Other types cannot be encoded or decoded. */
 export type Wire = number | bigint | string | boolean | null | Uint8Array | readonly Wire[];
 
-/** A schema. `parse` checks a decoded value and returns it with its type. `wire` converts a typed value to the values that are encoded. */
+/** `parse` checks a decoded value and gives it its type. `wire` is the inverse. */
 export interface Schema<T> {
-  /** @throws Malformed if `value` does not match the schema: its form, range or length is wrong. */
+  /** @throws Malformed */
   parse(value: unknown): T;
   wire(value: T): Wire;
-  /** A faster codec that writes and reads the same bytes (flat-codec.ts). Schemas that contain a text or a union do not have it. */
+  /** A faster codec for the same bytes. Schemas that contain a text or a union have none. */
   readonly flat?: FlatField<T> | undefined;
-  /** The faster codec for a union. It supports only the variants that contain no text and no other union. */
+  /** The same for the variants of a union. */
   readonly flatVariants?: FlatUnion;
 }
 
@@ -62,7 +60,7 @@ export const u32: Schema<number> = {
   flat: flatNumber(0xffff_ffff),
 };
 
-/** An integer from 0 to 2^53 - 1. For numbers above 2^32 - 1, CBOR uses eight bytes, which cbor-x reads and writes as bigint. */
+/** Above 2^32 - 1, CBOR uses eight bytes, which cbor-x reads and writes as bigint. */
 export const u53: Schema<number> = {
   parse(value) {
     if (typeof value === "number" && Number.isInteger(value) && value >= 0) return value;
@@ -119,7 +117,7 @@ export function list<T>(inner: Schema<T>, limits: { max: number }): Schema<T[]> 
 type Fields = Record<string, Schema<unknown>>;
 type Shape<F extends Fields> = { -readonly [K in keyof F]: Infer<F[K]> };
 
-/** The schema of an object. It is encoded as an array of its fields, in the order in which `fields` lists them. */
+/** An object is encoded as the array of its fields, in the order of `fields`. */
 export function record<F extends Fields>(fields: F): Schema<Shape<F>> {
   const names = Object.keys(fields);
   const schemas = Object.values(fields);
@@ -145,15 +143,11 @@ function flatFieldsOf(fields: Fields): FlatFields | undefined {
   );
 }
 
-/** The schema of a union. `tags` maps the name of each variant to the number that identifies it in encoded messages. */
 export interface UnionSchema<T, N extends PropertyKey> extends Schema<T> {
   readonly tags: { readonly [K in N]: number };
 }
 
-/**
- * The schema of a union of records. Each variant is encoded as `[tag, ...fields]`, and the number `tag` says which variant it is. In a
- * decoded value, the field `type` has the name of the variant.
- */
+/** A variant is encoded as `[tag, ...fields]`. A decoded value has the name of its variant in `type`. */
 export function union<V extends Record<string, readonly [tag: number, fields: Fields]>>(variants: V) {
   type Value = { [K in keyof V]: { type: K } & Shape<V[K][1]> }[keyof V];
   const byTag: (readonly [string, string[], Schema<unknown>[]] | undefined)[] = [];
@@ -201,8 +195,8 @@ export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
 }
 
 /**
- * Byte strings in the result are not copied: they share the memory of `input`. `itemsMax` is the greatest number of encoded items, that is,
- * of numbers, byte strings, lists and so on. @throws Malformed
+ * Byte strings in the result share the memory of `input`. Each number, byte string, list and so on is an item. @throws
+ * Malformed
  */
 export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS_MAX): T {
   const flat = schema.flat ? decodeFlat(schema.flat, input) : schema.flatVariants?.decode(input);
@@ -217,7 +211,7 @@ export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS
   return schema.parse(value);
 }
 
-/** Checks all encoded items in one pass. It uses no recursion and allocates no memory for each item. @throws Malformed */
+/** One pass, without recursion or an allocation for each item. @throws Malformed */
 function scan(input: Uint8Array, itemsMax: number): void {
   const open = [1];
   let at = 0;
@@ -263,7 +257,7 @@ function scan(input: Uint8Array, itemsMax: number): void {
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Rejects invalid UTF-8. The decoder would replace invalid bytes without an error, and so turn different inputs into the same text. */
+/** The decoder would silently replace invalid UTF-8, and so give different inputs the same text. */
 function scanText(input: Uint8Array): void {
   for (let index = 0; index < input.length; index++) {
     if ((input[index] as number) < 128) continue;

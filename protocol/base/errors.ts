@@ -1,26 +1,18 @@
 /**
- * The three kinds of error (ARCHITECTURE.md, "Errors"). `InvariantViolation` is a bug of this program. `QuorateError` is an operating error
- * and has a stable code. `Rejection` is a fault of another replica or a client: functions that a module exports return it and do not throw
- * it.
+ * The three kinds of error: `InvariantViolation` is a bug, `QuorateError` is an operating error with a stable code, and
+ * `Rejection` is a fault of another replica or a client, which exported functions return and never throw.
  */
 
-/**
- * Reports a broken invariant, which is a bug of this program. Only the outermost function of the driver catches this error, and then the
- * process ends.
- */
+/** Only the outermost function of the driver catches this, and then the process ends. */
 export class InvariantViolation extends Error {
   override name = "InvariantViolation";
 }
 
-/**
- * @throws InvariantViolation if `condition` is false. Use it only for conditions that bytes from other replicas and clients can never make
- * false.
- */
+/** Only for conditions that no bytes from replicas or clients can make false. @throws InvariantViolation */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message);
 }
 
-/** Call this in the default case of a `switch` over a discriminated union. Then the compiler reports an error if a case is missing. */
 export function assertNever(value: never): never {
   throw new InvariantViolation(`unexpected variant: ${String(value)}`);
 }
@@ -97,12 +89,13 @@ export class QuorateError extends Error {
 }
 
 /**
- * The reason why bytes of a replica or client were not accepted. `punish` closes the sender's connection. `ignore` only counts the fault.
+ * Why bytes of a replica or client were not accepted. `punish` closes the sender's connection. `ignore` only counts the
+ * fault.
  */
 export interface Rejection {
   readonly rejected: true;
   readonly action: "ignore" | "punish";
-  /** A code in capitals with underscores. Metrics use it as a label, so there are only a few different codes. */
+  /** A label of metrics, so there are only a few codes. */
   readonly code: string;
 }
 
@@ -127,9 +120,7 @@ export class Malformed extends Error {
   }
 }
 
-/**
- * Runs a decoder. Malformed bytes become a `Rejection { action: "punish" }`. Any other error is a bug of this program, and is thrown again.
- */
+/** Runs a decoder, and turns `Malformed` into a rejection that punishes. Any other error is a bug, and passes. */
 export function decoded<T>(decode: () => T): T | Rejection {
   try {
     return decode();

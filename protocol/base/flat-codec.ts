@@ -1,20 +1,15 @@
 /**
- * A faster codec for messages without text. Almost all messages are of this kind. It writes and reads the fields directly and does not
- * build an array of items first. Its results are always the same as those of the general codec (codec.ts). If this codec cannot decode an
- * input, the general codec decodes the input, or reports what is wrong.
+ * A faster codec for messages without text, which are almost all: it writes and reads fields without an array of items
+ * in between. Its bytes and values equal those of the general codec (codec.ts). Where a function here returns
+ * undefined, the general codec takes over, and reports what is wrong.
  */
 import { allocate, type ByteBuffer, latin1Slice, writeLatin1 } from "./bytes.ts";
 
-/** Writes and reads one field. */
 export interface FlatField<T> {
-  /** Returns how many bytes the encoded field has. */
   length(value: T): number;
-  /** Writes the field at position `at`, and returns the position after it. */
+  /** Returns the position after the field. */
   write(out: ByteBuffer, at: number, value: T): number;
-  /**
-   * Reads the field. Each value has only one valid encoding. If the bytes are not such an encoding, this method calls `input.end()`. Then
-   * the general codec (codec.ts) decodes the message.
-   */
+  /** Calls `input.end()` if the bytes are not the canonical encoding. */
   read(input: FlatInput): T;
 }
 
@@ -24,18 +19,11 @@ const LIST = 0x80;
 const FALSE = 0xf4;
 const TRUE = 0xf5;
 const NULL = 0xf6;
-/**
- * An *item* is one encoded value. Its first byte can contain a number or length up to this value. A larger number or length follows after
- * the first byte.
- */
+/** The first byte of an item holds a number or length up to this value. A larger one follows it. */
 const SHORT_MAX = 23;
-/**
- * If a message has more list elements than this, the general codec (codec.ts) decodes it, because the general codec limits the number of
- * all items.
- */
+/** Messages with more list elements go to the general codec, which limits the number of items. */
 const ELEMENTS_MAX = 8_192;
 
-/** Encoded items, and the position `at` of the next one to read. */
 export class FlatInput {
   readonly bytes: ByteBuffer;
   at: number;
@@ -47,12 +35,12 @@ export class FlatInput {
     this.at = at;
   }
 
-  /** True if all bytes were read, and all items were valid. */
+  /** All bytes were read, and all items were valid. */
   get isComplete(): boolean {
     return !this.ended && this.at === this.bytes.length;
   }
 
-  /** Reads the beginning of a list, and returns how many elements the list has. */
+  /** Reads the head of a list, and returns its length. */
   elements(max: number): number {
     const count = this.head(LIST);
     this.#elements += count;
@@ -82,10 +70,7 @@ export class FlatInput {
     return (bytes[this.at++] as number) * 256 + (bytes[this.at++] as number);
   }
 
-  /**
-   * Returns `value` if it is too large for the next shorter encoding. Otherwise marks the input as ended, because each value has only one
-   * valid encoding. Also marks the input as ended if `value` is NaN, which is the result of reading beyond the last byte.
-   */
+  /** Ends the input if `value` would fit a shorter encoding, or is NaN, which a read beyond the last byte gives. */
   #above(shorter: number, value: number): number {
     return value > shorter ? value : this.end();
   }
@@ -147,10 +132,7 @@ export const flatBool: FlatField<boolean> = {
   },
 };
 
-/**
- * Reads the head of the byte string at `input.at`, and returns the position at which the string ends. Returns 0 if there is no byte string,
- * or if its length is not allowed.
- */
+/** Reads the head of a byte string, and returns where the string ends: 0 if there is none of an allowed length. */
 function endOfBytes(input: FlatInput, { min, max }: { readonly min: number; readonly max: number }): number {
   const length = input.head(BYTES);
   const end = input.at + length;
@@ -174,7 +156,6 @@ export function flatBytes(limits: { readonly min: number; readonly max: number }
   };
 }
 
-/** A field with bytes that the program stores as a latin1 string. */
 export function flatLatin1(length: number): FlatField<string> {
   const limits = { min: length, max: length };
   return {
@@ -232,7 +213,6 @@ export function flatList<T>(inner: FlatField<T>, { max }: { readonly max: number
 
 type Item = Record<string, unknown>;
 
-/** Writes and reads the fields of an object, one after the other. */
 export class FlatFields {
   readonly count: number;
   readonly #names: readonly string[];
@@ -244,7 +224,6 @@ export class FlatFields {
     this.#fields = fields;
   }
 
-  /** Returns the faster codec for these fields, or undefined if only the general codec (codec.ts) can write and read one of the fields. */
   static of(names: readonly string[], fields: readonly (FlatField<unknown> | undefined)[]): FlatFields | undefined {
     const flat = fields.filter((field) => field !== undefined);
     return flat.length === names.length ? new FlatFields(names, flat) : undefined;
@@ -266,7 +245,6 @@ export class FlatFields {
     return at;
   }
 
-  /** Reads the fields and adds them to `value`. */
   read<T extends Item>(input: FlatInput, value: T): T {
     for (let index = 0; index < this.count && !input.ended; index++) {
       (value as Item)[this.#names[index] as string] = (this.#fields[index] as FlatField<unknown>).read(input);
@@ -292,10 +270,6 @@ export function encodeFlat<T>(field: FlatField<T>, value: T): Uint8Array {
   return out;
 }
 
-/**
- * Decodes a value. Returns undefined if this codec cannot decode the bytes. Then the general codec (codec.ts) decodes them, or reports what
- * is wrong with them.
- */
 export function decodeFlat<T>(field: FlatField<T>, bytes: Uint8Array): T | undefined {
   const input = new FlatInput(bytes, 0);
   const value = field.read(input);
@@ -308,7 +282,6 @@ interface Variant {
   readonly fields: FlatFields;
 }
 
-/** The variants of a union that this faster codec can write and read. */
 export class FlatUnion {
   readonly #byTag: (Variant | undefined)[] = [];
   readonly #byType = new Map<string, Variant>();
@@ -320,7 +293,6 @@ export class FlatUnion {
     this.#byType.set(type, variant);
   }
 
-  /** Encodes a message. Returns undefined if only the general codec (codec.ts) can encode it. */
   encode(value: unknown): Uint8Array | undefined {
     const message = value as Readonly<Item>;
     const variant = this.#byType.get(message.type as string);
@@ -333,10 +305,6 @@ export class FlatUnion {
     return out;
   }
 
-  /**
-   * Decodes a message. Returns undefined if this codec cannot decode the bytes. Then the general codec (codec.ts) decodes them, or reports
-   * what is wrong with them.
-   */
   decode(bytes: Uint8Array): Item | undefined {
     const variant = this.#byTag[bytes[1] as number];
     if (!variant || bytes[0] !== LIST + variant.fields.count + 1) return undefined;

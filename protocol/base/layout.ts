@@ -1,37 +1,27 @@
 /**
- * Writes and reads fixed binary formats. Numbers are big-endian, byte strings begin with their length, and each value has only one
- * encoding. All data that is signed, hashed or protected by a MAC is written with `Writer`, or passed on as it was received. So decoding
- * such data and encoding it again gives the same bytes. Replicas and clients use `Writer` and `Reader` for every request, so both classes
- * must be fast. In Node they use Buffers, which are fast for short strings and small copies.
+ * Fixed binary formats: big-endian numbers, and byte strings after their length. Each value has one encoding, so all
+ * that is signed, hashed or covered by a MAC is written with `Writer` or passed on as it came. Both classes are on the
+ * path of every request.
  */
 import { allocate, type ByteBuffer, bufferOver, EMPTY, latin1Slice, writeLatin1 } from "./bytes.ts";
 import { assert, Malformed } from "./errors.ts";
 
 const KEPT_BYTES_MAX = 64 * 1024;
 
-/**
- * Appends fields to a buffer, which grows if necessary. `finish()` returns a copy of what was written. `reset()` makes the writer empty.
- */
 export class Writer {
   #bytes: ByteBuffer;
-  /**
-   * The last result of `view()`. The next call returns the same object again if the length is the same, because a new Uint8Array takes
-   * longer than writing a few fields.
-   */
+  /** Cached, because a new Uint8Array takes longer than writing a few fields. */
   #view: Uint8Array = EMPTY;
   readonly #keptBytesMax: number;
   #at = 0;
 
-  /** If the buffer has grown beyond `keptBytesMax`, `reset` replaces it by a small one. */
+  /** `reset` drops a buffer that has grown beyond `keptBytesMax`. */
   constructor(initialBytes = 256, keptBytesMax = KEPT_BYTES_MAX) {
     this.#bytes = allocate(initialBytes);
     this.#keptBytesMax = keptBytesMax;
   }
 
-  /**
-   * Makes the writer empty. If the caller knows how many bytes it will write, it passes the number as `bytes`. Then the buffer does not
-   * have to grow.
-   */
+  /** `bytes`, if known, is how much will be written, so that the buffer need not grow. */
   reset(bytes = 0): this {
     if (bytes > this.#bytes.length) this.#replace(allocate(bytes));
     else if (this.#bytes.length > this.#keptBytesMax && bytes <= this.#keptBytesMax) this.#replace(allocate(256));
@@ -72,27 +62,25 @@ export class Writer {
     return this;
   }
 
-  /** Writes an integer from 0 to 2^53 - 1 in eight bytes. */
   u53(value: number): this {
     assert(Number.isSafeInteger(value) && value >= 0, "u53 out of range");
     return this.u32(Math.floor(value / 0x1_0000_0000)).u32(value >>> 0);
   }
 
-  /** Writes bytes without their length. The reader must know the length. */
+  /** Without a length, like `rawLatin1`. */
   raw(bytes: Uint8Array): this {
     const at = this.#room(bytes.length);
     this.#bytes.set(bytes, at);
     return this;
   }
 
-  /** Writes a latin1 string, such as a digest or client id, without its length. The reader must know the length. */
   rawLatin1(text: string): this {
     const at = this.#room(text.length);
     writeLatin1(this.#bytes, at, text);
     return this;
   }
 
-  /** Writes the length as u32, then the bytes. */
+  /** With a u32 length. */
   bytes(bytes: Uint8Array): this {
     return this.u32(bytes.length).raw(bytes);
   }
@@ -101,15 +89,15 @@ export class Writer {
     return this.#at;
   }
 
-  /** Returns what was written, without copying it. The result is valid until the next call of any method. */
+  /** What was written, without a copy. Valid until the next call of any method. */
   view(): Uint8Array {
     if (this.#view.length !== this.#at) this.#view = this.#bytes.subarray(0, this.#at);
     return this.#view;
   }
 
   /**
-   * Returns what was written, in memory that the writer does not use again. A large buffer that is full is returned without a copy, because
-   * `reset` would replace it anyway.
+   * What was written, in memory that the writer does not use again. A large buffer that is full is given away without a
+   * copy.
    */
   finish(): Uint8Array {
     if (this.#at === this.#bytes.length && this.#at > this.#keptBytesMax) {
@@ -124,10 +112,7 @@ export class Writer {
   }
 }
 
-/**
- * Reads fields in order, and never beyond the end of the input. Returned byte strings are not copied: they share the memory of the input.
- * @throws Malformed
- */
+/** Never reads beyond the input. Returned byte strings share its memory. @throws Malformed */
 export class Reader {
   readonly #bytes: ByteBuffer;
   #at = 0;
@@ -156,7 +141,7 @@ export class Reader {
 
   u53(): number {
     const high = this.u32();
-    // Small numbers are returned directly. With the formula below, V8 would store them as floating-point numbers, which take 16 bytes more.
+    // With the formula below, V8 would box small numbers as floats, which take 16 bytes more.
     if (high === 0) return this.u32();
     if (high > 0x1f_ffff) throw new Malformed("NUMBER_RANGE");
     return high * 0x1_0000_0000 + this.u32();
@@ -176,7 +161,6 @@ export class Reader {
     return latin1Slice(this.#bytes, at, at + count);
   }
 
-  /** Reads a u32 length, which may be at most `max`, and then the bytes. They are not copied. */
   bytes(max: number): Uint8Array {
     const length = this.u32();
     if (length > max) throw new Malformed("TOO_LONG");
@@ -191,13 +175,13 @@ export class Reader {
     return this.#bytes.length - this.#at;
   }
 
-  /** Checks that all bytes were read, because each value has only one encoding. @throws Malformed if bytes are left */
+  /** @throws Malformed if bytes are left */
   end(): void {
     if (this.left !== 0) throw new Malformed("TRAILING_BYTES");
   }
 }
 
-/** Reads one u32 without a `Reader`. The caller must check that the four bytes exist. */
+/** The caller must check that the four bytes exist. */
 export function readU32(bytes: Uint8Array, at: number): number {
   return (
     (((bytes[at] as number) << 24) |

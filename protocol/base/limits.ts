@@ -1,6 +1,6 @@
 /**
- * All limits of the system (protocol section 8). The assertions at the end of this file check that the limits fit each other. If a
- * limit has a unit, such as bytes or milliseconds, its name contains the unit.
+ * The limits that replicas and clients share (protocol section 8). The assertions at the end check that they fit each
+ * other.
  */
 import { assert } from "./errors.ts";
 import { HARDENING_LEVEL } from "./levels.ts";
@@ -8,121 +8,97 @@ import { HARDENING_LEVEL } from "./levels.ts";
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/**
- * The version of the message formats: those between replicas, and those between clients and replicas. If one of these formats changes, this
- * number must be raised.
- */
+/** It stays 4, because released programs refuse any other: new frames and messages are negotiated. */
 export const WIRE_VERSION = 4;
 
 export const REPLICAS_MAX = 64;
 export const KEY_BYTES_MAX = 4 * KIB;
-/** The size of the largest request that etcd accepts by default. */
+/** The largest request that etcd accepts by default. */
 export const VALUE_BYTES_MAX = 1536 * KIB;
 export const REQUEST_BYTES_MAX = 2 * MIB;
 export const REQUEST_COMMANDS_MAX = 10_000;
 /**
- * The largest size of an envelope. A client sends an envelope with each request, to prove who sent the request. The envelope has the view,
- * keys, the replica that sends the full result, and either 16 bytes for each member or one signature.
+ * An envelope has the view, keys, the replica that sends the full result, and either 16 bytes for each member or one
+ * signature.
  */
 export const ENVELOPE_BYTES_MAX = 2 * KIB;
 export const BATCH_BYTES_MAX = 4 * MIB;
 export const BATCH_REQUESTS_MAX = 4_000;
-/** The largest number of administrators of a view, and so also of signatures on a statement. */
+/** Also bounds the signatures on a statement. */
 export const ADMINISTRATORS_MAX = 16;
-/** The largest number of statements in one batch. It is low because replicas verify the signatures of statements during execution. */
+/** Low, because the signatures of statements are verified during execution. */
 export const BATCH_STATEMENTS_MAX = 16;
 export const STATEMENT_BODY_BYTES_MAX = 256 * KIB;
-/** The largest number of prefixes that one grant may name for reading. The same limit applies to the prefixes for writing. */
+/** For reading, and as many for writing. */
 export const GRANT_PREFIXES_MAX = 256;
 export const GRANTS_PAGE_MAX = 512;
 export const GRANTS_PAGE_BYTES = 128 * KIB;
-/** The number of a statement is a time. This time may be at most this much later than the time of the batch with the statement. */
+/** The number of a statement is a time. It may be this far ahead of the time of its batch. */
 export const STATEMENT_AHEAD_MS_MAX = 60 * 60 * 1000;
-/** How long an UPGRADE is valid. If the replicas cannot decide the UPGRADE, later requests wait until this time is over. */
+/** If the replicas cannot decide an UPGRADE, later requests wait until it expires. */
 export const UPGRADE_VALID_MS = 30_000;
 export const FRAME_BYTES_MAX = 8 * MIB;
-/** The largest size of one WebSocket message from a client. */
+/** One WebSocket message from a client. */
 export const CLIENT_FRAME_BYTES_MAX = REQUEST_BYTES_MAX + ENVELOPE_BYTES_MAX + 64;
 
-/**
- * If the sequence of a request is at least this much above the base of its session, replicas do not execute the request and answer
- * WINDOW_FULL (section 3). The base is the lowest sequence that the client has not acknowledged.
- */
+/** A request this far above the lowest unacknowledged sequence of its session gets WINDOW_FULL (section 3). */
 export const SESSION_WINDOW = 1_024;
-/** The setting `maxClients` of a new cluster. */
+/** The default and the maximum of the setting `maxClients`. */
 export const CLIENTS_DEFAULT = 10_000;
-/** The largest value of the setting `maxClients`. */
 export const CLIENTS_MAX = 1_000_000;
-/** How many sessions one client may have. A further session removes the oldest one (section 3). */
+/** Sessions of one client; the oldest is evicted (section 3). */
 export const SESSIONS_MAX = 1_024;
-/**
- * The number of a new session is a time. This time may be at most this much later than the time of the batch with the session's first
- * request.
- */
+/** The number of a session is a time. It may be this far ahead of the time of the batch with its first request. */
 export const SESSION_AHEAD_MS_MAX = 60 * 60 * 1000;
 /**
- * From level 1 on, this limit replaces `SESSION_AHEAD_MS_MAX` while there are `maxClients` clients. Replicas cannot forget a client before
- * agreed time has reached the number of its newest session. With the lower limit, they can forget clients earlier. The limit is 70 s
- * because the client library needs this distance: after a session has expired, the next session can have a number up to 67 s above the old
- * one.
+ * Replaces `SESSION_AHEAD_MS_MAX` while there are `maxClients` clients, from level 1 on. A client cannot be forgotten
+ * before agreed time reaches its newest session, so lower is better. But the SDK's next session may be 67 s above one
+ * that has expired.
  */
 export const SESSION_AHEAD_FULL_MS_MAX = 70 * 1000;
-/** Replicas forget a client and its sessions if the client sends nothing for this long. */
+/** A client that is silent for this long is forgotten, with its sessions. */
 export const CLIENT_IDLE_MS_MAX = 30 * 24 * 60 * 60 * 1000;
 /**
- * From level 1 on: when there are more than `maxClients` clients, some lose their places in the client table to others. Replicas remember
- * at most this many of these *former clients*, and also the regular clients (see `REGULAR_AFTER_MS`).
+ * From level 1 on: how many clients are remembered after their eviction from the client table, besides the regular
+ * ones.
  */
 export const FORMER_CLIENTS_MAX = 100_000;
-/** From level 1 on: how many clients may be regular. Replicas remember a regular client even if very many other clients come after it. */
+/** From level 1 on: *regular* clients are remembered however many others come after them. */
 export const REGULAR_CLIENTS_MAX = 50_000;
-/** A client becomes regular when there is at least this much time between its first and its latest request. */
+/** A client becomes regular when its first and its latest request are this far apart. */
 export const REGULAR_AFTER_MS = 60 * 60 * 1000;
-/** A regular client that sends nothing for this long can lose its place among the regular clients to another client. */
+/** A regular client that is silent for this long can lose that status to another one. */
 export const REGULAR_IDLE_MS_MAX = 24 * 60 * 60 * 1000;
-/**
- * Replicas cache their replies, because a client may send a request again. If a result is larger than this, the cached reply has only the
- * status and the digest of the result.
- */
+/** Of a larger result, the reply cache keeps only the status and the digest. */
 export const CACHED_REPLY_BYTES_MAX = 64 * KIB;
-/** The largest size of all cached replies of one client at level 0. */
+/** All cached replies of one client, at level 0. */
 export const CACHED_REPLIES_BYTES_MAX = 64 * MIB;
-/** From level 1 on: replicas keep at most this many records about one client. A record is a session or an executed sequence. */
+/** Records of one client, from level 1 on. A *record* is a session or an executed sequence. */
 export const CLIENT_RECORDS_MAX = 16 * 1024;
-/** From level 1 on: the largest size of all cached replies of one client. */
+/** All cached replies of one client, from level 1 on. */
 export const CLIENT_REPLIES_BYTES_MAX = 8 * MIB;
-/**
- * The largest number of records about all clients together is this number plus `LIGHT_RECORDS_MAX` for each of `maxClients` clients. A
- * record is a session or an executed sequence.
- */
+/** Records of all clients: this number, plus `LIGHT_RECORDS_MAX` for each of `maxClients`. */
 export const RECORDS_MAX = 200_000;
-/**
- * The largest size of the cached replies of all clients together is this number plus `LIGHT_REPLIES_BYTES_MAX` for each of `maxClients`
- * clients.
- */
+/** Cached replies of all clients: this number, plus `LIGHT_REPLIES_BYTES_MAX` for each of `maxClients`. */
 export const REPLIES_BYTES_MAX = 64 * MIB;
 /**
- * A client is *light* if it has at most this many records, and at most `LIGHT_REPLIES_BYTES_MAX` bytes of cached replies. When all clients
- * together have too many records or bytes, some of them lose their places in the client table, but light clients never do.
+ * A client within these two limits is *light*: it is never evicted because all clients together have too many records
+ * or bytes.
  */
 export const LIGHT_RECORDS_MAX = 4;
-/** The largest size of all cached replies of a light client (see `LIGHT_RECORDS_MAX`). */
 export const LIGHT_REPLIES_BYTES_MAX = 256;
-/** If a result is larger than this, only the replica that the client has named sends the whole result. The others send its digest. */
+/** Only the replica that the client names sends a larger result. The others send its digest. */
 export const LARGE_RESULT_BYTES = 1 * KIB;
 
 export const RANGE_BYTES_MAX = 256 * KIB;
 export const RANGE_ENTRIES_MAX = 10_000;
 
-/**
- * The largest number of comparisons and operations in one transaction, including those of nested transactions, and the largest depth of
- * nesting.
- */
+/** Comparisons and operations of one transaction, including nested ones, and the depth of nesting. */
 export const TXN_PARTS_MAX = 10_000;
 export const TXN_DEPTH_MAX = 16;
-/** The length of each of the three lists of a transaction. */
+/** Each of the three lists of a transaction. */
 export const TXN_LIST_MAX = 1_024;
-/** How many keys the ranges in all comparisons of one transaction may have, and how large its results may be. */
+/** Keys in the ranges of all comparisons of one transaction, and the size of its results. */
 export const TXN_COMPARED_KEYS_MAX = 10_000;
 export const TXN_RESULTS_BYTES_MAX = 7680 * KIB;
 
@@ -152,224 +128,192 @@ export function storeLimitsAt(level: number): StoreLimits {
 
 /** Releases below level 6, replicas and clients alike, cannot decode a command or result with a longer value. */
 export const EARLIER_DECODED_BYTES_MAX: number = EARLIER_LIMITS.valueBytes + 64 * KIB;
-/** The highest revision that `raiseRevision` accepts. It leaves room for as many further changes. */
+/** The limit of `raiseRevision`. As many further changes still fit into 53 bits. */
 export const RAISED_REVISION_MAX: number = 2 ** 52;
 /**
- * The largest size of the values that one transaction may keep. For example, a `set` that only changes the lease of a key writes the whole
- * entry again, with the old value. The request does not contain this value, so the limits for requests do not count it.
+ * Old values that one transaction writes again, as a `set` does that only changes a lease. The limits of requests do
+ * not cover them.
  */
 export const TXN_KEPT_BYTES_MAX = 2 * MIB;
 /**
- * Limits for all requests of one batch together. `BATCH_READ_BYTES_MAX` is for the values that transactions and reads of old revisions
- * read. `BATCH_KEPT_BYTES_MAX` is for old values that are written again, for example because a command changes only the lease of a key. The
- * requests do not contain these values.
+ * For one batch: the values that transactions and reads of old revisions read, and the old values that are written
+ * again.
  */
 export const BATCH_READ_BYTES_MAX = 64 * MIB;
 export const BATCH_KEPT_BYTES_MAX = BATCH_BYTES_MAX;
 /**
- * At levels 2 and 3: how many keys one command may delete, and the largest total length of these keys. For the keys of a lease that is
- * revoked, these limits apply at every level.
+ * Keys that one command deletes, and their total length: for ranges at levels 2 and 3, and for a revoked lease at every
+ * level.
  */
 export const DELETED_KEYS_MAX = 10_000;
 export const DELETED_KEY_BYTES_MAX = 1 * MIB;
-/**
- * From level 4 on: how many keys the ranges of one command may delete, and the largest total length of these keys. It takes
- * about as long to delete so many keys as one client may use in one batch for other commands.
- */
+/** The same for ranges from level 4 on. That takes about as long as one client's other commands may take in a batch. */
 export const RANGE_DELETED_KEYS_MAX = 32_768;
 export const RANGE_DELETED_BYTES_MAX = 2 * MIB;
-/** How many keys a replica looks at to make one page, and to answer one `count`. */
+/** Keys that are examined for one page, and for one `count`. */
 export const PAGE_KEYS_MAX = 10_000;
 export const COUNTED_KEYS_MAX = 100_000;
-/** A command can look at many keys, for example to count them. This is how many keys all commands of one batch together may look at. */
+/** Keys that all commands of one batch may examine. */
 export const BATCH_KEYS_MAX = 1_000_000;
-/**
- * The history of the store consists of its old changes. By default, these limits say which old changes are kept: their age in seconds,
- * their number, and the size of their entries. Administrators can change these limits.
- */
+/** The default retention of old changes: by age, number and size. Administrators can change it. */
 export const HISTORY_SECONDS = 60 * 60;
 export const HISTORY_CHANGES = 1_000_000;
 export const HISTORY_BYTES = 1024 * MIB;
-/** The largest number of old changes that administrators may set as the limit of the history. Each change takes 27 bytes of memory. */
+/** Each retained change takes 27 bytes of memory. */
 export const HISTORY_CHANGES_MAX = 100_000_000;
 /**
- * The values that the programs of administrators accept as limits of the history. With lower limits, the store could delete changes before
- * the replicas have sent them to the clients that watch these keys. From level 4 on, replicas refuse lower limits, too. So another `min`
- * needs a new level.
+ * The retention that administrators may set. With less, changes could be deleted before watches have sent them. From
+ * level 4 on replicas enforce it, so another `min` needs a new level.
  */
 export const HISTORY_LIMITS = {
   seconds: { min: 60, max: Number.MAX_SAFE_INTEGER },
   changes: { min: 10_000, max: HISTORY_CHANGES_MAX },
   bytes: { min: 16 * MIB, max: Number.MAX_SAFE_INTEGER },
 } as const;
-/** How many leases one command may renew. */
 export const LEASES_PER_COMMAND_MAX = 10_000;
 export const LEASES_MAX = 1_000_000;
 export const LEASES_PER_CLIENT_MAX = 100_000;
-/** The shortest and the longest time to live of a lease. */
+/** The time to live of a lease. */
 export const LEASE_SECONDS_MIN = 5;
 export const LEASE_SECONDS_MAX = 9_000_000_000;
-/** How many ranges all watches of one connection may have in total, and how many ranges all watches at one replica may have. */
+/** Ranges of all watches of one connection, and of one replica. */
 export const WATCH_RANGES_MAX = 1_024;
 export const WATCH_RANGES_TOTAL_MAX = 100_000;
-/**
- * How many changes one answer to a watch may have. Only an answer with a single revision may have more, and only if the client has said
- * that it accepts such answers (CAN_LARGE_ANSWERS).
- */
+/** Changes in one answer to a watch. A single revision may have more, if the client has sent CAN_LARGE_ANSWERS. */
 export const WATCH_CHANGES_MAX = 16_384;
-/** How many changes one revision may have. */
 export const REVISION_CHANGES_MAX: number = RANGE_DELETED_KEYS_MAX + EARLIER_LIMITS.txnParts;
 
 /**
- * How many requests of one client, in all its sessions together, may be pending, and their total size. Further requests get BUSY. Requests
- * that other replicas forward are counted separately, with the same limit.
+ * Pending requests of one client in all its sessions; further ones get BUSY. Forwarded requests have the same limits,
+ * separately.
  */
 export const PENDING_PER_CLIENT_MAX = 4_096;
 export const PENDING_BYTES_PER_CLIENT_MAX = 64 * MIB;
-/** How many requests of all clients may be pending at one replica, and their total size. Further requests get BUSY. */
+/** Pending requests of all clients; further ones get BUSY. */
 export const PENDING_MAX = 65_536;
 export const PENDING_BYTES_MAX = 256 * MIB;
 
-/** How many statements may be pending. Statements do not count for the other limits of pending requests. */
+/** Statements do not count for the other limits of pending requests. */
 export const PENDING_STATEMENTS_MAX = 64;
 
-/**
- * How many received requests may wait until their MAC or signature is checked, and their total size: for all clients together, and for one
- * client. Further requests get BUSY.
- */
+/** Requests that wait for the check of their MAC or signature, of all clients and of one; further ones get BUSY. */
 export const INTAKE_REQUESTS_MAX = 16_384;
 export const INTAKE_REQUESTS_PER_CLIENT_MAX = 4_096;
 export const INTAKE_BYTES_MAX = 64 * MIB;
 export const INTAKE_BYTES_PER_CLIENT_MAX = 16 * MIB;
 /**
- * The cost of a request is the sum of `REQUEST_COST`, `COMMAND_COST` for each of its commands, and 1 for every `BYTES_PER_COST` bytes. A
- * transaction counts as many commands as it has parts (command-count.ts). Replicas share their time between clients by cost. So a client
- * gets no larger share by sending many small requests or a few large ones.
+ * A request costs `REQUEST_COST`, `COMMAND_COST` for each command or part of a transaction, and 1 for every
+ * `BYTES_PER_COST` bytes. Time is shared by cost, so neither many small requests nor a few large ones get a client
+ * more.
  */
 export const REQUEST_COST = 1_024;
 export const COMMAND_COST = 256;
 export const BYTES_PER_COST = 4;
-/** Replicas serve waiting clients in rounds. In each round, they serve requests of about this total cost for each client. */
+/** The quantum of the round robin: about this cost is served for each client in a round. */
 export const ROUND_COST = 2 * REQUEST_COST;
 /**
- * From each client, the leader may always put requests of this total cost into a batch. The limit is higher if at least half of the clients
- * have more requests for this batch (batch-filling.ts).
+ * Each client may always put this cost into a batch, and more if at least half of the clients have more
+ * (batch-filling.ts).
  */
 export const BATCH_COST_EACH_MIN = 8 * REQUEST_COST;
-/** The costs of what only the execution shows: a key that a command looks at, an entry that it returns, and the bytes of values that it reads. */
+/** Costs that only the execution shows: an examined key, a returned entry, and the bytes of values read. */
 export const KEY_COST = 8;
 export const ENTRY_COST = 64;
 export const READ_BYTES_PER_COST = 16;
-/** Replicas assume that they do work of this cost in one millisecond. For results, this is 40 MB in one second. */
+/** The assumed cost of one millisecond of work. For results, that is 40 MB/s. */
 export const RESULTS_PACE = 10_000;
-/** Beside other clients, the wait of a client with debts is at least this many times as long as its work took at `RESULTS_PACE`. */
-export const DEBT_TIMES_MIN = 4;
-/** The longest time for which the next requests of a client wait because of its debts. */
-export const DEBT_MS_MAX = 2_000;
-/** Work and results of one client in one batch that cost at most this much cause no debts. */
-export const RESULTS_FREE_COST = (64 * KIB) / BYTES_PER_COST;
-/** A replica looks at this many recent batches to find out how many clients are active. */
-export const LATE_BATCHES = 32;
-/** The replica ignores batches that are older than this when it looks for active clients. */
-export const LATE_MS = 1_000;
 /**
- * A client with requests in at least this share of the recent batches counts as one active client. A client with requests in fewer of these
- * batches counts as less than one client.
+ * Beside other clients, a client with debts waits at least this many times as long as its work took at `RESULTS_PACE`.
  */
+export const DEBT_TIMES_MIN = 4;
+/** The longest wait because of debts. */
+export const DEBT_MS_MAX = 2_000;
+/** This much work and results of one client in a batch cause no debts. */
+export const RESULTS_FREE_COST = (64 * KIB) / BYTES_PER_COST;
+/** The sliding window in which active clients are counted, in batches and in time. */
+export const LATE_BATCHES = 32;
+export const LATE_MS = 1_000;
+/** A client with requests in this share of the window counts as one active client, and a rarer one as a fraction. */
 export const PRESENT_SHARE = 1 / 4;
 
 /**
- * A replica estimates how long it needs for all pending requests. If this is longer than a limit, clients that use more than their share
- * get BUSY. The limit is twice the time that the fastest recent instance took, but at least `QUEUE_US_MIN` and at most `QUEUE_US_MAX`.
+ * When the pending requests would take longer than a limit, clients above their share get BUSY. The limit is twice the
+ * fastest recent instance, within these bounds.
  */
 export const QUEUE_US_MIN = 75_000;
 export const QUEUE_US_MAX = 1_000_000;
-/** Requests of this total cost may always be pending, even if the replica needs more time for them than the limit above allows. */
+/** This cost may always be pending, however long it takes. */
 export const QUEUE_COST_MIN = 512 * KIB;
 /**
- * If requests are very large, the limits above have room for only a few. So this many requests of average cost may always be pending, as
- * long as serving them takes at most `QUEUE_US_MAX`. Eight requests of 1 MiB fill two batches.
+ * So may this many requests of average cost, if they take at most `QUEUE_US_MAX`. Eight requests of 1 MiB fill two
+ * batches.
  */
 export const QUEUE_REQUESTS_MIN = 8;
 /**
- * All clients together may always have this many requests of average cost pending, if each client has at most an equal share of them and
- * serving them takes at most `QUEUE_US_MAX`. Without this rule, a program that puts a hundred values of 64 KiB at the same time would get
- * BUSY again and again.
+ * And this many, if no client has more than an equal share and they take at most `QUEUE_US_MAX`. Otherwise a program
+ * that puts a hundred values of 64 KiB at once would get BUSY again and again.
  */
 export const QUEUE_SHARED_REQUESTS = 256;
-/** The cost that may be pending while the replica does not know yet how fast it serves requests. */
+/** The cost that may be pending until the replica has measured its speed. */
 export const QUEUE_COST_START = 16 * MIB;
-/**
- * The queue is full when the cost of all pending requests reaches a limit. But if a client has no pending request, a replica accepts one
- * request from this client, as long as the total cost then is at most this many times the limit.
- */
+/** A full queue still takes a request from a client that has none pending, up to this multiple of its limit. */
 export const QUEUE_CROWDED_MAX = 4;
 /**
- * The same for the only unfinished request of a session, so that a thousand programs can share one identity. A client can claim this for
- * any request. So the number is below `QUEUE_CROWDED_MAX`, which leaves room for other clients.
+ * The same for the only unfinished request of a session, so that a thousand programs can share one identity. A client
+ * can claim this for any request, so it stays below `QUEUE_CROWDED_MAX`.
  */
 export const QUEUE_CROWDED_BY_SESSIONS_MAX = 3;
 
 /**
- * Space for requests that other replicas forward, in addition to `PENDING_BYTES_MAX`: for all clients together, and for one client. From
- * these requests, replicas learn that the leader ignores a client. If a replica dropped them, this client might never be served.
+ * A reserve above `PENDING_BYTES_MAX` for forwarded requests, of all clients and of one. They show that the leader
+ * ignores a client, who might never be served if they were dropped.
  */
 export const FORWARDED_BYTES_RESERVE = 32 * MIB;
 export const FORWARDED_BYTES_PER_CLIENT_MAX = 8 * MIB;
 /**
- * Space for `resolve` requests: the number for one client, and the size for all clients. Other requests cannot use this space. So a client
- * can always find out what happened to an earlier request.
+ * A reserve for `resolve` requests, so that a client can always learn an outcome: the number for one client, and the
+ * size for all.
  */
 export const RESERVED_PER_CLIENT_MAX = 1_088;
 export const RESERVED_BYTES_MAX = 32 * MIB;
 
 /**
- * How many BUSY answers a replica sends in 10 ms: to one client, and to all clients together. After that, it drops the requests for which
- * it has no room, without decoding or answering them. The clients send them again.
+ * BUSY answers in 10 ms, to one client and to all. Beyond that, surplus requests are dropped undecoded, and clients
+ * send them again.
  */
 export const BUSY_PER_CLIENT_MAX = 4;
 export const BUSY_MAX = 20;
 export const BUSY_WINDOW_US = 10_000;
 /**
- * Reads wait in one queue, and signed requests whose signature must be checked wait in another one. These limits apply to each of the two
- * queues: the largest number of requests of one client, the largest number of requests of all clients, and the largest total size.
+ * For the queue of reads, and for that of signatures to check: requests of one client, requests of all, and their size.
  */
 export const WAITING_PER_CLIENT_MAX = 256;
 export const WAITING_MAX = 8_192;
 export const WAITING_BYTES_MAX = 64 * MIB;
-/** The cost of the reads that a replica answers in one turn of the event loop. Between turns, it can process votes. */
+/** Reads in one turn of the event loop. Votes are processed between turns. */
 export const READS_TURN_COST = 256 * KIB;
-/** How many signatures of client requests may be in the thread pool at the same time. It is small, because the same pool verifies votes. */
+/** Signatures of requests in the thread pool at once. Small, because the same pool verifies votes. */
 export const VERIFYING_MAX = 64;
 
-/**
- * When less disk space than this is free, a replica refuses commands that add to the state (STORAGE_FULL). The configuration can change
- * this value.
- */
+/** The default for the free disk space below which commands that add to the state get STORAGE_FULL. */
 export const DISK_RESERVE_BYTES = 256 * MIB;
 
-/** How many messages for later instances or regencies a replica keeps from each sender. */
+/** Buffered messages for later instances or regencies. */
 export const FUTURE_MESSAGES_PER_SENDER_MAX = 512;
 export const FUTURE_BYTES_PER_SENDER_MAX = 32 * MIB;
 /**
- * The largest size of the messages that wait to be sent to one replica. If there are more, the replica closes the link. When the two
- * replicas are connected again, each one sends the messages that the other one still needs.
+ * The send queue of a link. Beyond it the link is closed, and after reconnecting each end sends what the other still
+ * needs.
  */
 export const LINK_QUEUE_BYTES_MAX = 64 * MIB;
-/**
- * The largest size of the data that waits to be sent to one client. If there is more, the client reads too slowly, and the replica closes
- * its connection.
- */
+/** The send queue of a client's connection. Beyond it the connection is closed. */
 export const CONNECTION_QUEUE_BYTES_MAX = 16 * MIB;
-/**
- * The largest size of the data that waits to be sent to all clients. If there is more, the replica closes the connections of the clients
- * that read most slowly.
- */
+/** The send queues of all clients. Beyond it the slowest readers are cut off. */
 export const CONNECTIONS_QUEUE_BYTES_MAX = 256 * MIB;
 export const CONNECTIONS_MAX = 10_000;
-/** How many connections one client may have: one for each session. */
+/** One for each session. */
 export const CONNECTIONS_PER_CLIENT_MAX = SESSIONS_MAX;
-/** How many client connections may be open that are not authenticated yet. */
+/** Client connections that are not authenticated yet. */
 export const STRANGERS_MAX = 512;
 export const HANDSHAKE_MS_MAX = 5_000;
 /** How these time-outs fit each other: docs/reference/limits.md, "Time-outs". A client looks at its connections this often. */
@@ -379,69 +323,58 @@ export const CLIENT_SILENCE_MS_MAX = 15_000;
 /** A gateway closes a connection from which nothing arrives for this long, not even the answer to its ping. */
 export const IDLE_CONNECTION_MS_MAX = 30_000;
 
-/** How many clients one STOP may name. It names clients whose requests the sender could not check. */
+/** A STOP names clients whose requests its sender could not check. */
 export const STOP_CLIENTS_MAX = 64;
-/** A replica remembers this many clients that must sign their requests. To remember one more, it forgets the oldest. */
+/** Clients that must sign; the oldest is evicted. */
 export const MUST_SIGN_MAX = 4_096;
 
-/**
- * With a HAVE, a replica names the requests for which it would vote. This is how many requests one HAVE may name, and how many of them the
- * receiver remembers for each member.
- */
+/** Requests that one HAVE names, and that its receiver remembers for each member. */
 export const HAVE_DIGESTS_MAX = 4_096;
-/** How many unseen requests (ARCHITECTURE.md, "Glossary") may be pending, and their total size. */
+/** Pending requests that are *unseen*: too few other members have them (cautious mode). */
 export const UNSEEN_MAX = 4_096;
 export const UNSEEN_BYTES_MAX = 32 * MIB;
 
-/**
- * How large one HISTORY message may be, and how many batches it may have. With this message, a replica sends batches of its log to another
- * replica.
- */
+/** Size and batches of one HISTORY message. */
 export const HISTORY_BYTES_MAX = 4 * MIB;
 export const HISTORY_BATCHES_MAX = 1_024;
 
 /**
- * When a chunk of a state has `CHUNK_BYTES_MIN` bytes, it ends after the next key whose hash has a certain form (image.ts). So a change of
- * one entry moves the ends of only a few chunks, and the other chunks stay the same. When a chunk has `CHUNK_BYTES_TARGET` bytes, it ends
- * after any key.
+ * Content-defined chunking (image.ts): from this size on a chunk ends after a key whose hash has a certain form, and
+ * from `CHUNK_BYTES_TARGET` on after any key. So a changed entry moves the ends of only a few chunks.
  */
 export const CHUNK_BYTES_MIN = 256 * KIB;
 export const CHUNK_BYTES_TARGET = 1 * MIB;
-/** The largest size of a chunk. A chunk that has almost `CHUNK_BYTES_TARGET` bytes can still get one more entry of any size. */
+/** A chunk just below `CHUNK_BYTES_TARGET` can still get one entry of any size. */
 export const CHUNK_BYTES_MAX = 3 * MIB;
-/** The largest number of entries in a chunk. Without this limit, reading a chunk with many small entries would take much longer. */
+/** Bounds the time to read a chunk of small entries. */
 export const CHUNK_ENTRIES_MAX = 16_384;
 export const CHUNKS_MAX = 100_000;
 export const MANIFEST_BYTES_MAX = 36 * CHUNKS_MAX;
-/** How many checkpoints and how many roots one OFFER may name. With this message, a replica tells another one which data it can send. */
+/** Checkpoints and roots in one OFFER. */
 export const OFFERED_CHECKPOINTS_MAX = 4;
 export const OFFERED_ROOTS_MAX = 32;
-/** How many of its own roots a replica remembers. It remembers the same number of roots of each other member. */
+/** Roots that a replica remembers of itself, and of each other member. */
 export const ROOTS_KEPT = 16;
-/** The default for P: how many instances there are between two checkpoints of one replica. */
+/** The default of P, the number of instances between two checkpoints of one replica. */
 export const CHECKPOINT_PERIOD = 120_000;
 /**
- * The replicas take their checkpoints at different instances. But once in this many periods P, all replicas compute a root at the same
- * instance, so that the roots can be compared.
+ * Checkpoints are staggered. But once in this many periods all replicas compute a root at the same instance, to compare
+ * them.
  */
 export const COMMON_ROOT_PERIODS = 16;
-/** When the log is larger than this, the replica takes a checkpoint before the period has ended. */
+/** A larger log causes a checkpoint before the period ends. */
 export const LOG_BYTES_MAX = 1024 * MIB;
 
-/** The highest id of a replica, and the largest length of its host name. */
 export const REPLICA_ID_MAX = 65_535;
 export const HOST_BYTES_MAX = 255;
-/**
- * A READY names the root of a recent state. When the READY is ordered, that state may be at most this many instances old. The value is the
- * default number of instances between two checkpoints.
- */
+/** The age of the state that a READY names, when it is ordered. This is the default period of checkpoints. */
 export const READY_AGE_INSTANCES_MAX = 120_000;
-/** The largest size of a batch with a RECONFIGURE. A larger batch does not change the view, so that every view link stays small. */
+/** A larger batch with a RECONFIGURE does not change the view, so that every view link stays small. */
 export const LINK_BATCH_BYTES_MAX = 8 * KIB;
 export const LINK_BYTES_MAX = 16 * KIB;
-/** How many view links one answer may have. The receiver asks again for the rest. */
+/** The receiver asks again for the rest. */
 export const LINKS_PER_ANSWER_MAX = 16;
-/** The largest size of a file with a list of addresses and the view links. It has space for thousands of views. */
+/** Enough for the view links of thousands of views. */
 export const ADDRESS_FILE_BYTES_MAX = 64 * MIB;
 
 export const STATUS_INSTANCES_MAX = 64;

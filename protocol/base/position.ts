@@ -1,13 +1,13 @@
-/** Types that name an instance together with its history digest (protocol section 1). */
+/** Places in the history of instances (protocol section 1). */
 import type { Digest } from "./bytes.ts";
 
-/** An instance and its history digest h(instance), which is computed over all batches up to this instance. */
+/** An instance and its history digest h(instance), which covers all batches up to it. */
 export interface HistoryPoint {
   readonly instance: number;
   readonly digest: Digest;
 }
 
-/** An instance, its history digest, and the time of its batch. */
+/** With the time of the instance's batch. */
 export interface Position extends HistoryPoint {
   readonly timestampMs: number;
 }

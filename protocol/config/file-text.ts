@@ -1,6 +1,6 @@
 /**
- * Reads text files as different editors save them: with or without a byte-order mark, in UTF-8 or UTF-16, and with any line ends. The
- * result is the same for all these forms. Use this module for every file that a person may have written.
+ * Reads every file that a person may have written, however the editor saved it: with or without a byte-order mark, in
+ * UTF-8 or UTF-16, and with any line ends.
  */
 import { concat, EMPTY, textOf, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
@@ -11,16 +11,16 @@ import { jsonFaults, settingFault } from "./json-text.ts";
 
 const LF = 0x0a;
 const CR = 0x0d;
-/** How many bytes of a file the decoder needs to recognise the encoding. */
+/** Enough to recognise the encoding. */
 const HEAD_BYTES = 4;
 
-/** Converts a text file, piece by piece, to UTF-8 with a newline at the end of each line. Bytes that are not valid UTF-8 stay unchanged. */
+/** Converts a file, piece by piece, to UTF-8 with newlines. Invalid UTF-8 stays unchanged. */
 export class FileDecoder {
   #head: Uint8Array | null = EMPTY;
   #utf16: InstanceType<typeof TextDecoder> | null = null;
   #endsInCr = false;
 
-  /** Converts the next piece of the file. @throws TypeError if the file is not valid UTF-16 */
+  /** @throws TypeError if the file is not valid UTF-16 */
   push(piece: Uint8Array): Uint8Array {
     if (this.#head === null)
       return this.#lines(this.#utf16 ? utf8(this.#utf16.decode(piece, { stream: true })) : piece);
@@ -28,7 +28,7 @@ export class FileDecoder {
     return this.#head.length < HEAD_BYTES ? EMPTY : this.#begin(this.#head);
   }
 
-  /** Returns the rest of the text. Call it after the last piece. @throws TypeError if the file is not valid UTF-16 */
+  /** The rest of the text, after the last piece. @throws TypeError if the file is not valid UTF-16 */
   end(): Uint8Array {
     const head = this.#head === null ? EMPTY : this.#begin(this.#head);
     const rest = this.#utf16 ? this.#lines(utf8(this.#utf16.decode())) : EMPTY;
@@ -46,10 +46,7 @@ export class FileDecoder {
     return this.push(head);
   }
 
-  /**
-   * Replaces each line end that is not a newline by a newline. If a piece ends with a carriage return, the method keeps this character for
-   * the next call, because a newline may follow.
-   */
+  /** A carriage return at the end of a piece is held back, because a newline may follow. */
   #lines(piece: Uint8Array): Uint8Array {
     if (piece.length === 0 || (!this.#endsInCr && !piece.includes(CR))) return piece;
     const lines = new Uint8Array(piece.length + 1);
@@ -65,7 +62,7 @@ export class FileDecoder {
 
 const lossy = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Returns the text of a whole file. Bytes that are not valid UTF-8 become U+FFFD, which no setting may contain. */
+/** Invalid UTF-8 becomes U+FFFD, which no setting may contain. */
 export function fileText(bytes: Uint8Array): string {
   const decoder = new FileDecoder();
   try {
@@ -75,7 +72,7 @@ export function fileText(bytes: Uint8Array): string {
   }
 }
 
-/** Returns the text of a whole file, or null if it is not valid UTF-8 or UTF-16. */
+/** Null if the file is not valid UTF-8 or UTF-16. */
 export function exactFileText(bytes: Uint8Array): string | null {
   const decoder = new FileDecoder();
   try {
@@ -85,10 +82,10 @@ export function exactFileText(bytes: Uint8Array): string | null {
   }
 }
 
-/** Matches keys and ids, also if a program wrote their hexadecimal digits in capital letters. */
+/** Keys and ids, also with capital hexadecimal digits. */
 const CAPITAL_KEYS = /"(?:[0-9a-fA-F]{64}){1,2}"/g;
 
-/** Returns the text of a file that must contain JSON. @throws the result of `invalid` if the text is not JSON */
+/** @throws the result of `invalid` if the text is not JSON */
 export function jsonFileText(bytes: Uint8Array, invalid: (why: string) => Error): string {
   const text = fileText(bytes);
   if (text.includes("\ufffd")) throw invalid("is not text in UTF-8 or UTF-16");
@@ -97,10 +94,10 @@ export function jsonFileText(bytes: Uint8Array, invalid: (why: string) => Error)
   return text.replace(CAPITAL_KEYS, (key) => key.toLowerCase());
 }
 
-/** The error text for the setting `clients`, which may be a text or a list. All other settings have only one type. */
+/** `clients` is the only setting that has two types. */
 const CLIENTS = 'must be "open", or a list of client ids of 64 hexadecimal digits each';
 
-/** Returns the content of a cluster.json. @throws QuorateError CONFIG_INVALID */
+/** @throws QuorateError CONFIG_INVALID */
 export function clusterFileFrom(bytes: Uint8Array, name: string): ClusterFile {
   const invalid = (why: string): QuorateError =>
     new QuorateError("CONFIG_INVALID", `${name} ${why}; it must be the cluster.json that kv init wrote`, { name });
@@ -112,7 +109,7 @@ export function clusterFileFrom(bytes: Uint8Array, name: string): ClusterFile {
   throw new QuorateError("CONFIG_INVALID", `${name}: ${firstIssue(parsed.error)}`, { name });
 }
 
-/** Returns the keys in a key file. @throws QuorateError KEY_FILE_INVALID */
+/** @throws QuorateError KEY_FILE_INVALID */
 export function keyFileFrom(bytes: Uint8Array, name: string): { role: Role; identity: Identity } {
   const invalid = (why: string): QuorateError =>
     new QuorateError(

@@ -1,14 +1,14 @@
-/** Checks host names and addresses that a user types. So the user learns immediately if clients could not connect to a host. */
+/** Checks the hosts that a user types, so that the user learns at once if clients could not connect to one. */
 
 import { QuorateError } from "../base/errors.ts";
 import type { ClusterFile } from "../membership/cluster.ts";
 
-/** Returns `host:port`, with brackets around an IPv6 address. */
+/** With brackets around an IPv6 address. */
 export function hostPort(host: string, port: number): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
-/** Returns the reason why no client could connect to this host, or null if it is valid. */
+/** Why no client could connect to this host, or null. */
 export function hostFault(host: string): string | null {
   return typingFault(host) ?? (isDialled(host) ? null : noHost(host));
 }
@@ -17,7 +17,7 @@ function noHost(text: string): string {
   return `"${text}" is no host name or address`;
 }
 
-/** Returns an error text if the user typed more than a host, such as a port. Returns null if there is only a host. */
+/** An error text if the user typed more than a host, such as a port, or null. */
 export function typingFault(host: string): string | null {
   const named = noHost(host);
   const [, name, port] = /^(?:\w+:\/\/)?([^/:]+):(\d+)\/?$/.exec(host) ?? [];
@@ -27,7 +27,7 @@ export function typingFault(host: string): string | null {
   return /\s/.test(host) ? `${named}: it has a space` : null;
 }
 
-/** Returns true if the host is valid in a URL, because clients connect to replicas by URL. */
+/** Clients connect by URL, so a host must be valid in one. */
 function isDialled(host: string): boolean {
   try {
     const { port, pathname, username, search, hash } = new URL(`ws://${hostPort(host, 1)}/`);
@@ -37,7 +37,7 @@ function isDialled(host: string): boolean {
   }
 }
 
-/** Returns the cluster file if all its hosts are valid. @throws QuorateError CONFIG_INVALID */
+/** @throws QuorateError CONFIG_INVALID unless all hosts are valid */
 export function withHosts(file: ClusterFile, name: string): ClusterFile {
   for (const [at, { host }] of file.members.entries()) {
     const fault = hostFault(host);

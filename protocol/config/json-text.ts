@@ -14,8 +14,8 @@ const EXPECTED = {
 
 export interface JsonFaults {
   /**
-   * The error text, for example `line 3: a value belongs here, not "/"`. Null if the text is JSON. The error text never contains a part of
-   * the text that could be a secret.
+   * For example `line 3: a value belongs here, not "/"`, or null for valid JSON. It never quotes what could be a
+   * secret.
    */
   readonly syntax: string | null;
   /** The first name that occurs twice in one object, or null. */
@@ -23,7 +23,7 @@ export interface JsonFaults {
 }
 
 export function jsonFaults(text: string): JsonFaults {
-  /** Has one element for each object or list that is still open: the names found in the object, or null for a list. */
+  /** For each open object the names found in it, and null for each open list. */
   const open: (Set<string> | null)[] = [];
   let repeated: string | null = null;
   let expected: keyof typeof EXPECTED = "value";
@@ -68,7 +68,7 @@ function fault(text: string, at: number, expected: keyof typeof EXPECTED): strin
   return `line ${line}: ${EXPECTED[expected]}${not}`;
 }
 
-/** Returns a value as JSON. Escapes characters that are invisible or look like a space. */
+/** JSON, with escapes for characters that are invisible or look like a space. */
 export function quoted(value: unknown): string {
   const text = JSON.stringify(value) ?? String(value);
   return text.replace(/(?! )[\p{Cc}\p{Cf}\p{Z}]/gu, (character) => {
@@ -81,7 +81,7 @@ function after(pattern: RegExp, text: string, at: number): number {
   return pattern.test(text) ? pattern.lastIndex : at;
 }
 
-/** Returns the position after the string, number or word that begins at `at`. Returns null if there is none. */
+/** The end of the string, number or word at `at`, or null if there is none. */
 function scalarEnd(text: string, at: number, expected: "value" | "name"): number | null {
   const end = text[at] === '"' ? stringEnd(text, at) : expected === "value" ? after(WORD, text, at) : at;
   if (end === null || end === at) return null;
@@ -102,7 +102,7 @@ function stringEnd(text: string, start: number): number | null {
   return null;
 }
 
-/** Returns the error text for a setting. Use it as `schema.safeParse(value, { error: settingFault })`. */
+/** For `schema.safeParse(value, { error: settingFault })`. */
 export function settingFault(issue: z.core.$ZodRawIssue): string | undefined {
   const { code, input } = issue;
   if (code === "unrecognized_keys") return `there is no setting ${listed(issue.keys)}`;

@@ -1,7 +1,6 @@
 /**
- * The public data that administrators need to add a replica or to change its keys (protocol section 7). `kv init` writes this data
- * to the file join.json or rotate.json, beside the secret keys. The file does not contain the READY message. Administrators get the READY
- * from the admin port of the replica (GET /ready).
+ * The public data with which administrators add a replica or change its keys (protocol section 7). `kv init` writes
+ * join.json and rotate.json beside the secret keys. The READY comes from the replica's admin port.
  */
 import { z } from "zod";
 import { type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
@@ -20,13 +19,13 @@ const rotationSchema = z.strictObject({
   boxKey: keySchema,
 });
 
-/** The content of join.json, which describes a replica that will become a member. */
+/** join.json: a future member. */
 export interface Joining {
   readonly cluster: Digest;
   readonly member: Member;
 }
 
-/** The content of rotate.json, which has the next keys of a member. */
+/** rotate.json: the next keys of a member. */
 export interface Rotation {
   readonly cluster: Digest;
   readonly replica: ReplicaId;
@@ -44,7 +43,7 @@ export function joinFileText({ cluster, member }: Joining): string {
   return `${JSON.stringify(file, null, 2)}\n`;
 }
 
-/** Parses the text of join.json. @throws QuorateError CONFIG_INVALID */
+/** @throws QuorateError CONFIG_INVALID */
 export function parseJoinFile(text: string, name: string): Joining {
   const { clusterId, member } = parsed(joinSchema, text, { name, expected: "the join.json that kv init --join wrote" });
   const keys = { signKey: fromHex(member.signKey), boxKey: fromHex(member.boxKey) };
@@ -56,7 +55,7 @@ export function rotationFileText({ cluster, replica, signKey, boxKey }: Rotation
   return `${JSON.stringify(file, null, 2)}\n`;
 }
 
-/** Parses the text of rotate.json. @throws QuorateError CONFIG_INVALID */
+/** @throws QuorateError CONFIG_INVALID */
 export function parseRotationFile(text: string, name: string): Rotation {
   const expected = "the rotate.json that kv init --rotate-key wrote";
   const { clusterId, replica, signKey, boxKey } = parsed(rotationSchema, text, { name, expected });
@@ -89,20 +88,19 @@ const readySchema = z.object({
   signature: z.string().regex(/^[0-9a-f]{128}$/),
 });
 
-/** A READY, with the view and the replica id for which it is valid. */
 export interface ReadyAnswer {
   readonly view: Digest;
   readonly replica: ReplicaId;
   readonly ready: Ready;
 }
 
-/** Returns the text with which a replica answers GET /ready when it is ready. */
+/** The answer to GET /ready. */
 export function readyText({ view, replica, ready }: ReadyAnswer): string {
   const { instance, root, signature } = ready;
   return JSON.stringify({ view: hex(view), replica, instance, root: hex(root), signature: hex(signature) });
 }
 
-/** Parses the text of `readyText`. Returns null if the text has another form. It does not verify the signature. */
+/** Null if the text has another form. The signature is not verified. */
 export function parseReady(text: string): ReadyAnswer | null {
   let json: unknown;
   try {

@@ -1,6 +1,6 @@
 /**
- * Loads a client's own keys on Node. This module is for programs that connect, send one request and end. In a program that has just
- * started, computing a public key in JavaScript is slow, and would take most of the time. So this module uses node:crypto.
+ * Loads a client's keys with node:crypto. In a short-lived program, computing the public keys in JavaScript would take
+ * most of the time.
  */
 import { fromHex, sameBytes, textOf } from "../base/bytes.ts";
 import type { Identity, Role } from "../crypto/identity.ts";
@@ -8,21 +8,18 @@ import { nodeCrypto, signKeyOf } from "../crypto/node.ts";
 import { keyFileFrom } from "./file-text.ts";
 
 const KEY = "([0-9a-f]{64})";
-/** Matches the text of a key file exactly as `keyFileText` writes it. */
+/** Exactly what `keyFileText` writes. */
 const WRITTEN = new RegExp(
   `^{\\s*"format": 1,\\s*"role": "(replica|client|admin)",\\s*"signSeed": "${KEY}",\\s*"boxSecret": "${KEY}",` +
     `\\s*"signKey": "${KEY}",\\s*"boxKey": "${KEY}"\\s*}\\s*$`,
 );
 
-/** Returns the keys in a key file. @throws QuorateError KEY_FILE_INVALID */
+/** @throws QuorateError KEY_FILE_INVALID */
 export function keysFrom(bytes: Uint8Array, name: string): { role: Role; identity: Identity } {
   return soundKeys(textOf(bytes) ?? "") ?? keyFileFrom(bytes, name);
 }
 
-/**
- * Returns the keys in the text of a key file. Returns null if the text has another form or a key is wrong. Then `keyFileFrom` reads the
- * file, or reports the error.
- */
+/** Null if the text has another form or a key is wrong. Then `keyFileFrom` reads the file, or reports the error. */
 function soundKeys(text: string): { role: Role; identity: Identity } | null {
   const [, role, ...keys] = WRITTEN.exec(text) ?? [];
   const [signSeed, boxSecret, signKey, boxKey] = keys.map(fromHex);

@@ -1,14 +1,11 @@
 /**
- * Quotes the words of commands that `kv` prints and users paste into a shell. So no character in a word, such as a file name, can change
- * the meaning of the command.
+ * Quotes the words of commands that `kv` prints for users to paste, so that no file name can change what a command
+ * means.
  */
 
 const PLAIN = /^[\w@%+=:,./-]+$/;
 
-/**
- * Returns one word for a command line. It is quoted if a character has a special meaning in a shell. Control characters are written as
- * `$'\x1b'`.
- */
+/** Quotes only where necessary. Control characters are written as `$'\x1b'`. */
 export function shellWord(text: string): string {
   if (PLAIN.test(text)) return text;
   if (!/\p{Cc}/u.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
@@ -20,7 +17,7 @@ export function shellWord(text: string): string {
   return `$'${escaped}'`;
 }
 
-/** Returns the word for a file name. If the name begins with "-", it gets "./" in front, so that programs do not read it as an option. */
+/** A name that begins with "-" gets "./" in front, so that it is not read as an option. */
 export function shellPath(path: string): string {
   const word = path.startsWith("-") ? `./${path}` : path;
   if (globalThis.process?.platform !== "win32") return shellWord(word);

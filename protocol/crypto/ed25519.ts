@@ -1,13 +1,10 @@
 /**
- * Decides which Ed25519 signatures are valid, with the same result on every version of Node.js and in browsers (decision 045).
+ * One verdict on Ed25519 signatures, on every version of Node.js and in browsers (decision 045).
  *
- * A public key is a point A of a curve. A signature has two halves: a point R and a number S. On all of these systems, a valid signature
- * satisfies the equation S*B = R + h*A, where R is compared byte by byte, and S is below L. Here B is a fixed point, L is the number of
- * different multiples of B (the order of B), and h is a hash of R, A and the signed data.
- *
- * *Points of small order* are eight special points. Honest keys and signatures never contain one, and if a public key is one, anybody can
- * sign for it. Node.js 24.19 and later refuse such points, but earlier versions and tweetnacl accept them. So this module makes its own
- * check for such points.
+ * All of them accept a signature (R, S) for the key A only if S*B = R + h*A, with R compared bytewise, and S is below
+ * the order L of the base point B. They differ on the eight *points of small order*: Node.js 24.19 and later refuse
+ * them, earlier versions and tweetnacl do not. Honest keys and signatures never contain one, and anybody can sign for
+ * such a key.
  */
 import nacl from "tweetnacl";
 
@@ -15,10 +12,8 @@ export const SIGN_KEY_BYTES = 32;
 const SIGNATURE_BYTES = 64;
 
 /**
- * The y coordinates of the eight points of small order, little-endian. Two points that differ only in the sign of x have the same y, so the
- * eight points have only five different values. Coordinates are numbers modulo p = 2^255 - 19. So 0 and 1 have a second encoding each, p
- * and p + 1, and the list has seven entries. The top bit of an encoded point is the sign of x. In this list it is 0. `ed25519.test.ts`
- * computes these values again to check the list.
+ * Their y coordinates, little-endian, without the sign of x in the top bit. There are five values, and 0 and 1 have the
+ * second encodings p and p + 1 (p = 2^255 - 19). `ed25519.test.ts` computes them again.
  */
 const SMALL_ORDER = [
   `00${"00".repeat(31)}`, // 0: order 4
@@ -30,15 +25,10 @@ const SMALL_ORDER = [
   `ee${"ff".repeat(30)}7f`, // p + 1, which is 1
 ].map((hex) => Uint8Array.from(hex.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16)));
 
-/**
- * The points of small order by their first byte, which is different for each of them. So for almost every other point, one comparison is
- * enough.
- */
+/** The first bytes all differ, so one comparison settles almost every point. */
 const BY_FIRST_BYTE = new Map(SMALL_ORDER.map((point) => [point[0], point]));
 
-/**
- * Returns true if the first 32 bytes are a point of small order. If a public key is such a point, anybody can make signatures for it.
- */
+/** Looks at the first 32 bytes. */
 export function isSmallOrder(encoded: Uint8Array): boolean {
   const point = BY_FIRST_BYTE.get(encoded[0]);
   if (!point) return false;
@@ -46,10 +36,7 @@ export function isSmallOrder(encoded: Uint8Array): boolean {
   return ((encoded[31] as number) & 0x7f) === point[31];
 }
 
-/**
- * Returns false if the key or the signature has a wrong length, or contains a point of small order. Then the signature is refused, whatever
- * the signed data is.
- */
+/** False if the key or the signature has a wrong length or contains a point of small order. */
 export function isAcceptable(publicKey: Uint8Array, signature: Uint8Array): boolean {
   return isWellFormed(publicKey, signature) && !isSmallOrder(signature) && !isSmallOrder(publicKey);
 }
@@ -58,16 +45,15 @@ export function isWellFormed(publicKey: Uint8Array, signature: Uint8Array): bool
   return publicKey.length === SIGN_KEY_BYTES && signature.length === SIGNATURE_BYTES;
 }
 
-/** The order of Ed25519's group, L = 2^252 + 27742317777372353535851937790883648493, little-endian. */
+/** L = 2^252 + 27742317777372353535851937790883648493, little-endian. */
 const GROUP_ORDER = Uint8Array.from(
   "edd3f55c1a631258d69cf7a2def9de1400000000000000000000000000000010".match(/../g) ?? [],
   (byte) => Number.parseInt(byte, 16),
 );
 
 /**
- * A signature consists of two halves: the point R and the number S. Returns true if S is below L (`GROUP_ORDER`), as RFC 8032 requires.
- * OpenSSL checks this, but tweetnacl does not. Without this check, a browser would accept altered signatures that every server refuses. So
- * it could accept a view that the servers do not know.
+ * S is below L, as RFC 8032 requires. tweetnacl does not check this, so a browser could accept a view that every server
+ * refuses.
  */
 function isReduced(signature: Uint8Array): boolean {
   for (let at = 31; at >= 0; at--) {
@@ -77,10 +63,7 @@ function isReduced(signature: Uint8Array): boolean {
   return false;
 }
 
-/**
- * Returns true if the signature satisfies the equation of Ed25519, which the first comment of this file explains. It also accepts points of
- * small order. This function does not use node:crypto, and takes milliseconds.
- */
+/** Accepts points of small order. Takes milliseconds, because it does not use node:crypto. */
 export function satisfiesEquation(publicKey: Uint8Array, data: Uint8Array, signature: Uint8Array): boolean {
   return (
     isWellFormed(publicKey, signature) && isReduced(signature) && nacl.sign.detached.verify(data, signature, publicKey)

@@ -1,7 +1,6 @@
 /**
- * Keys of replicas, clients and administrators (protocol section 2). Each identity has an Ed25519 and an X25519 key pair. The id of
- * a client is the SHA-256 digest of its public keys. Two identities compute a shared MAC key with X25519 and then HKDF. The HKDF label is
- * different for each purpose and direction. A shared key never changes.
+ * Keys of replicas, clients and administrators (protocol section 2): an Ed25519 and an X25519 key pair. A client's id
+ * is the SHA-256 of its public keys. Two identities derive a permanent MAC key for each purpose with X25519 and HKDF.
  */
 import nacl from "tweetnacl";
 import { bytesOf, concat, copyOf, type Digest, fromHex, hex, utf8 } from "../base/bytes.ts";
@@ -27,10 +26,7 @@ export interface Identity extends PublicKeys {
 
 export type Role = "replica" | "client" | "admin";
 
-/**
- * The purpose of a shared key. The purpose includes the direction. So if an attacker sends a MAC back to its author, the author does not
- * accept the MAC.
- */
+/** Includes the direction, so that a MAC cannot be reflected to its author. */
 export type Purpose = "client-to-replica" | "replica-to-client" | "connect" | "link";
 
 export function newIdentity(crypto: Crypto): Identity {
@@ -47,8 +43,8 @@ export function identityFrom(signSeed: Uint8Array, boxSecret: Uint8Array): Ident
 }
 
 /**
- * Returns `signKey` followed by `boxKey`. AUTH contains these bytes. Envelopes also contain them until a quorum has executed a request of
- * the client.
+ * `signKey`, then `boxKey`. AUTH has these bytes, and so do envelopes until a quorum has executed a request of the
+ * client.
  */
 export function publicKeysBytes(keys: PublicKeys): Uint8Array {
   return concat([keys.signKey, keys.boxKey]);
@@ -62,7 +58,7 @@ export function clientIdOf(crypto: Crypto, keys: PublicKeys): Digest {
   return crypto.sha256(concat([utf8("quorate/client/1"), keys.signKey, keys.boxKey]));
 }
 
-/** Computes the MAC key that two identities share for one purpose in one cluster. @throws QuorateError KEY_FILE_INVALID */
+/** @throws QuorateError KEY_FILE_INVALID */
 export function sharedMacKey(
   crypto: Crypto,
   options: { cluster: Digest; mine: Pick<Identity, "boxSecret">; theirs: PublicKeys; purpose: Purpose },
@@ -72,10 +68,7 @@ export function sharedMacKey(
   return crypto.macKey(crypto.hkdf(secret, bytesOf(options.cluster), info, 32));
 }
 
-/**
- * Returns the content of a key file, as JSON. Other users must not be able to read this file. Programs that read the file compute the
- * public keys again and compare them with those in the file.
- */
+/** Other users must not be able to read the file. Its readers compute the public keys again and compare them. */
 export function keyFileText(role: Role, identity: Identity): string {
   const file = {
     format: 1,
@@ -88,7 +81,7 @@ export function keyFileText(role: Role, identity: Identity): string {
   return `${JSON.stringify(file, null, 2)}\n`;
 }
 
-/** Parses the text of a key file, and checks the keys. @throws QuorateError KEY_FILE_INVALID */
+/** @throws QuorateError KEY_FILE_INVALID */
 export function parseKeyFile(text: string, name: string): { role: Role; identity: Identity } {
   const invalid = (why: string): never => {
     throw new QuorateError(

@@ -1,7 +1,6 @@
 /**
- * Implements `Crypto` with node:crypto. Outside the simulator, replicas use only this implementation. In protocol/, only this file imports
- * modules of Node. HMAC needs two blocks that depend only on the key. `macKey` prepares them once, so the MAC of a short message
- * takes only two hashes. This needs a third of the time of `createHmac`.
+ * `Crypto` with node:crypto. `macKey` prepares the two padded blocks of HMAC, so the MAC of a short message is two
+ * one-shot hashes, which take a third of the time of `createHmac`.
  */
 
 import {
@@ -27,7 +26,7 @@ import { PIECE_BYTES, piecesOf } from "./pieces.ts";
 
 const BLOCK_BYTES = 64;
 const HASH_BYTES = 32;
-/** HMAC combines each byte of the key with one of these two numbers, to make the outer and the inner block. */
+/** The pads of HMAC. */
 const OUTER = 0x5c;
 const INNER = 0x36;
 const SHORT_BYTES = 16 * 1024;
@@ -37,41 +36,35 @@ const TAG_BYTES = 16;
 type Curve = "Ed25519" | "X25519";
 
 /**
- * Node.js 20 reads a secret key in DER form ten times as slowly as a JWK, and needs no public key in the JWK. Node.js 26 refuses a JWK
- * without the right public key.
+ * Node.js 20 reads a secret key ten times as fast from a JWK as from DER. Node.js 26 refuses a JWK without the public
+ * key.
  */
 const IS_NODE_20 = process.versions.node.startsWith("20.");
-/** What comes before a raw secret key in DER form (PKCS #8). */
+/** The PKCS #8 prefix of a raw secret key. */
 const DER: Readonly<Record<Curve, Buffer>> = {
   Ed25519: Buffer.from("302e020100300506032b657004220420", "hex"),
   X25519: Buffer.from("302e020100300506032b656e04220420", "hex"),
 };
 
-/** node:crypto accepts the encoding "latin1", but the types in @types/node do not list it. */
+/** @types/node does not list this encoding. */
 const LATIN1 = "latin1" as "binary";
 
-/**
- * `mac` writes both blocks of the key (outer, inner) and the message into this buffer. The hash of the inner block and the message then
- * replaces the inner block.
- */
+/** Holds the outer block, the inner block and the message. The inner hash then replaces the inner block. */
 const scratch = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES + SHORT_BYTES);
 const outerPart = scratch.subarray(0, BLOCK_BYTES + HASH_BYTES);
-/**
- * The part of `scratch` that was hashed last, without the outer block. Most messages are as long as the previous message. Then this object
- * is used again, because a new one takes time.
- */
+/** Cached, because most messages are as long as the previous one. */
 let innerPart = scratch.subarray(BLOCK_BYTES);
 
 function base64url(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64url");
 }
 
-/** Makes the key object for a raw public key. OpenSSL reads a key as JWK up to ten times as fast as in DER form. @throws Error */
+/** OpenSSL reads a JWK up to ten times as fast as DER. @throws Error */
 function publicKeyObject(crv: Curve, key: Uint8Array): KeyObject {
   return createPublicKey({ key: { kty: "OKP", crv, x: base64url(key) }, format: "jwk" });
 }
 
-/** Makes the key object for a raw secret key. @throws Error */
+/** @throws Error */
 function secretKeyObject(crv: Curve, key: Uint8Array): KeyObject {
   if (!IS_NODE_20) return createPrivateKey({ key: Buffer.concat([DER[crv], key]), format: "der", type: "pkcs8" });
   return createPrivateKey({ key: { kty: "OKP", crv, d: base64url(key), x: "" }, format: "jwk" });
@@ -81,15 +74,14 @@ function publicKeyFrom(secret: KeyObject): Uint8Array {
   return Buffer.from(secret.export({ format: "jwk" }).x ?? "", "base64url");
 }
 
-/** Returns the Ed25519 public key that belongs to a seed. @throws Error */
+/** @throws Error */
 export function signKeyOf(seed: Uint8Array): Uint8Array {
   return publicKeyFrom(secretKeyObject("Ed25519", seed));
 }
 
-/** The key objects of secret X25519 keys. They are kept, because every key is used several times. */
 const boxSecrets = new WeakMap<Uint8Array, KeyObject>();
 
-/** Returns the key object for a raw secret X25519 key. These bytes must never change. @throws Error */
+/** Cached by the identity of `secretKey`, whose bytes must never change. @throws Error */
 function boxSecretOf(secretKey: Uint8Array): KeyObject {
   let key = boxSecrets.get(secretKey);
   if (!key) {
@@ -101,10 +93,7 @@ function boxSecretOf(secretKey: Uint8Array): KeyObject {
 
 const verifyKeys = new Map<string, KeyObject>();
 
-/**
- * Returns the key object for a raw Ed25519 public key, and keeps it for the next use. Asynchronous verification also uses this function.
- * @throws Error
- */
+/** Cached. @throws Error */
 export function verifyKeyOf(publicKey: Uint8Array): KeyObject {
   const name = latin1(publicKey);
   let key = verifyKeys.get(name);
@@ -145,7 +134,7 @@ export const nodeCrypto: Crypto = {
   macKey(secret) {
     const block = Buffer.alloc(BLOCK_BYTES);
     Buffer.from(secret.length > BLOCK_BYTES ? hash("sha256", secret, "buffer") : secret).copy(block);
-    // Both blocks are in one small array. A process has thousands of keys, and each further object per key takes time at each MAC.
+    // One array for both blocks: a process has thousands of keys, and each further object costs time at each MAC.
     const blocks = new Uint8Array(2 * BLOCK_BYTES);
     blocks.set(block.map((byte) => byte ^ OUTER));
     blocks.set(

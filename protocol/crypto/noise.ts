@@ -1,15 +1,11 @@
 /**
- * Handshakes of the Noise Protocol Framework, revision 34 (noiseprotocol.org), with X25519, AES-256-GCM and SHA-256 (protocol
- * section 2, "Encryption"). This code does no I/O: the caller sends and receives the messages. The tests compare it with the published
- * examples.
- *
- * The *initiator* sends the first message, and the *responder* answers. A *static* key is the permanent key of a replica. An *ephemeral*
- * key is made for one handshake.
+ * Handshakes of the Noise Protocol Framework, revision 34, with X25519, AES-256-GCM and SHA-256, without I/O (protocol
+ * section 2, "Encryption"). The tests compare them with the published vectors.
  *
  * Guarantees:
- * 1. A complete handshake gives two keys that only the two ends know. Each end with a static key has proved that it holds the secret, and
- *    both ends have used the same `prologue` (see `NoiseOptions`).
- * 2. The keys depend on ephemeral secrets, which exist only during the handshake. So nobody can compute them later from the static keys.
+ * 1. A complete handshake gives two keys that only the two ends know. Each end with a static key has proved that it
+ *    holds the secret, and both have used the same `prologue`.
+ * 2. Forward secrecy: nobody can compute the keys later from the static keys.
  * 3. `read` returns null for every wrong message and never throws. After that the handshake cannot continue.
  */
 import { bytesOf, concat, copyOf, EMPTY, utf8 } from "../base/bytes.ts";
@@ -20,20 +16,18 @@ import type { Crypto } from "./contract.ts";
 const KEY_BYTES = 32;
 
 /**
- * A step of a message. "e" sends the ephemeral public key. Each of the others computes a shared secret. The first letter names the
- * initiator's key, and the second one the responder's key: "e" is the ephemeral key, and "s" is the static key. No pattern here sends a
- * static key.
+ * "e" sends the ephemeral public key. The others mix in a shared secret of the initiator's (first letter) and the
+ * responder's ephemeral or static key. No pattern here sends a static key.
  */
 export type NoiseToken = "e" | "ee" | "es" | "se" | "ss";
 
-/** A pattern says who knows the other's static public key before the handshake. It also lists the steps of each message. */
+/** Who knows the other's static key beforehand, and the tokens of each message. */
 export interface NoisePattern {
   readonly name: string;
   readonly knownBefore: { readonly initiator: boolean; readonly responder: boolean };
   readonly messages: readonly (readonly NoiseToken[])[];
 }
 
-/** Both ends know each other's public key before the handshake. */
 export const NOISE_KK: NoisePattern = {
   name: "KK",
   knownBefore: { initiator: true, responder: true },
@@ -43,7 +37,6 @@ export const NOISE_KK: NoisePattern = {
   ],
 };
 
-/** The initiator knows the responder's public key before the handshake, and has no static key itself. */
 export const NOISE_NK: NoisePattern = {
   name: "NK",
   knownBefore: { initiator: false, responder: true },
@@ -63,7 +56,7 @@ const NO_KEYS: BoxKeys = { boxSecret: EMPTY, boxKey: EMPTY };
 export interface NoiseOptions {
   readonly pattern: NoisePattern;
   readonly initiator: boolean;
-  /** Bytes that must be the same at both ends, such as the messages before the handshake. If they differ, the handshake fails. */
+  /** Bytes that must be the same at both ends, such as the messages before the handshake. */
   readonly prologue: Uint8Array;
   /** The static keys of this end, if the pattern needs them. */
   readonly own?: BoxKeys;
@@ -73,7 +66,7 @@ export interface NoiseOptions {
   readonly ephemeral?: Uint8Array;
 }
 
-/** The two secret keys that a handshake gives, 32 bytes each. */
+/** 32 bytes each. */
 export interface NoiseKeys {
   readonly send: Uint8Array;
   readonly receive: Uint8Array;
@@ -82,18 +75,16 @@ export interface NoiseKeys {
 export class NoiseHandshake {
   readonly #crypto: Crypto;
   readonly #options: NoiseOptions;
-  /** This end makes its ephemeral key when it writes its first message. So a responder makes no key after a wrong first message. */
+  /** Made at the first `write`, so that a responder makes no key after a wrong message. */
   #ephemeral = NO_KEYS;
   readonly #own: BoxKeys;
   /** The static and the ephemeral public key of the other end. */
   readonly #theirs: Uint8Array;
   #theirEphemeral: Uint8Array = EMPTY;
   #step = 0;
-  /** The hash of everything that both ends have seen. */
   #hash: Uint8Array;
-  /** The secret from which the next keys are derived. */
   #chain: Uint8Array;
-  /** The key that encrypts the payloads of the handshake messages, or null before the first shared secret. */
+  /** Null before the first shared secret. */
   #key: Uint8Array | null = null;
   #nonce = 0;
 
@@ -103,8 +94,7 @@ export class NoiseHandshake {
     this.#options = options;
     this.#own = own;
     this.#theirs = theirs;
-    // The handshake begins with the name of the protocol. Noise adds zeros to a name of up to 32 bytes, and hashes a longer one. The names
-    // here are never longer.
+    // Noise pads a name of up to 32 bytes with zeros. The names here are never longer.
     const name = utf8(`Noise_${pattern.name}_25519_AESGCM_SHA256`);
     assert(name.length <= KEY_BYTES, "the name of the protocol fits");
     this.#hash = concat([name, new Uint8Array(KEY_BYTES - name.length)]);
@@ -114,7 +104,7 @@ export class NoiseHandshake {
     if (pattern.knownBefore.responder) this.#mixHash(initiator ? theirs : own.boxKey);
   }
 
-  /** Returns the next message: the ephemeral public key, which is not encrypted, and this payload, which is encrypted. */
+  /** The ephemeral public key, then the encrypted payload. */
   write(payload: Uint8Array): Uint8Array {
     const parts: Uint8Array[] = [];
     for (const token of this.#tokens()) {
@@ -129,7 +119,7 @@ export class NoiseHandshake {
     return concat(parts);
   }
 
-  /** Returns the payload of the other end's next message, or null if the message is wrong. */
+  /** The payload, or null if the message is wrong. */
   read(message: Uint8Array): Uint8Array | null {
     if (message.length < KEY_BYTES) return null;
     try {
@@ -146,7 +136,7 @@ export class NoiseHandshake {
     return this.#decrypt(message.subarray(KEY_BYTES));
   }
 
-  /** Returns the keys for everything after the handshake. Call it once, after the last message. */
+  /** Once, after the last message. */
   keys(): NoiseKeys {
     assert(this.#step === this.#options.pattern.messages.length, "the handshake is complete");
     const [first, second] = this.#derive(EMPTY);
@@ -163,7 +153,6 @@ export class NoiseHandshake {
     this.#hash = bytesOf(this.#crypto.sha256(concat([this.#hash, data])));
   }
 
-  /** Computes the shared secret of the two keys that `token` names (see `NoiseToken`), and derives the next keys from it. */
   #mixSecret(token: NoiseToken): void {
     const [mine, other] = this.#options.initiator ? [token[0], token[1]] : [token[1], token[0]];
     const secret = mine === "e" ? this.#ephemeral.boxSecret : this.#own.boxSecret;
@@ -194,7 +183,7 @@ export class NoiseHandshake {
   }
 }
 
-/** Returns the nonce of AES-GCM for the n-th message with one key. */
+/** The nonce of the n-th message with one key. */
 export function noiseNonce(n: number): Uint8Array {
   return new Writer(12).u32(0).u53(n).finish();
 }

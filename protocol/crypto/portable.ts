@@ -1,5 +1,6 @@
 /**
- * Implements `Crypto` with tweetnacl, @noble/hashes and @noble/ciphers, for browsers. The tests compare the Node implementation with it.
+ * `Crypto` for browsers, with tweetnacl, @noble/hashes and @noble/ciphers. The tests compare the Node implementation
+ * with it.
  */
 import { ctr, gcm } from "@noble/ciphers/aes.js";
 import { hkdf } from "@noble/hashes/hkdf.js";
@@ -14,10 +15,7 @@ import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
 
 const BLOCK_BYTES = 16;
 
-/**
- * Returns AES-256-CTR as a stream. @noble/ciphers can encrypt only from the beginning of a block. So this function puts zeros before the
- * data if a part of the block is already used.
- */
+/** @noble/ciphers begins only at a block, so the used part of a block is filled with zeros. */
 function keyStream(key: Uint8Array): KeyStream {
   let block = 0;
   let used = 0;

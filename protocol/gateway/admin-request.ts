@@ -1,7 +1,7 @@
 /**
- * A client signs requests to the admin port of a replica to prove its identity. This is necessary for answers that not everybody may read.
- * The client signs the cluster, the purpose, the replica, the time, and the method and path of the request (protocol section 2). An
- * attacker can repeat a request for a minute, but this does no harm, because such requests change nothing.
+ * Signed requests to the admin port, for answers that not everybody may read (protocol section 2). The signature covers
+ * the cluster, purpose, replica, time, method and path. A replay within a minute does no harm, because these requests
+ * change nothing.
  */
 import { concat, type Digest, fromHex, hex, utf8 } from "../base/bytes.ts";
 import { Writer } from "../base/layout.ts";
@@ -10,7 +10,7 @@ import { PUBLIC_KEYS_BYTES, type PublicKeys, publicKeysFrom } from "../crypto/id
 import { SIGNATURE_BYTES } from "../ordering/request.ts";
 import { writeTag } from "../ordering/view.ts";
 
-/** The largest difference between the time in a request and the replica's clock. */
+/** The allowed skew between the request's time and the replica's clock. */
 export const ADMIN_REQUEST_MS_MAX = 60_000;
 
 export interface AdminRequest {
@@ -18,11 +18,11 @@ export interface AdminRequest {
   readonly replica: number;
   readonly timestampMs: number;
   /**
-   * "GET", or "SEALED" for a GET that is sent encrypted. The signature covers this field. Otherwise an attacker on the network could take a
-   * request that a client has sent without encryption, send it encrypted, and read the answer.
+   * "SEALED" is an encrypted GET. This is signed, or an attacker could wrap a plain request in their own encryption and
+   * read the answer.
    */
   readonly method: "GET" | "SEALED";
-  /** The path of the URL, including the query. */
+  /** With the query. */
   readonly path: string;
 }
 
@@ -38,8 +38,8 @@ export interface Authorization {
 }
 
 /**
- * Returns the value of the header `Authorization`: `Quorate <both public keys>:<milliseconds>:<signature>`, with keys and signature in
- * hexadecimal digits.
+ * The header `Authorization`: `Quorate <both public keys>:<milliseconds>:<signature>`, keys and signature in
+ * hexadecimal.
  */
 export function authorizationText(request: AdminRequest, client: { keys: PublicKeys; sign: Signer }): string {
   const { keys, sign } = client;
@@ -51,25 +51,23 @@ const FORM = new RegExp(
   `^Quorate ([0-9a-f]{${2 * PUBLIC_KEYS_BYTES}}):(\\d{1,15}):([0-9a-f]{${2 * SIGNATURE_BYTES}})$`,
 );
 
-/** Parses the value of the header `Authorization` (see `authorizationText`). Returns null if it has another form. */
+/** Null if the header has another form. */
 export function parseAuthorization(text: string): Authorization | null {
   const [, keys, timestampMs, signature] = FORM.exec(text) ?? [];
   if (keys === undefined || timestampMs === undefined || signature === undefined) return null;
   return { keys: publicKeysFrom(fromHex(keys)), timestampMs: Number(timestampMs), signature: fromHex(signature) };
 }
 
-/** A GET as the admin port received it. */
 export interface SignedGet {
   readonly path: string;
-  /** The query string after the question mark, or empty. */
+  /** After the question mark, or empty. */
   readonly query: string;
-  /** The Authorization header, or empty. */
+  /** The header, or empty. */
   readonly authorization: string;
-  /** True if the request came encrypted. */
+  /** The request came encrypted. */
   readonly sealed: boolean;
 }
 
-/** The replica that checks a signed GET. */
 export interface AdminRequestCheck {
   readonly crypto: Crypto;
   readonly cluster: Digest;
@@ -78,9 +76,8 @@ export interface AdminRequestCheck {
 }
 
 /**
- * Returns why a signed GET is refused, or null if it is allowed. The caller's function `refuses` gets the public keys of the sender, and
- * returns why this sender may not read the page, or null if the sender may read it. This call comes before the signature is verified,
- * because it costs less.
+ * Why a signed GET is refused, or null. `refuses` judges the sender's keys, and runs first because it is cheaper than
+ * the signature.
  */
 export function refusalOf(
   { crypto, cluster, replica, nowMs }: AdminRequestCheck,

@@ -1,13 +1,10 @@
 /**
- * The frames between a client and the gateway of a replica. They use one WebSocket, and each binary message has one frame (protocol
- * sections 2 and 3):
+ * The frames between a client and a gateway, one in each binary message of a WebSocket (protocol sections 2 and 3):
  *
  * gateway HELLO -> client AUTH -> gateway WELCOME -> client REQUEST* / gateway REPLY*
  *
- * At any time after HELLO, even before it is authenticated, a client may ask for view links with FETCH_LINKS (section 7). The answer is
- * LINKS. The client can verify each view link without trusting the gateway.
- *
- * The MAC of a reply is computed over the bytes of the reply's header.
+ * At any time after HELLO, a client may send the frames of capabilities.ts. Decoded byte strings share the memory of
+ * their frame.
  */
 
 import { allocate, type Digest, EMPTY } from "../base/bytes.ts";
@@ -40,7 +37,7 @@ const COLLECTED_REPLY = 5;
 const AUTH = 17;
 const REQUEST = 18;
 
-/** The WebSocket close codes. They say why a gateway closed a connection. */
+/** Why a gateway closed a WebSocket. */
 export const CLOSE_CODES = {
   BAD_FRAME: 4400,
   UNAUTHENTICATED: 4401,
@@ -49,16 +46,15 @@ export const CLOSE_CODES = {
   SUPERSEDED: 4409,
   TOO_MANY_CONNECTIONS: 4429,
   /**
-   * The client sent far more requests than its share, and did not stop when replicas refused them. It can connect again after some time.
+   * The client sent far more than its share, and did not stop when it was refused. It may come back after some time.
    */
   FLOOD: 4430,
   GOING_AWAY: 1001,
 } as const;
 
 /**
- * The statuses of a reply. `BUSY` and the statuses after it in this list are only advice from one replica. Only one kind of advice can end
- * an ordered request: REFUSED, if a quorum gives the same reason. The encoding of a status is its position in this list. So add new
- * statuses only at the end.
+ * The encoding is the position in this list, so add only at the end. From `BUSY` on, a status is one replica's
+ * *advice*, which ends no ordered request, except REFUSED with the same reason from a quorum.
  */
 export const REPLY_STATUSES = [
   "OK",
@@ -67,14 +63,14 @@ export const REPLY_STATUSES = [
   "WINDOW_FULL",
   "ACKED",
   "CANCELLED",
-  /** The result of this reply is a number in eight bytes. The number of the client's next session must be higher than this number. */
+  /** The result is a u53. The number of the client's next session must be higher. */
   "SESSION_EXPIRED",
   "BUSY",
   "MUST_SIGN",
   "NEWER_VIEW",
-  /** The result of this reply is a code that says why the request was refused, in UTF-8. */
+  /** The result is the code of the reason, in UTF-8. */
   "REFUSED",
-  /** Only for unordered requests: this replica must not answer reads at the moment, or the command is not a read. */
+  /** Only for unordered requests: the replica must not answer reads now, or the command is not a read. */
   "NOT_READY",
 ] as const;
 /**
@@ -83,10 +79,7 @@ export const REPLY_STATUSES = [
  */
 export type ReplyStatus = (typeof REPLY_STATUSES)[number];
 
-/**
- * The part of the result that a reply contains: "digest" is only the digest of the result, and "full" is the whole result. "gone" means
- * that the request was executed, but the replica does not keep the result any more.
- */
+/** How much of the result a reply has. "gone": the request was executed, but the replica keeps its result no more. */
 export const REPLY_BODIES = ["digest", "full", "gone"] as const;
 export type ReplyBody = (typeof REPLY_BODIES)[number];
 
@@ -102,9 +95,9 @@ export interface Auth {
   readonly type: "AUTH";
   readonly keys: Uint8Array;
   readonly session: number;
-  /** The whole HMAC over `authStatement`, not cut to 16 bytes. Its key has the purpose `connect` (`Purpose` in identity.ts). */
+  /** The untruncated HMAC over `authStatement`, with the key of the purpose `connect`. */
   readonly mac: Digest;
-  /** An Ed25519 signature on `authStatement`, or null. With a signature, an administrator can connect without being an allowed client. */
+  /** On `authStatement`. With it, an administrator can connect without being an allowed client. */
   readonly signature: Uint8Array | null;
 }
 
@@ -122,10 +115,7 @@ export interface ReplyFields {
   readonly kind: RequestKind;
   readonly requestDigest: Digest;
   readonly status: ReplyStatus;
-  /**
-   * For an ordered request: the instance in which it was executed. For an unordered request: the revision of the store. For advice (see
-   * `REPLY_STATUSES`): 0.
-   */
+  /** The instance of an ordered request, the store's revision for an unordered one, and 0 for advice. */
   readonly position: number;
   readonly resultDigest: Digest;
 }
@@ -133,7 +123,7 @@ export interface ReplyFields {
 export interface Reply extends ReplyFields {
   readonly type: "REPLY";
   readonly body: ReplyBody;
-  /** The result of the request if `body` is "full", and otherwise empty. The receiver compares its digest with `resultDigest`. */
+  /** Empty unless `body` is "full". */
   readonly result: Uint8Array;
   /** The bytes of the header after the id of the replica. */
   readonly header: Uint8Array;
@@ -141,12 +131,11 @@ export interface Reply extends ReplyFields {
 }
 
 /**
- * The replies of several replicas, which the leader sends in one frame. Their headers are the same except for the id of the replica. Each
- * reply has the MAC of its own replica.
+ * The replies of several replicas, which the leader sends in one frame. They differ only in the replica and its MAC.
  */
 export interface CollectedReply {
   readonly type: "COLLECTED_REPLY";
-  /** The leader's own reply. Only this reply has the result. The others have only the digest of the result. */
+  /** The leader's reply, the only one with the result. */
   readonly own: Reply;
   readonly others: readonly Reply[];
 }
@@ -160,7 +149,7 @@ export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal;
 
 const FRAME_TYPES = { [HELLO]: "HELLO", [WELCOME]: "WELCOME", [LINKS]: "LINKS", [AUTH]: "AUTH" } as const;
 
-/** Returns the type of a frame if it is HELLO, WELCOME, LINKS or AUTH, and null for all other types. It looks only at the first byte. */
+/** Looks only at the first byte. Null for all other types. */
 export function frameTypeOf(frame: Uint8Array): "HELLO" | "WELCOME" | "LINKS" | "AUTH" | null {
   const number = frame[0] as keyof typeof FRAME_TYPES;
   return FRAME_TYPES[number] ?? null;
@@ -183,9 +172,8 @@ export function encodeAuth(auth: Omit<Auth, "type">): Uint8Array {
 }
 
 /**
- * Returns the bytes over which a client computes the MAC of its AUTH. These bytes name the client and the replica. They also contain the
- * gateway's nonce, so that nobody can use an old AUTH again. An AUTH inside an encrypted handshake has another tag. So an attacker on the
- * network cannot put the AUTH of a client that does not encrypt into a handshake of their own.
+ * What the MAC of an AUTH covers. The nonce prevents replays. An encrypted handshake has its own tag, so that an
+ * attacker cannot put the AUTH of a client without encryption into a handshake of their own.
  */
 export function authStatement(fields: {
   cluster: Digest;
@@ -216,12 +204,11 @@ function writeHeader(out: Writer, reply: ReplyFields): void {
 const REPLICA_BYTES = 4;
 const HEADER_BYTES = REPLICA_BYTES + 4 + 8 + 8 + 1 + 32 + 1 + 8 + 32;
 
-/** The size of a REPLY without its result. */
 const REPLY_BYTES_MIN = 1 + HEADER_BYTES + AUTHENTICATOR_BYTES + 1;
 
 const macInput = new Writer(256);
 
-/** Begins the bytes over which the MAC of a reply is computed. The header of the reply must follow. */
+/** The header of the reply must follow. */
 function macInputFor(ids: { cluster: Digest; client: Digest }): Writer {
   return writeTag(macInput.reset(), "quorate/reply/1", ids.cluster).rawLatin1(ids.client);
 }
@@ -232,7 +219,7 @@ function replyMac(crypto: Crypto, key: MacKey, input: Writer): string {
 
 const headerWriter = new Writer(HEADER_BYTES);
 
-/** Encodes a reply with its MAC, which is cut to 16 bytes. The key of the MAC has the purpose `replica-to-client` (identity.ts). */
+/** `key` has the purpose `replica-to-client`. */
 export function encodeReply(
   crypto: Crypto,
   key: MacKey,
@@ -248,7 +235,7 @@ export function encodeReply(
   return writer.finish();
 }
 
-/** Returns the MAC of a reply that the leader will send in a COLLECTED_REPLY. */
+/** For a reply that the leader will send in a COLLECTED_REPLY. */
 export function macOfReply(
   crypto: Crypto,
   key: MacKey,
@@ -260,7 +247,6 @@ export function macOfReply(
   return replyMac(crypto, key, input);
 }
 
-/** Encodes a COLLECTED_REPLY. `mac` is the MAC of the leader, and `others` has the MACs of other replicas. */
 export function encodeCollectedReply(
   reply: ReplyFields & { body: ReplyBody; result: Uint8Array },
   mac: string,
@@ -275,10 +261,7 @@ export function encodeCollectedReply(
   return writer.finish();
 }
 
-/**
- * Returns true if the replica that the header names made the MAC of the header. The MAC is computed without `body` and `result`, so the
- * caller must compare the result with `resultDigest`.
- */
+/** The MAC covers only the header, so the caller must compare the result with `resultDigest`. */
 export function verifyReply(
   crypto: Crypto,
   key: MacKey,
@@ -334,7 +317,7 @@ function readBody(reader: Reader): Pick<Reply, "body" | "result"> {
   return { body, result };
 }
 
-/** Returns a reply with these fields. The code lists each field, because the spread syntax (`...`) would take several times as long. */
+/** Lists each field, because a spread would take several times as long. */
 function replyWith(
   { view, session, sequence, kind, requestDigest, status, position, resultDigest }: ReplyFields,
   { replica, header, mac, body, result }: Pick<Reply, "replica" | "header" | "mac" | "body" | "result">,
@@ -382,7 +365,6 @@ function readCollectedReply(reader: Reader, bytes: Uint8Array): CollectedReply {
   return { type: "COLLECTED_REPLY", own, others };
 }
 
-/** Decodes a frame that a gateway sent to a client. Byte strings in the result are not copied: they share the memory of `bytes`. */
 export function decodeGatewayFrame(bytes: Uint8Array): GatewayFrame | Rejection {
   return decoded(() => {
     const reader = new Reader(bytes);
@@ -408,7 +390,6 @@ export function decodeGatewayFrame(bytes: Uint8Array): GatewayFrame | Rejection 
   });
 }
 
-/** Decodes a frame that a client sent to a gateway. Byte strings in the result are not copied: they share the memory of `bytes`. */
 export function decodeClientFrame(bytes: Uint8Array): ClientFrame | Rejection {
   return decoded(() => {
     const reader = new Reader(bytes);

@@ -11,14 +11,11 @@ import type { Crypto } from "../crypto/contract.ts";
 import { writeTag } from "../ordering/view.ts";
 import { NONCE_BYTES } from "./client-frames.ts";
 
-/** The frame numbers of the two messages of the handshake. `client-frames.ts` has the numbers of all other frames. */
+/** Frame types, beside those of client-frames.ts. */
 export const CLIENT_HANDSHAKE = 20;
 export const GATEWAY_HANDSHAKE = 6;
 
-/**
- * Returns the bytes that must be the same at both ends, because otherwise the handshake fails (`NoiseOptions.prologue`). They contain the
- * gateway's HELLO.
- */
+/** With this prologue, the Noise handshake fails if the HELLO was changed. */
 export function handshakePrologue(cluster: Digest, hello: Uint8Array): Uint8Array {
   return writeTag(new Writer(), "quorate/client-noise/1", cluster).bytes(hello).finish();
 }
@@ -32,18 +29,15 @@ const TIME_BYTES = 8;
 const CHECK_BYTES = 8;
 assert(RANDOM_BYTES + TIME_BYTES + CHECK_BYTES === NONCE_BYTES, "a nonce has room for all of it");
 
-/**
- * This byte of the nonce says whether the gateway can encrypt (section 2, "Encryption"). It is the first byte of the time, which needs only
- * the other seven.
- */
+/** The first byte of the time, which needs only the other seven. */
 const ENCRYPTS_AT = RANDOM_BYTES;
 /**
- * The value 1 stands for an earlier version of the encryption. In that version, an attacker on the network could use a client's AUTH in an
- * encrypted connection of their own (see `authStatement`). So clients do not encrypt if they get the value 1.
+ * The value 1 is an earlier version of the encryption, in which an attacker could reuse a client's AUTH (see
+ * `authStatement`). Clients do not encrypt with it.
  */
 const ENCRYPTS = 2;
 
-/** Returns a new nonce that contains this time (milliseconds since 1970), and says whether its sender can encrypt. */
+/** `timeMs` counts from 1970. */
 export function nonceAt(
   crypto: Crypto,
   cluster: Digest,
@@ -57,7 +51,7 @@ export function nonceAt(
   return nonce;
 }
 
-/** Returns the time that a gateway has written into the nonce of its HELLO. Returns null if the nonce contains no time. */
+/** Null if the nonce contains no time. */
 export function timeIn(crypto: Crypto, cluster: Digest, nonce: Uint8Array): number | null {
   if (!isChecked(crypto, cluster, nonce)) return null;
   const bytes = copyOf(nonce.subarray(RANDOM_BYTES, RANDOM_BYTES + TIME_BYTES));
@@ -66,15 +60,11 @@ export function timeIn(crypto: Crypto, cluster: Digest, nonce: Uint8Array): numb
   return isRejection(time) ? null : time;
 }
 
-/** Returns true if the sender of the nonce can encrypt. */
 export function encryptsIn(crypto: Crypto, cluster: Digest, nonce: Uint8Array): boolean {
   return nonce[ENCRYPTS_AT] === ENCRYPTS && isChecked(crypto, cluster, nonce);
 }
 
-/**
- * Returns true if the nonce ends with the hash of its other bytes. If it does not, it is a random nonce of the first release and contains
- * no time.
- */
+/** False for the nonces of the first release, which are all random. */
 function isChecked(crypto: Crypto, cluster: Digest, nonce: Uint8Array): boolean {
   return latin1(nonce.subarray(NONCE_BYTES - CHECK_BYTES)) === checkOf(crypto, cluster, nonce);
 }

@@ -1,6 +1,5 @@
 /**
- * An option for `connect` of node:net. It sets how long Node tries each address of a host name. By default, Node tries the next address
- * after 250 ms. This is too short for a slow connection, or if the first packet is lost. A host name with two addresses could then not be
- * reached.
+ * An option for `connect` of node:net: how long to try each address of a host name. Node's 250 ms are too short for a
+ * slow line or a lost packet, and a host with two addresses would be unreachable.
  */
 export const DIAL_EACH_ADDRESS = { autoSelectFamilyAttemptTimeout: 2_000 } as const;

@@ -1,8 +1,7 @@
 /**
- * An encrypted request to the admin port of a replica, and its answer (protocol section 2, "The admin port"). Each request is a new
- * handshake: the first message has the request, and the second one the answer. Guarantees: only the replica can read the request, and only
- * the sender of the request can read the answer. If somebody gets the replica's secret key later, they can read recorded requests, but not
- * the answers.
+ * An encrypted GET to the admin port and its answer: the two messages of a new handshake (protocol section 2, "The
+ * admin port"). Only the replica can read the request, and only its sender the answer. A replica's key that is stolen
+ * later opens recorded requests, but not the answers.
  */
 import { type Digest, textOf, utf8 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../base/errors.ts";
@@ -11,28 +10,26 @@ import type { Crypto } from "../crypto/contract.ts";
 import { type BoxKeys, NOISE_NK, NoiseHandshake } from "../crypto/noise.ts";
 import { writeTag } from "../ordering/view.ts";
 
-/** The path to which encrypted requests are posted. Releases that do not know it answer with HTTP status 404. */
+/** Releases that do not know this path answer 404. */
 export const SEALED_PATH = "/sealed";
 
 /**
- * `kv` adds this parameter to a signed request that it sends without encryption, because the replica seems to be too old to encrypt. If the
- * replica can encrypt, it refuses such a request: an attacker on the network must have made `kv` believe that the replica is old. The
- * signature covers the parameter, so nobody can remove it.
+ * Marks a signed request that `kv` sends without encryption because the replica seems too old. A replica that can
+ * encrypt refuses it as a downgrade attack. The signature covers the parameter.
  */
 export const UNSEALED_PARAMETER = "unsealed";
 
 const TEXT_BYTES_MAX = 4_096;
 
-/** The content of an encrypted request, which is always a GET. */
 export interface SealedRequest {
-  /** The path of the URL, including the query. */
+  /** With the query. */
   readonly path: string;
-  /** The value of the header `Authorization`, which proves who sent the request (`authorizationText` in admin-request.ts). */
+  /** See `authorizationText` in admin-request.ts. */
   readonly authorization: string;
 }
 
 export interface SealedAnswer {
-  /** The HTTP status that an answer without encryption would have. */
+  /** The HTTP status of the plain answer. */
   readonly status: number;
   readonly body: Uint8Array;
 }
@@ -42,7 +39,7 @@ function prologueOf(cluster: Digest, replica: number): Uint8Array {
 }
 
 /**
- * Encrypts a request for a replica. `open` decrypts the answer, and returns null if it is not the answer of this replica.
+ * `open` decrypts the answer, and returns null if it is not this replica's.
  * @throws QuorateError KEY_FILE_INVALID if the key of the replica is of small order
  */
 export function sealRequest(
@@ -67,7 +64,7 @@ export function sealRequest(
   };
 }
 
-/** Decrypts a request. Returns null if it was not encrypted for this replica. `seal` encrypts the answer; call it once. */
+/** Null if the request was not encrypted for this replica. `seal` encrypts the answer, once. */
 export function openRequest(
   crypto: Crypto,
   at: { readonly cluster: Digest; readonly replica: number; readonly own: BoxKeys },

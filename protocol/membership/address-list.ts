@@ -1,13 +1,12 @@
 /**
- * A list of addresses gives new addresses to the members of a view (protocol section 7, "Addresses without a quorum"). It is
- * necessary when the addresses in the view do not work any more, for example after a move to another network. Administrators sign the list.
- * The list is valid without a quorum of replicas.
+ * A list that administrators sign to give the members of a view new addresses, when no quorum is reachable at the old
+ * ones (protocol section 7, "Addresses without a quorum").
  *
  * Invariants:
- * 1. A list changes only the addresses to which programs connect and at which members listen. Members, keys, votes and digests stay those
- *    of the view.
- * 2. A newer list replaces an older one. An older list never replaces a newer one.
- * 3. If a later view changes a member's address, programs use that address for the member, and not the address in the list.
+ * 1. A list changes only where programs connect and members listen. Members, keys, votes and digests stay those of the
+ *    view.
+ * 2. A newer list replaces an older one, never the reverse.
+ * 3. If a later view changes a member's address, that address wins over the list.
  */
 
 import type { Digest } from "../base/bytes.ts";
@@ -30,12 +29,11 @@ import { type Address, readAddress, sameAddress, writeAddress } from "./reconfig
 import { decodeChain, encodeChain, type ViewChain } from "./view-chain.ts";
 
 export interface AddressList {
-  /** The number of the view whose members the list names. `viewDigest` is the digest of this view. */
+  /** The view whose members the list names. */
   readonly view: number;
   readonly viewDigest: Digest;
   /**
-   * Each new list for the same view has a higher number. Usually the number is the time on the administrator's clock in microseconds. If
-   * this time is not higher than the number of the previous list, the new number is the previous number plus 1.
+   * Rises with each list for one view: the administrator's time in microseconds, or else the previous number plus 1.
    */
   readonly number: number;
   readonly addresses: readonly (Address & { readonly id: ReplicaId })[];
@@ -45,16 +43,12 @@ export interface SignedAddressList extends AddressList {
   readonly signatures: readonly StatementSignature[];
 }
 
-/** All that a program knows about the addresses of the members: the chain of views and the newest address list. */
 export interface KnownAddresses {
   readonly chain: ViewChain;
   readonly list: SignedAddressList | null;
 }
 
-/**
- * The file with the newest list is beside the cluster file. Its name is the name of the cluster file, followed by this ending. Replicas,
- * `kv` and the client library read the file.
- */
+/** Appended to the name of the cluster file. Replicas, `kv` and the SDK read the newest list there. */
 export const ADDRESSES_SUFFIX = ".addresses";
 
 const MAGIC = 0x5141_4c31; // "QAL1"
@@ -66,7 +60,6 @@ function writeList(writer: Writer, { view, viewDigest, number, addresses }: Addr
   return writer;
 }
 
-/** Signs an address list with the keys of all given administrators. */
 export function signAddressList(
   cluster: Digest,
   list: AddressList,
@@ -75,7 +68,6 @@ export function signAddressList(
   return { ...list, signatures: signaturesOn(signedBytes(cluster, list), administrators) };
 }
 
-/** Adds the signatures of these administrators of `view` to an address list that other administrators have signed. */
 export function countersignedList(
   crypto: Crypto,
   view: View,
@@ -94,7 +86,7 @@ export function encodeAddressList(list: SignedAddressList): Uint8Array {
   return writeSignatures(writeList(new Writer(1024).u32(MAGIC), list), list.signatures).finish();
 }
 
-/** Decodes an address list and checks only its format, not its signatures. */
+/** Checks the format, not the signatures. */
 export function decodeAddressList(bytes: Uint8Array): SignedAddressList | Rejection {
   return decoded(() => {
     const reader = new Reader(Uint8Array.from(bytes));
@@ -109,10 +101,7 @@ export function decodeAddressList(bytes: Uint8Array): SignedAddressList | Reject
   });
 }
 
-/**
- * Returns true if the list names a view of this chain, with the right digest, and if enough administrators of the view `by` signed the
- * list.
- */
+/** The list names a view of this chain with the right digest, and enough administrators of the view `by` signed it. */
 export function isSignedList(crypto: Crypto, chain: ViewChain, list: SignedAddressList, by: View): boolean {
   if (chain.of(list.view)?.digest !== list.viewDigest) return false;
   const checks = checksOf(signedBytes(chain.genesis.cluster, list), list.signatures, administratorsOf(by));
@@ -120,16 +109,15 @@ export function isSignedList(crypto: Crypto, chain: ViewChain, list: SignedAddre
   return checks.every(({ publicKey, statement, signature }) => crypto.verify(publicKey, statement, signature));
 }
 
-/** Returns true if `list` is newer than `known`: it is for a later view, or for the same view and has a higher number. */
+/** Orders lists by view, then by number. */
 export function replaces(list: AddressList, known: AddressList | null): boolean {
   if (known === null || list.view !== known.view) return known === null || list.view > known.view;
   return list.number > known.number;
 }
 
 /**
- * Checks an address list that another replica sent. Returns this list if it is valid and newer than the known list. Otherwise returns the
- * known list. Only signatures by administrators of the newest view count. So nobody can change an address with the stolen key of a former
- * administrator.
+ * The list that a replica sent if it is valid and newer, and otherwise the known one. Only administrators of the newest
+ * view count, so that the stolen key of a former one changes no address.
  */
 export function takenList(
   crypto: Crypto,
@@ -141,10 +129,7 @@ export function takenList(
   return isSignedList(crypto, chain, offered, chain.newest) ? offered : list;
 }
 
-/**
- * Returns the member with its current address. Normally this is the address in the list. But if a view that is newer than the list has
- * changed the member's address, the function returns the address in that view.
- */
+/** The member with its current address (invariant 3). */
 export function reachedAt({ chain, list }: KnownAddresses, view: View, member: Member): Member {
   const listed = list?.addresses.find(({ id }) => id === member.id);
   if (!list || !listed) return member;
@@ -157,7 +142,7 @@ export function reachedAt({ chain, list }: KnownAddresses, view: View, member: M
   return { ...member, host, clientPort, peerPort, adminPort };
 }
 
-/** Returns the ids of the members whose address in the list has no effect, because a later view has changed the member's address. */
+/** The members whose address in the list a later view has overruled. */
 export function overruled(known: KnownAddresses, view: View): readonly ReplicaId[] {
   const listed = known.list?.addresses ?? [];
   return listed.flatMap((address) => {
@@ -167,28 +152,24 @@ export function overruled(known: KnownAddresses, view: View): readonly ReplicaId
 }
 
 /**
- * Returns the newest view with the current addresses of its members. Use it only to connect to them. Never compute a digest or a signature
- * from it: both belong to the view with its original addresses.
+ * The newest view with current addresses, only to connect to it. Digests and signatures belong to the original
+ * addresses.
  */
 export function reachedView(known: KnownAddresses): View {
   return { ...known.chain.newest, members: reachedMembers(known) };
 }
 
-/** Returns all members of the newest view with their current addresses. */
 export function reachedMembers(known: KnownAddresses): readonly Member[] {
   const { newest } = known.chain;
   return newest.members.map((member) => reachedAt(known, newest, member));
 }
 
-/** Encodes the file from which replicas and clients read an address list. The file also has the view links. */
+/** The file also has the view links. */
 export function encodeAddressFile(chain: ViewChain, list: SignedAddressList): Uint8Array {
   return new Writer(4096).u32(FILE_MAGIC).bytes(encodeAddressList(list)).raw(encodeChain(chain)).finish();
 }
 
-/**
- * Decodes the file that `encodeAddressFile` makes, and verifies all view links and the signatures on the list. Administrators of the view
- * that the list names must have signed the list.
- */
+/** Verifies all view links, and that administrators of the view that the list names signed it. */
 export function decodeAddressFile(crypto: Crypto, genesis: View, bytes: Uint8Array): KnownAddresses | Rejection {
   const parts = decoded(() => {
     if (bytes.length > ADDRESS_FILE_BYTES_MAX) throw new Malformed("ADDRESSES_SIZE");

@@ -7,7 +7,7 @@ const FOR_EVER = "only a new cluster can differ in this: kv snapshot save, kv in
 const EDITS_MAX = 8;
 const ADDRESS_OPTIONS = { host: "host", clientPort: "client-port", peerPort: "peer-port", adminPort: "admin-port" };
 
-/** Returns the edits on one line, or "" if the files mean the same. */
+/** On one line, or "" if the files mean the same. */
 export function editsOf(founded: ClusterFile, edited: ClusterFile): string {
   const edits = [...memberEdits(founded, edited), ...settingEdits(founded, edited), ...clientEdits(founded, edited)];
   const more = edits.length > EDITS_MAX ? [`and ${edits.length - EDITS_MAX} more`] : [];

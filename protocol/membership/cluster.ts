@@ -1,7 +1,6 @@
 /**
- * The cluster file is public. It lists the first members of the cluster, their addresses, and who may be a client. Later changes are not in
- * this file. All trust begins with this file: h(0), the first history digest (the *genesis digest*), is computed from the content of this
- * file (protocol sections 1 and 3).
+ * The public cluster file: the first members, their addresses, and who may be a client. Later changes are not in it. It
+ * is the root of trust: the *genesis digest* h(0) is computed from it (protocol sections 1 and 3).
  */
 import * as z from "zod/mini";
 import en from "zod/v4/locales/en.js";
@@ -12,20 +11,19 @@ import { ADMINISTRATORS_MAX, CLIENTS_MAX, REPLICAS_MAX } from "../base/limits.ts
 import type { Crypto } from "../crypto/contract.ts";
 import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, writeTag } from "../ordering/view.ts";
 
-// This module uses the small version of zod, because browsers load it. That version has no error messages, so they are added here.
+// Browsers load this file, so it uses the small zod, which has no messages of its own.
 z.config(en());
 
 /**
- * When a cluster is created from a snapshot, its first store revision is that of the snapshot plus this number. The old cluster never makes
- * so many revisions after the snapshot. So no revision exists in both clusters with different content.
+ * A cluster founded from a snapshot begins this far above the snapshot's revision. The old cluster never gets so far,
+ * so no revision exists in both with different content.
  */
 export const ORIGIN_REVISION_OFFSET = 4_294_967_296;
 
-/** A key, id or digest: 32 bytes as hexadecimal digits. */
+/** A key, id or digest. */
 export const keySchema = z.string().check(z.regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits"));
 const port = z.int().check(z.minimum(1), z.maximum(65_535));
 
-/** The JSON form of a member. */
 export const memberSchema = z.strictObject({
   id: z.int().check(z.minimum(0), z.maximum(65_535)),
   host: z.string().check(z.minLength(1), z.maxLength(255)),
@@ -49,15 +47,12 @@ export const clusterFileSchema = z.strictObject({
   clients: z.union([z.literal("open"), z.array(keySchema).check(z.maxLength(10_000))]),
   /** If true, each request must have a signature instead of a vector of MACs. */
   signedRequests: z.boolean(),
-  /** The default is "plain". Like the rest of the view, this setting is part of the data from which the genesis digest is computed. */
+  /** The default is "plain". Like the rest of the view, it enters the genesis digest. */
   faultModel: z.optional(z.enum(["plain", "malicious"])),
   /** How many consecutive instances each leader orders. Only for the fault model "malicious". */
   rotation: z.optional(z.int().check(z.minimum(1), z.maximum(ROTATION_MAX))),
   maxClients: z.int().check(z.minimum(1), z.maximum(CLIENTS_MAX)),
-  /**
-   * The snapshot that contains the first entries of the cluster. `kv init --from-snapshot` writes this setting. The genesis digest is also
-   * computed from this setting.
-   */
+  /** The snapshot with the first entries, from `kv init --from-snapshot`. It enters the genesis digest. */
   origin: z.optional(
     z.strictObject({
       /** The id of the cluster from which the snapshot was taken. `root` and `instance` belong to the state in the snapshot. */
@@ -66,10 +61,7 @@ export const clusterFileSchema = z.strictObject({
       instance: z.int().check(z.minimum(0), z.maximum(Number.MAX_SAFE_INTEGER)),
       /** SHA-256 of the snapshot file. */
       snapshot: keySchema,
-      /**
-       * The number that is added to the store revision of the snapshot. So the same revision never means one state in the old cluster and
-       * another state in the new cluster.
-       */
+      /** Added to the store revision of the snapshot. */
       revisionOffset: z.literal(ORIGIN_REVISION_OFFSET),
     }),
   ),
@@ -78,20 +70,19 @@ export const clusterFileSchema = z.strictObject({
 export type ClusterFile = z.infer<typeof clusterFileSchema>;
 export type ClusterOrigin = NonNullable<ClusterFile["origin"]>;
 
-/** The content of a cluster file after its check, in the form that the code uses. */
+/** A checked cluster file. */
 export interface Cluster {
   readonly id: Digest;
   readonly view: View;
   readonly genesis: Digest;
-  /** The ids of the allowed clients, or "open" if every client is allowed. */
   readonly clients: "open" | ReadonlySet<Digest>;
   readonly signedRequests: boolean;
   readonly maxClients: number;
-  /** The snapshot that contains the first entries of the cluster, or null if the cluster begins empty. */
+  /** Null if the cluster begins empty. */
   readonly origin: ClusterOrigin | null;
 }
 
-/** Parses and checks a cluster file. @throws QuorateError CONFIG_INVALID with the path of the first wrong setting */
+/** @throws QuorateError CONFIG_INVALID with the path of the first wrong setting */
 export function parseClusterFile(text: string, name: string): ClusterFile {
   let json: unknown;
   try {
@@ -109,7 +100,7 @@ export function parseClusterFile(text: string, name: string): ClusterFile {
   return parsed.data;
 }
 
-/** Returns the first error on one line, as `path: what is wrong`. */
+/** On one line, as `path: what is wrong`. */
 export function firstIssue(error: z.core.$ZodError): string {
   const issue = error.issues[0];
   if (!issue) return "invalid";
@@ -117,7 +108,7 @@ export function firstIssue(error: z.core.$ZodError): string {
   return path === "" ? issue.message : `${path}: ${issue.message}`;
 }
 
-/** Checks the content of a cluster file, and converts it to the form that the code uses. @throws QuorateError CONFIG_INVALID */
+/** @throws QuorateError CONFIG_INVALID */
 export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
   const id = latin1(fromHex(file.clusterId)) as Digest;
   const view = viewOf(crypto, {
@@ -154,9 +145,8 @@ export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
 }
 
 /**
- * Returns how many consecutive instances each leader orders, or 0 in the fault model "plain".
- * @throws QuorateError CONFIG_INVALID if `signedRequests` is false in the fault model "malicious", or if `rotation` is set in the fault
- * model "plain".
+ * The instances that each leader orders in a row, or 0 in the fault model "plain".
+ * @throws QuorateError CONFIG_INVALID for "malicious" without `signedRequests`, and for "plain" with `rotation`
  */
 export function rotationOf({ faultModel, rotation, signedRequests }: ClusterFile): number {
   if (faultModel !== "malicious") {
@@ -169,10 +159,7 @@ export function rotationOf({ faultModel, rotation, signedRequests }: ClusterFile
   return rotation ?? ROTATION_DEFAULT;
 }
 
-/**
- * Returns a digest over the list of clients and the snapshot. If the cluster begins with a snapshot, the genesis digest contains this
- * digest instead of the digest over the list of clients.
- */
+/** With a snapshot, this takes the place of the digest of the clients in the genesis digest. */
 function originDigest(crypto: Crypto, id: Digest, founded: { clientsDigest: Digest; origin: ClusterOrigin }): Digest {
   const { clusterId, root, instance, snapshot, revisionOffset } = founded.origin;
   const writer = writeTag(new Writer(256), "quorate/origin/1", id).rawLatin1(founded.clientsDigest);
@@ -184,7 +171,7 @@ export function clusterFileText(file: ClusterFile): string {
   return `${JSON.stringify(file, null, 2)}\n`;
 }
 
-/** Returns a short name for messages: the first eight hexadecimal digits of the digest. */
+/** Eight hexadecimal digits, for messages. */
 export function shortId(digest: Digest): string {
   return hex(digest).slice(0, 8);
 }

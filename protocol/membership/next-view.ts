@@ -1,14 +1,13 @@
 /**
- * Computes the next view (protocol section 7). The result depends only on the current view and the decided batch. So every replica,
- * and every program that follows the chain of views, computes the same view.
+ * The next view as a pure function of the current view and the decided batch (protocol section 7), so that every
+ * replica and every follower of the chain computes the same.
  *
  * Invariants:
- * 1. The administrators of the current view signed the change. The change names the current and the resulting view, and its not-after time
- *    has not passed. So nobody can use an old change again.
- * 2. Each RECONFIGURE makes only one change. For example, it adds, removes or replaces one member, or it changes f, but it never does two
- *    of these.
+ * 1. The administrators of the current view signed the change. It names the current and the resulting view, and its
+ *    not-after time has not passed. So it cannot be replayed.
+ * 2. A RECONFIGURE makes one change: for example, it adds, removes or replaces one member, or changes f.
  * 3. The id of a member or former member is never used again.
- * 4. A replica that becomes a member or changes its keys has proved that it has the new keys and the state. This proof is valid for only
+ * 4. A replica that joins or changes its keys has proved that it has the new keys and the state. The proof is valid for
  *    one view.
  */
 
@@ -37,8 +36,8 @@ import {
 } from "./reconfiguration.ts";
 
 /**
- * The reasons why a RECONFIGURE does not create a new view. Such a RECONFIGURE is decided and executed like any request, but it changes
- * nothing. These texts are in the replies of replicas, so they must never change (protocol section 9).
+ * Why a decided RECONFIGURE changes nothing. These texts are in replies, so they must never change (protocol section
+ * 9).
  */
 export const REFUSALS = {
   FORM: "it is no RECONFIGURE in a batch of its own",
@@ -63,7 +62,6 @@ export type RefusalCode = keyof typeof REFUSALS;
 
 export type NextView = { readonly view: View } | { readonly refused: RefusalCode };
 
-/** The parts of a view that a RECONFIGURE can change, with their new values. */
 interface Parts {
   readonly members: readonly Member[];
   readonly f: number;
@@ -72,16 +70,12 @@ interface Parts {
   readonly administratorThreshold: number;
 }
 
-/** The fields of a batch from which the next view is computed. */
 export type DecidedBatch = Pick<Batch, "instance" | "timestampMs" | "requests">;
 
-/**
- * A secret key that is used only to find weak public keys. Everybody can compute the secret that is shared with a weak key. The value of
- * the secret key does not matter.
- */
+/** Any secret key serves to find public keys of small order. */
 const PROBE_SECRET = new Uint8Array(32).fill(9);
 
-/** Returns the view that begins after this batch, or the reason why the cluster stays in `view`. */
+/** The view that begins after this batch, or why `view` stays. */
 export function nextView(crypto: Crypto, view: View, batch: DecidedBatch): NextView {
   const signed = statementOf(batch);
   if (typeof signed === "string") return { refused: signed };
@@ -95,10 +89,7 @@ export function nextView(crypto: Crypto, view: View, batch: DecidedBatch): NextV
   return made.view.digest === body.resulting ? made : { refused: "OTHER_RESULT" };
 }
 
-/**
- * Returns the content of the RECONFIGURE if it is the only request of the batch, and null for any other batch. It does not check signatures
- * or whether the change is allowed.
- */
+/** Null unless a RECONFIGURE is the only request of the batch. Checks neither signatures nor rules. */
 export function reconfigurationOf(batch: DecidedBatch): Reconfiguration | null {
   const signed = statementOf(batch);
   if (typeof signed === "string") return null;
@@ -121,10 +112,8 @@ function signedByAdministrators(crypto: Crypto, view: View, signed: SignedStatem
 }
 
 /**
- * Returns the view that `change` would create if a batch of this instance contained it. An administrator uses this to see the result before
- * signing. This function makes all checks of `nextView`, but does not check the signatures of administrators. It also refuses weak keys and
- * signatures: they contain a *point of small order* (crypto/ed25519.ts). `nextView` must accept them, because clients of earlier releases
- * do so, and all programs must compute the same view (decision 045).
+ * Previews the result for an administrator: all checks of `nextView` but the administrators' signatures. It also
+ * refuses points of small order, which `nextView` must accept because clients of earlier releases do (decision 045).
  */
 export function changedView(crypto: Crypto, view: View, at: { change: Change; instance: number }): NextView {
   const { change } = at;
@@ -132,7 +121,7 @@ export function changedView(crypto: Crypto, view: View, at: { change: Change; in
   const claim = readyClaim(view, change);
   if (claim && isSmallOrder(claim.member.signKey)) return { refused: "SIGN_KEY_WEAK" };
   const made = viewWith(crypto, view, at);
-  // Faults of a READY are checked last. An administrator can look at a plan before its READY exists, and must then see any other fault.
+  // Faults of the READY come last: a plan is previewed before its READY exists, and must show any other fault.
   return "view" in made && claim && isSmallOrder(claim.ready.signature) ? { refused: "READY_SIGNATURE" } : made;
 }
 
@@ -173,7 +162,7 @@ function applied(crypto: Crypto, view: View, change: Change): Parts | RefusalCod
   }
 }
 
-/** Adds a member. If `without` is not null, removes the member with that id. */
+/** Adds a member, in the place of `without` unless that is null. */
 function joined(
   crypto: Crypto,
   view: View,
@@ -187,7 +176,6 @@ function joined(
   return { ...view, members: [...others, member], idsBelow: member.id + 1 };
 }
 
-/** Gives a member another address or other keys. */
 function altered(
   crypto: Crypto,
   view: View,
@@ -211,8 +199,8 @@ function rotated(member: Member, { signKey, boxKey }: Pick<Member, "signKey" | "
 }
 
 /**
- * Returns the reason why these keys cannot be used, or null if they can be used. Keys that a member already has are refused, because each
- * identity must have only one vote. Weak keys are refused, because clients must be able to agree on a shared key with every member.
+ * Refuses a member's keys, because an identity has one vote, and weak keys, because clients must agree on a key with
+ * every member.
  */
 function keyRefusal(
   crypto: Crypto,
@@ -234,7 +222,7 @@ function portsOf({ clientPort, peerPort, adminPort }: Address): readonly number[
   return [clientPort, peerPort, adminPort];
 }
 
-/** Returns true if two ports of the address are the same, or if another member on the same host uses one of them. */
+/** Two ports of the address are equal, or another member on the same host uses one of them. */
 export function addressUsed(others: readonly Address[], address: Address): boolean {
   const ports = new Set(portsOf(address));
   if (ports.size !== 3) return true;
@@ -247,10 +235,7 @@ function sameAdministrators(view: View, change: Extract<Change, { type: "adminis
   return same && change.threshold === view.administratorThreshold;
 }
 
-/**
- * A new member, or a member with new keys, needs a READY that is signed for the current view and is not too old. Returns null if the READY
- * is valid or not needed, and otherwise the reason why it is refused.
- */
+/** A member that joins or gets new keys needs a recent READY, signed for the current view. */
 function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance: number }): RefusalCode | null {
   const claim = readyClaim(view, at.change);
   if (claim === null) return null;
@@ -262,7 +247,7 @@ function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance
   return crypto.verifyRelayed(member.signKey, statement, ready.signature) ? null : "READY_SIGNATURE";
 }
 
-/** Returns the member that gets new keys or joins by this change, and its READY. Returns null if there is no such member. */
+/** Null if no member joins or gets new keys. */
 function readyClaim(view: View, change: Change): { member: Member; ready: Ready } | null {
   switch (change.type) {
     case "add":
@@ -280,7 +265,6 @@ function readyClaim(view: View, change: Change): { member: Member; ready: Ready 
   }
 }
 
-/** Returns the answer to the request with the RECONFIGURE. */
 export function reconfigurationResult(next: NextView): AdministrationResult {
   if ("view" in next) return { type: "executed" };
   const code = next.refused === "ADMINISTRATORS" ? "NOT_ADMINISTRATOR" : "REFUSED";

@@ -1,10 +1,6 @@
 /**
- * Encodes and decodes the data with which administrators change a view (protocol section 7):
- * - the body of a "reconfigure" statement;
- * - the bytes that a replica signs when it is ready to be a member;
- * - the invitation with which a replica can fetch the state before it becomes a member.
- *
- * Each value has exactly one encoding. `next-view.ts` decides whether a change is allowed.
+ * The canonical encodings for changes of a view (protocol section 7): the bodies of the statements "reconfigure" and
+ * "invite", and what a READY signs. next-view.ts decides whether a change is allowed.
  */
 import { type Digest, latin1 } from "../base/bytes.ts";
 import { assertNever, Malformed } from "../base/errors.ts";
@@ -17,21 +13,16 @@ const KEY_BYTES = 32;
 const HOST = /^[\w.:-]+$/;
 const PORT_MAX = 65_535;
 
-/** The host and the ports at which a member listens. */
 export type Address = Pick<Member, "host" | "clientPort" | "peerPort" | "adminPort">;
 
-/**
- * With a READY, a replica confirms that its state had this root after this instance. This proves that the replica is running and has the
- * state.
- */
+/** A replica's proof that it runs, and that its state had this root after this instance. */
 export interface Ready {
   readonly instance: number;
   readonly root: Digest;
-  /** The signature on `readyStatement`, made with the replica's new sign key. */
+  /** On `readyStatement`, with the replica's new sign key. */
   readonly signature: Uint8Array;
 }
 
-/** One change of a view. */
 export type Change =
   | { readonly type: "add"; readonly member: Member; readonly ready: Ready }
   | { readonly type: "remove"; readonly id: ReplicaId }
@@ -48,7 +39,7 @@ export type Change =
   | { readonly type: "administrators"; readonly keys: readonly Uint8Array[]; readonly threshold: number };
 export type ChangeType = Change["type"];
 
-/** The encoding of a type is its position in this list. So add new types only at the end. */
+/** The encoding is the position in this list, so add only at the end. */
 const CHANGE_TYPES: readonly ChangeType[] = [
   "add",
   "remove",
@@ -59,17 +50,13 @@ const CHANGE_TYPES: readonly ChangeType[] = [
   "administrators",
 ];
 
-/**
- * A change, with the digests of two views: `expected` is the view to which the change applies, and `resulting` is the view after the
- * change. So an administrator who signs the change signs both digests.
- */
+/** With the digests of the view before (`expected`) and after (`resulting`), so that administrators sign both. */
 export interface Reconfiguration {
   readonly expected: Digest;
   readonly resulting: Digest;
   readonly change: Change;
 }
 
-/** Encodes the body of a "reconfigure" statement. */
 export function encodeReconfiguration({ expected, resulting, change }: Reconfiguration): Uint8Array {
   const writer = new Writer(1024).rawLatin1(expected).rawLatin1(resulting).u8(CHANGE_TYPES.indexOf(change.type));
   return writeChange(writer, change).finish();
@@ -98,7 +85,7 @@ function writeChange(writer: Writer, change: Change): Writer {
   }
 }
 
-/** Decodes the body of a "reconfigure" statement. @throws Malformed */
+/** @throws Malformed */
 export function decodeReconfiguration(bytes: Uint8Array): Reconfiguration {
   const reader = new Reader(bytes);
   const expected = reader.rawLatin1(32) as Digest;
@@ -129,7 +116,7 @@ function readChange(reader: Reader, type: ChangeType | undefined): Change {
   }
 }
 
-/** The keys must be in ascending order, so that each set of keys has only one encoding. */
+/** The keys must ascend, so that a set has one encoding. */
 function readAdministrators(reader: Reader): Change {
   const threshold = reader.u8();
   const count = reader.u8();
@@ -164,7 +151,7 @@ export function writeAddress(writer: Writer, { host, clientPort, peerPort, admin
   return writer.u8(host.length).rawLatin1(host).u32(clientPort).u32(peerPort).u32(adminPort);
 }
 
-/** Reads the host and the ports of a member. @throws Malformed */
+/** @throws Malformed */
 export function readAddress(reader: Reader): Address {
   const host = reader.rawLatin1(reader.u8());
   const address = { host, clientPort: reader.u32(), peerPort: reader.u32(), adminPort: reader.u32() };
@@ -172,7 +159,7 @@ export function readAddress(reader: Reader): Address {
   return address;
 }
 
-/** Returns true if the three ports are valid, and if `host` is not too long and has only characters of host names and IP addresses. */
+/** The ports are valid, and the host has the length and characters of a host name or IP address. */
 export function isAddress({ host, clientPort, peerPort, adminPort }: Address): boolean {
   if (host.length > HOST_BYTES_MAX || !HOST.test(host)) return false;
   return [clientPort, peerPort, adminPort].every((port) => Number.isInteger(port) && port >= 1 && port <= PORT_MAX);
@@ -192,8 +179,8 @@ function readReady(reader: Reader): Ready {
 }
 
 /**
- * Returns the bytes that a replica signs so that it can become the member `claim.member`. It signs with the sign key that it will have in
- * the next view. These bytes name the current view. So nobody can use an old READY to bring a former member back.
+ * What a replica signs, with its key of the next view, to become `claim.member`. It names the current view, so an old
+ * READY cannot bring a former member back.
  */
 export function readyStatement(
   cluster: Digest,
@@ -203,15 +190,12 @@ export function readyStatement(
   return writeMember(writer, claim.member).u53(claim.instance).rawLatin1(claim.root).finish();
 }
 
-/**
- * Encodes the body of an "invite" statement. This statement allows the members to talk to the invited replica and to send the state to it,
- * although this replica is not a member yet.
- */
+/** An invitation lets the members talk to a future member, and send it the state. */
 export function encodeInvitation(member: Member): Uint8Array {
   return writeMember(new Writer(256), member).finish();
 }
 
-/** Decodes the body of an "invite" statement. @throws Malformed */
+/** @throws Malformed */
 export function decodeInvitation(bytes: Uint8Array): Member {
   const reader = new Reader(bytes);
   const member = readMember(reader);

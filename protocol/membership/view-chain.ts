@@ -1,9 +1,8 @@
 /**
- * View links and the chain of views (protocol section 7). A view link proves view v+1 to every program that knows view v. It
- * consists of the batch with the RECONFIGURE, and the signatures of Q members of v that accepted the batch. There can be only one view link
- * from view v, because any two quorums of v share a correct member. This member accepts only one batch in each instance and regency, and
- * later regencies must continue with that batch. Programs believe a new view only if they have its view link, and not because a replica
- * says so.
+ * The chain of views (protocol section 7). A *view link* proves view v+1 to whoever knows view v: the batch with the
+ * RECONFIGURE, and the ACCEPT signatures of Q members of v. There is only one link from v, because two quorums share a
+ * correct member, which accepts one batch in each instance and regency, and later regencies must continue with it. A
+ * view is believed only with its link.
  */
 
 import type { Digest } from "../base/bytes.ts";
@@ -23,15 +22,15 @@ export interface LinkVote {
   readonly signature: Uint8Array;
 }
 
-/** A view link: it proves view v+1 to every program that knows view v. It never expires. */
+/** A view link never expires. */
 export interface Link {
   readonly instance: number;
   readonly regency: number;
-  /** The history digest before the batch: h(instance - 1). */
+  /** h(instance - 1). */
   readonly previous: Digest;
-  /** The batch, which holds only the RECONFIGURE. */
+  /** Holds only the RECONFIGURE. */
   readonly batch: Uint8Array;
-  /** Signatures of members of view v on `acceptStatement`, in ascending order of the members' ids. */
+  /** On `acceptStatement`, in ascending order of the members' ids. */
   readonly votes: readonly LinkVote[];
 }
 
@@ -44,10 +43,7 @@ export function encodeLink({ instance, regency, previous, batch, votes }: Link):
   return writer.finish();
 }
 
-/**
- * Decodes a view link and checks only its format, not its signatures. Byte strings in the result are not copied: they share the memory of
- * `bytes`.
- */
+/** Checks the format, not the signatures. The result shares the memory of `bytes`. */
 export function decodeLink(bytes: Uint8Array): Link | Rejection {
   return decoded(() => {
     if (bytes.length > LINK_BYTES_MAX) throw new Malformed("LINK_TOO_LARGE");
@@ -68,15 +64,14 @@ export function decodeLink(bytes: Uint8Array): Link | Rejection {
   });
 }
 
-/** Returns h(instance), the history digest that the members accepted with the votes of this view link. */
+/** h(instance), which the votes accepted. */
 export function decidedBy(crypto: Crypto, cluster: Digest, { instance, previous, batch }: Link): Digest {
   return historyDigest(crypto, { cluster, instance, previous, batchDigest: batchDigestOf(crypto, batch) });
 }
 
 /**
- * Returns the signatures that the caller must verify before it trusts this view link from `view`. Returns null if this cannot be a view
- * link from `view`. Then its batch is not a single RECONFIGURE for this view, it has too few votes, or not every vote comes from a
- * different member. When the signatures are valid, `nextOf` returns the view to which the view link leads.
+ * The signatures that the caller must verify. Null if the batch is not a single RECONFIGURE for `view`, or the votes
+ * are not from a quorum of different members.
  */
 export function verifyLink(crypto: Crypto, view: View, link: Link): SignatureCheck[] | null {
   const { instance, regency, votes } = link;
@@ -96,22 +91,19 @@ export function verifyLink(crypto: Crypto, view: View, link: Link): SignatureChe
   return checks;
 }
 
-/**
- * Returns the view to which a view link leads. The caller must have verified the signatures of the view link. The result is a refusal if
- * the quorum decided a RECONFIGURE that is not allowed.
- */
+/** For a link whose signatures are verified. A refusal if the quorum decided a RECONFIGURE that is not allowed. */
 export function nextOf(crypto: Crypto, view: View, link: Link): NextView {
   const batch = decoded(() => decodeBatch(crypto, link.batch));
   return isRejection(batch) ? { refused: "FORM" } : nextView(crypto, view, batch);
 }
 
 /**
- * All known views of a cluster, from the first one on. A `ViewChain` object never changes.
+ * All known views of a cluster, from the first one on. Immutable.
  *
  * Invariants:
  * 1. View v is at position v.
  * 2. View link v leads from view v to view v+1, and its signatures were verified.
- * 3. Each view link has a higher instance than the view link before it.
+ * 3. The instances of the view links ascend.
  */
 export class ViewChain {
   readonly #views: readonly View[];
@@ -122,7 +114,6 @@ export class ViewChain {
     this.#links = links;
   }
 
-  /** Returns a chain with only the first view of a cluster, which is the view in the cluster file. */
   static of(genesis: View): ViewChain {
     assert(genesis.id === 0, "a chain begins with view 0");
     return new ViewChain([genesis], []);
@@ -136,37 +127,32 @@ export class ViewChain {
     return this.#views[this.#views.length - 1] as View;
   }
 
-  /** Returns the view with this id, or undefined if the chain ends before it. */
   of(viewId: number): View | undefined {
     return this.#views[viewId];
   }
 
-  /** Returns the view whose members decide this instance. */
+  /** The view whose members decide this instance. */
   at(instance: number): View {
     let viewId = this.newest.id;
     while (viewId > 0 && instance <= (this.#links[viewId - 1] as Link).instance) viewId--;
     return this.#views[viewId] as View;
   }
 
-  /** Returns the first instance of a view: the one after the RECONFIGURE that created the view. */
+  /** The instance after the RECONFIGURE that created the view. */
   firstInstanceOf(viewId: number): number {
     return viewId === 0 ? 1 : (this.#links[viewId - 1] as Link).instance + 1;
   }
 
-  /** Returns the view link from this view to the next one, or undefined if the chain does not have the next view. */
   linkFrom(viewId: number): Link | undefined {
     return this.#links[viewId];
   }
 
-  /** Returns the view link from this view to the next one, and all later view links, oldest first. */
+  /** Oldest first. */
   linksFrom(viewId: number): readonly Link[] {
     return this.#links.slice(viewId);
   }
 
-  /**
-   * Returns a chain with one more view link. The caller must have verified the signatures of the view link (`verifyLink`). Returns null if
-   * the view link does not lead to a view.
-   */
+  /** For a link whose signatures are verified (`verifyLink`). Null if it leads to no view. */
   extended(crypto: Crypto, link: Link): ViewChain | null {
     const next = nextOf(crypto, this.newest, link);
     if ("refused" in next || link.instance < this.firstInstanceOf(this.newest.id)) return null;
@@ -175,9 +161,8 @@ export class ViewChain {
 }
 
 /**
- * Returns `chain` extended by the view links in `encoded`, which are sorted, oldest first. Verifies all their signatures. Returns a
- * rejection if a view link does not continue the chain: then its sender lied. The check of a view link stops at the first false signature,
- * so a forged view link does not cost much time.
+ * Extends `chain` by these links, oldest first. A rejection means that their sender lied. Verification stops at the
+ * first false signature, so a forgery costs little.
  */
 export function followed(crypto: Crypto, chain: ViewChain, encoded: readonly Uint8Array[]): ViewChain | Rejection {
   let reached = chain;
@@ -193,7 +178,7 @@ export function followed(crypto: Crypto, chain: ViewChain, encoded: readonly Uin
 
 const CHAIN_MAGIC = 0x5156_4331; // "QVC1"
 
-/** Encodes the view links of a chain, without its first view. */
+/** Without the first view. */
 export function encodeChain(chain: ViewChain): Uint8Array {
   const links = chain.linksFrom(0);
   const writer = new Writer(4096).u32(CHAIN_MAGIC).u32(links.length);
@@ -201,7 +186,7 @@ export function encodeChain(chain: ViewChain): Uint8Array {
   return writer.finish();
 }
 
-/** Decodes a chain and verifies all its view links. Returns a rejection if a view link is not valid for a cluster with this first view. */
+/** Verifies all view links. */
 export function decodeChain(crypto: Crypto, genesis: View, bytes: Uint8Array): ViewChain | Rejection {
   const links = decoded(() => {
     const reader = new Reader(bytes);
@@ -221,5 +206,5 @@ function proven(crypto: Crypto, chain: ViewChain, link: Link): ViewChain | null 
   return chain.extended(crypto, link);
 }
 
-/** `kv` keeps the encoded chain in a file whose name is that of the cluster file with this suffix. */
+/** Appended to the name of the cluster file; `kv` keeps the encoded chain there. */
 export const VIEWS_SUFFIX = ".views";
