@@ -1,11 +1,10 @@
 /**
- * Encodes, signs and checks the statements of administrators. At least `administratorThreshold` administrators of the view must sign a
- * statement. A statement is ordered like any request (kind `administer`). Replicas check it when they execute it, and all get the same
- * result (protocol sections 2 and 7). Administrators sign the cluster id and the type, number, not-after time and body of the
- * statement.
+ * Administrators' *statements* (protocol sections 2 and 7). At least `administratorThreshold` administrators of the
+ * view sign the cluster id, type, number, not-after time and body. A statement is ordered like any request, and checked
+ * when it is executed.
  *
- * After a statement is executed, replicas refuse all other statements whose number is not higher. So an old statement that arrives late, or
- * again, cannot undo a later statement. For example, an old GRANT cannot give back rights that a later REVOKE took away.
+ * Numbers must rise, so a late or replayed statement cannot undo a later one: an old GRANT cannot give back what a
+ * REVOKE took.
  */
 import type { Digest } from "../base/bytes.ts";
 import { latin1 } from "../base/bytes.ts";
@@ -20,7 +19,7 @@ import { type View, writeTag } from "./view.ts";
 
 const KEY_BYTES = 32;
 
-/** The first byte of a statement is 1 + the position of its type in this list. So add new types only at the end. */
+/** The first byte of a statement is 1 + the position in this list, so add only at the end. */
 export const STATEMENT_TYPES = [
   "reconfigure",
   "grant",
@@ -36,32 +35,26 @@ export type StatementType = (typeof STATEMENT_TYPES)[number];
 
 export interface Statement {
   readonly type: StatementType;
-  /**
-   * Replicas refuse a statement if its number is not higher than that of the last executed statement. Usually the number is the time of the
-   * signature, in microseconds. Replicas ignore the number of a `list`, because a `list` changes nothing.
-   */
+  /** Usually the time of the signature, in microseconds. It is ignored for a `list`, which changes nothing. */
   readonly number: number;
-  /** Replicas refuse the statement if the time of its batch is later than this (milliseconds since 1970). */
+  /** The latest time of a batch that may execute the statement, in milliseconds since 1970. */
   readonly notAfterMs: number;
-  /** The encoded content. Each type of statement has its own format. */
   readonly body: Uint8Array;
 }
 
 export interface StatementSignature {
-  /** The administrator's Ed25519 public key. */
+  /** Ed25519. */
   readonly key: Uint8Array;
   readonly signature: Uint8Array;
 }
 
-/** A statement with its signatures. They are sorted by key in ascending order, and each key occurs once. */
+/** The signatures ascend by key, each key once. */
 export interface SignedStatement extends Statement {
   readonly signatures: readonly StatementSignature[];
 }
 
-/** The administrators who may sign a statement, and how many of them must sign it. */
 export interface Administrators {
   readonly keys: readonly Uint8Array[];
-  /** How many different administrators must sign. */
   readonly threshold: number;
 }
 
@@ -69,7 +62,7 @@ export function administratorsOf(view: View): Administrators {
   return { keys: view.administrators, threshold: view.administratorThreshold };
 }
 
-/** Returns the bytes that administrators sign. The digest of these bytes identifies the statement. */
+/** What administrators sign. Its digest identifies the statement. */
 export function statementBytes(cluster: Digest, statement: Statement): Uint8Array {
   const writer = writeTag(new Writer(256), "quorate/administer/1", cluster);
   return writeStatement(writer, statement).finish();
@@ -83,13 +76,11 @@ function writeStatement(writer: Writer, { type, number, notAfterMs, body }: Stat
     .bytes(body);
 }
 
-/** An administrator's public key, and the function that signs with the secret key. */
 export interface SigningAdministrator {
   readonly signKey: Uint8Array;
   readonly sign: Signer;
 }
 
-/** Signs a statement with the keys of all given administrators. */
 export function signStatement(
   cluster: Digest,
   statement: Statement,
@@ -98,7 +89,7 @@ export function signStatement(
   return { ...statement, signatures: signaturesOn(statementBytes(cluster, statement), administrators) };
 }
 
-/** Returns the signatures of all given administrators on these bytes, sorted by key. */
+/** Sorted by key. */
 export function signaturesOn(
   signed: Uint8Array,
   administrators: readonly SigningAdministrator[],
@@ -109,8 +100,8 @@ export function signaturesOn(
 }
 
 /**
- * Adds the signatures of `administrators` to `signatures`, and removes invalid signatures. Use this function when several people sign a
- * statement one after the other. `known` has the keys of all administrators who may sign.
+ * For people who sign one after the other: adds their signatures, and drops invalid ones. `known` has the keys that may
+ * sign.
  */
 export function countersigned(
   crypto: Pick<Crypto, "verify">,
@@ -133,7 +124,7 @@ export function countersigned(
   return [...own, ...others].sort((a, b) => (latin1(a.key) < latin1(b.key) ? -1 : 1));
 }
 
-/** Encodes a signed statement, which is the only command of an `administer` request. */
+/** The only command of an `administer` request. */
 export function encodeSignedStatement(signed: SignedStatement): Uint8Array {
   return writeSignatures(writeStatement(new Writer(512), signed), signed.signatures).finish();
 }
@@ -144,7 +135,7 @@ export function writeSignatures(writer: Writer, signatures: readonly StatementSi
   return writer;
 }
 
-/** Decodes a signed statement, but does not check its signatures. @throws Malformed */
+/** Does not check the signatures. @throws Malformed */
 export function decodeSignedStatement(input: Uint8Array): SignedStatement {
   const reader = new Reader(input);
   const type = STATEMENT_TYPES[reader.u8() - 1];
@@ -155,7 +146,7 @@ export function decodeSignedStatement(input: Uint8Array): SignedStatement {
   return { type, ...statement, signatures };
 }
 
-/** Reads signatures. They must be sorted by key in ascending order, each key once. @throws Malformed */
+/** @throws Malformed, also unless the keys ascend strictly */
 export function readSignatures(reader: Reader): readonly StatementSignature[] {
   const count = reader.u8();
   if (count === 0 || count > ADMINISTRATORS_MAX) throw new Malformed("STATEMENT_SIGNATURES");
@@ -172,8 +163,7 @@ export function readSignatures(reader: Reader): readonly StatementSignature[] {
 }
 
 /**
- * Returns the type of the statement in a request. It reads only the first byte of the statement. Returns null if the request is not of kind
- * `administer`, or if the type is unknown. It does not check signatures: use `administered` for that.
+ * Null for another kind of request, or an unknown type. Reads one byte, and checks no signature (see `administered`).
  */
 export function statementTypeOf(request: Pick<Request, "kind" | "commands">): StatementType | null {
   if (request.kind !== "administer") return null;
@@ -181,20 +171,16 @@ export function statementTypeOf(request: Pick<Request, "kind" | "commands">): St
   return first === undefined ? null : (STATEMENT_TYPES[first - 1] ?? null);
 }
 
-/**
- * Returns true if the request is a RECONFIGURE. A RECONFIGURE must be the only request of its batch. If replicas do not refuse the
- * RECONFIGURE, a new view begins after this batch.
- */
+/** A RECONFIGURE stands alone in its batch. Unless it is refused, a new view begins after it. */
 export function reconfigures(request: Pick<Request, "kind" | "commands">): boolean {
   return statementTypeOf(request) === "reconfigure";
 }
 
-/** Encodes the body of an UPGRADE: the level to which it raises the cluster. */
 export function encodeUpgrade(level: number): Uint8Array {
   return new Writer(4).u32(level).finish();
 }
 
-/** Returns the new level in the body of an UPGRADE. @throws Malformed */
+/** @throws Malformed */
 export function decodeUpgrade(body: Uint8Array): number {
   const reader = new Reader(body);
   const level = reader.u32();
@@ -202,10 +188,7 @@ export function decodeUpgrade(body: Uint8Array): number {
   return level;
 }
 
-/**
- * Returns the UPGRADE in a request and its level, or null if the request has no UPGRADE. It does not check signatures: use `administered`
- * for that.
- */
+/** Null if the request has no UPGRADE. Checks no signature (see `administered`). */
 export function upgradeIn(
   request: Pick<Request, "kind" | "commands">,
 ): { readonly signed: SignedStatement; readonly level: number } | null {
@@ -218,14 +201,14 @@ export function upgradeIn(
   return isRejection(upgrade) ? null : upgrade;
 }
 
-/** Returns true if the request must be the only one in its batch. */
+/** The request must be the only one in its batch. */
 export function standsAlone(request: Pick<Request, "kind" | "commands">): boolean {
   return reconfigures(request) || upgradeIn(request) !== null;
 }
 
 /**
- * Returns the signatures that the caller must verify before it accepts a statement. If one of these signatures is false, the whole
- * statement is invalid. Returns a rejection if there are fewer signatures than the threshold, or if a signature is not by an administrator.
+ * The signatures that the caller must verify; one false signature makes the statement invalid. A rejection if there are
+ * fewer than the threshold, or one is not by an administrator.
  */
 export function administered(
   cluster: Digest,
@@ -235,10 +218,7 @@ export function administered(
   return checksOf(statementBytes(cluster, signed), signed.signatures, administrators);
 }
 
-/**
- * Returns the signatures that the caller must verify before it accepts bytes that administrators have signed. Returns a rejection if there
- * are fewer signatures than the threshold, or if a signature is not by an administrator.
- */
+/** Like `administered`, for any bytes. */
 export function checksOf(
   statement: Uint8Array,
   signatures: readonly StatementSignature[],
@@ -250,10 +230,7 @@ export function checksOf(
   return signatures.map(({ key, signature }) => ({ publicKey: key, statement, signature }));
 }
 
-/**
- * Returns true if enough of these administrators signed the statement. It verifies the signatures synchronously, because there are only few
- * statements.
- */
+/** Verifies synchronously, because statements are rare. */
 export function isAdministered(
   crypto: Pick<Crypto, "verifyRelayed">,
   cluster: Digest,
@@ -265,17 +242,13 @@ export function isAdministered(
   return checks.every(({ publicKey, statement, signature }) => crypto.verifyRelayed(publicKey, statement, signature));
 }
 
-/** The result in the reply to an `administer` request. */
 export const administrationResultSchema = union({
   executed: [1, {}],
-  /** The statement was not executed, and it never will be. `code` is an ErrorCode. */
+  /** Final. `code` is an ErrorCode. */
   refused: [2, { code: text({ max: 64 }), message: text({ max: 512 }) }],
-  /**
-   * The statement was not executed, and it never will be, because replicas had already processed a statement with the same or a higher
-   * number.
-   */
+  /** Final: a statement with the same or a higher number came first. */
   overtaken: [3, {}],
-  /** The answer to a `list`. `decodeListingPage` decodes `page`. */
+  /** See `decodeListingPage`. */
   listed: [4, { page: bytes({ max: FRAME_BYTES_MAX }) }],
 });
 export type AdministrationResult = Infer<typeof administrationResultSchema>;
@@ -285,6 +258,6 @@ export function administrationRefused(code: ErrorCode, message: string): Adminis
 }
 export const encodeAdministrationResult = (result: AdministrationResult): Uint8Array =>
   encode(administrationResultSchema, result);
-/** Decodes the result in the reply to an `administer` request. @throws Malformed */
+/** @throws Malformed */
 export const decodeAdministrationResult = (input: Uint8Array): AdministrationResult =>
   decode(administrationResultSchema, input);

@@ -1,11 +1,12 @@
 /**
- * Batches, their digests and the history digest (protocol section 1). A batch contains the encoded requests exactly as they were
+ * Batches, their digests and the history digest (protocol section 1). A batch has the requests exactly as they were
  * received. Its first four bytes say how its digest is computed.
  *
  * Invariants:
  * 1. The digest of a batch depends only on its bytes, not on the level or on anything else that a replica knows.
  * 2. No other bytes have the digest of a well-formed batch, not even bytes that are no batch.
- * 3. A batch with a RECONFIGURE always begins with "QBT1", because clients of every release must read it in a view link.
+ * 3. A batch with a RECONFIGURE always begins with "QBT1", because clients of every release must read it in a view
+ *    link.
  */
 
 import type { Digest } from "../base/bytes.ts";
@@ -19,42 +20,42 @@ import { writeTag } from "./view.ts";
 
 const MAGIC = 0x5142_5431; // "QBT1"
 /**
- * "QBT2" marks a batch with an UPGRADE. No later level may change the format of such a batch. So a release that does not know the new level
- * can still read the number of that level and show it in the error message.
+ * "QBT2": a batch with an UPGRADE. No level may change its format, so that an older release can name the level that it
+ * does not know.
  */
 const UPGRADE_MAGIC = 0x5142_5432;
-/** "QBT3" marks a batch whose digest is the hash of its outline (`batchDigestOf`). Such batches exist from level 5 on. */
+/** "QBT3", from level 5 on: the digest is that of the outline (`batchDigestOf`). */
 const OUTLINED_MAGIC = 0x5142_5433;
-/** "QBT4" is like "QBT3", and also states the elapsed time (u32) after the timestamp. Such batches exist from level 6 on. */
+/** "QBT4", from level 6 on: like "QBT3", with the elapsed time (u32) after the timestamp. */
 const TIMED_MAGIC = 0x5142_5434;
-/** Malformed bytes that begin with "QBT3" or "QBT4" have no outline. Their digest is a hash that includes the prefix "QBT!". No batch may begin with it. */
+/** "QBT!": the prefix with which malformed "QBT3" and "QBT4" bytes are hashed. No batch may begin with it. */
 const BROKEN_MAGIC = 0x5142_5421;
-/** The outline of a batch has the digest of each request with at least this size. To hash a shorter request again costs very little. */
+/** The outline has the digest of each request of at least this size. Hashing a shorter one again costs little. */
 const OUTLINED_BYTES_MIN = 512;
 /** The most time that a batch stands for if it does not state the elapsed time. */
 export const UNSTATED_MS_MAX = 1_000;
-/** The size of a batch without requests and without an elapsed time. */
+/** Without requests and without an elapsed time. */
 export const BATCH_HEADER_BYTES = 24;
-/** The size of the length field that comes before each request in a batch. */
+/** The length before each request. */
 export const BATCH_REQUEST_HEADER_BYTES = 4;
 
 export interface Batch {
   readonly instance: number;
   /**
-   * The time of this batch (milliseconds since 1970). After the batch is decided, this is the agreed time until the next batch is decided.
-   * It is never lower than the time of the previous batch.
+   * In milliseconds since 1970, never below that of the previous batch. Once the batch is decided, this is the agreed
+   * time.
    */
   readonly timestampMs: number;
   readonly requests: readonly Request[];
-  /** The new level, if the batch has an UPGRADE. Undefined in a batch without an UPGRADE. */
+  /** The new level, if the batch has an UPGRADE. */
   readonly upgrade?: number | undefined;
-  /** True if the batch begins with "QBT3" or "QBT4". */
+  /** The batch begins with "QBT3" or "QBT4". */
   readonly outlined?: boolean | undefined;
   /** The time for which the cluster has run since the previous batch. Only "QBT4" states it. */
   readonly elapsedMs?: number | undefined;
 }
 
-/** The elapsed time that a batch stands for. `lastMs` is the timestamp of the previous batch. */
+/** `lastMs` is the timestamp of the previous batch. */
 export function elapsedMsOf(batch: Pick<Batch, "timestampMs" | "elapsedMs">, lastMs: number): number {
   return batch.elapsedMs ?? Math.min(batch.timestampMs - lastMs, UNSTATED_MS_MAX);
 }
@@ -65,9 +66,9 @@ export function encodeBatch(batch: {
   instance: number;
   timestampMs: number;
   requests: readonly Uint8Array[];
-  /** True for a batch with an UPGRADE, which must be its only request. */
+  /** The only request is an UPGRADE. */
   upgrades?: boolean;
-  /** True for a batch that begins with "QBT3". It has no effect together with `upgrades`. */
+  /** Writes "QBT3", unless the batch `upgrades`. */
   outlined?: boolean | undefined;
   /** Turns "QBT3" into "QBT4". The other formats leave it out. */
   elapsedMs?: number | undefined;
@@ -83,12 +84,12 @@ export function encodeBatch(batch: {
   return writer.finish();
 }
 
-/** Returns true if these bytes begin like a batch with an UPGRADE. Releases without levels cannot read such a batch. */
+/** Looks only at the beginning. Releases without levels cannot read such a batch. */
 export function holdsUpgrade(bytes: Uint8Array): boolean {
   return magicOf(bytes) === UPGRADE_MAGIC;
 }
 
-/** Returns true if these bytes begin with "QBT3" or "QBT4". Releases that do not know level 5 compute a wrong digest for such a batch. */
+/** Releases without level 5 compute a wrong digest for such a batch. */
 export function isOutlined(bytes: Uint8Array): boolean {
   const magic = magicOf(bytes);
   return magic === OUTLINED_MAGIC || magic === TIMED_MAGIC;
@@ -99,9 +100,9 @@ function magicOf(bytes: Uint8Array): number | null {
 }
 
 /**
- * Decodes and checks a batch. A RECONFIGURE must be the only request of its batch, so that the next view begins with the next instance and
- * view links stay small. A batch that begins with "QBT2" must contain one UPGRADE and nothing else. In every other batch, an
- * UPGRADE has no effect. The caller can pass its own `parse`, to reuse requests that it has already decoded.
+ * A RECONFIGURE must stand alone, so that the next view begins with the next instance and view links stay small. "QBT2"
+ * must have one UPGRADE and nothing else; in any other batch an UPGRADE has no effect. With `parse`, the caller reuses
+ * decoded requests.
  * @throws Malformed
  */
 export function decodeBatch(
@@ -145,9 +146,9 @@ export function decodeBatch(
 const outline = new Writer(64 * 1024);
 
 /**
- * Computes the digest of a batch, or of any other bytes. This is the SHA-256 of the bytes, unless they begin with "QBT3" or "QBT4". Then it is the
- * SHA-256 of their *outline*: the same bytes, but with the digest of each large request in the place of this request. The length before
- * each request stays, so the outline says which requests were replaced. A caller that has the digests of requests passes `digestOf`.
+ * The SHA-256 of any bytes, or for "QBT3" and "QBT4" that of their *outline*: the same bytes, with each large request
+ * replaced by its digest. The lengths stay, and show which were replaced. `digestOf` supplies digests that the caller
+ * has.
  */
 export function batchDigestOf(
   crypto: Crypto,
@@ -156,7 +157,7 @@ export function batchDigestOf(
 ): Digest {
   if (!isOutlined(bytes)) return crypto.sha256(bytes);
   const large = decoded(() => largeRequests(bytes));
-  // These bytes may be the outline of a real batch. So their plain SHA-256 may be the digest of that batch.
+  // These bytes may be the outline of a real batch, so their plain SHA-256 could be its digest.
   if (isRejection(large))
     return crypto.sha256(outline.reset().u32(BROKEN_MAGIC).rawLatin1(crypto.sha256(bytes)).view());
   if (large.length === 0) return crypto.sha256(bytes);
@@ -169,7 +170,7 @@ export function batchDigestOf(
   return crypto.sha256(outline.raw(bytes.subarray(copied)).view());
 }
 
-/** Finds the requests that the outline replaces. @throws Malformed if the count and the lengths do not fit the bytes */
+/** @throws Malformed if the count and the lengths do not fit the bytes */
 function largeRequests(bytes: Uint8Array): { index: number; from: number; to: number }[] {
   const reader = new Reader(bytes);
   reader.skip(magicOf(bytes) === TIMED_MAGIC ? BATCH_HEADER_BYTES : BATCH_HEADER_BYTES - 4);
@@ -185,14 +186,13 @@ function largeRequests(bytes: Uint8Array): { index: number; from: number; to: nu
   return large;
 }
 
-/** The result of `hashBatch`. */
 export interface BatchDigests {
   readonly batch: Digest;
-  /** The digests of the requests that were hashed one by one, by their position in the batch. */
+  /** Of the large requests, by their position in the batch. */
   readonly requests: ReadonlyMap<number, Digest>;
 }
 
-/** Computes the digest of a batch that is decoded later, and keeps the digests of its large requests for that time. */
+/** Also keeps the digests of the large requests, for decoding the batch later. */
 export function hashBatch(crypto: Crypto, bytes: Uint8Array): BatchDigests {
   const requests = new Map<number, Digest>();
   const batch = batchDigestOf(crypto, bytes, (request, index) => {
@@ -205,7 +205,7 @@ export function hashBatch(crypto: Crypto, bytes: Uint8Array): BatchDigests {
 
 const scratch = new Writer(256);
 
-/** Computes the history digest of an instance: h(i) = SHA-256(tag, cluster, i, h(i-1), digest of the batch). */
+/** h(i) = SHA-256(tag, cluster, i, h(i-1), digest of the batch). */
 export function historyDigest(
   crypto: Crypto,
   link: { cluster: Digest; instance: number; previous: Digest; batchDigest: Digest },

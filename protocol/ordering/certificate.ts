@@ -1,20 +1,17 @@
 /**
- * Checks certificates: the signatures of Q different members on the same WRITE (protocol sections 4.3 and 5). In cft mode there are
- * no WRITEs, and a certificate has no votes. A certificate from one member is then enough, because members do not lie in that mode.
+ * Checks certificates: the signatures of Q different members on the same WRITE (protocol sections 4.3 and 5). In cft
+ * mode a certificate has no votes, and one member's word is enough.
  */
 import type { Crypto } from "../crypto/contract.ts";
 import { type Certificate, writeStatement } from "./messages.ts";
 import { memberOf, type View } from "./view.ts";
 
-/** One Ed25519 signature to check. `publicKey` belongs to the member or client that must have signed the bytes in `statement`. */
+/** An Ed25519 signature that must be valid. */
 export interface SignatureCheck {
   readonly publicKey: Uint8Array;
   readonly statement: Uint8Array;
   readonly signature: Uint8Array;
-  /**
-   * True if another replica got this signature from the signer, accepted the signature and passed it on to this replica
-   * (`Crypto.verifyRelayed`).
-   */
+  /** Another replica accepted the signature and passed it on (`Crypto.verifyRelayed`). */
   readonly relayed?: true;
 }
 
@@ -24,12 +21,12 @@ export function isVerified(crypto: Crypto, { publicKey, statement, signature, re
     : crypto.verify(publicKey, statement, signature);
 }
 
-/** Returns the view of an instance. If this program does not know the view of that instance yet, returns the newest view that it knows. */
+/** The view of an instance, or the newest known one if that is not known yet. */
 export type ViewAt = (instance: number) => View;
 
 /**
- * Calls `certificateChecks` with the view of the certificate's instance, so votes of former members never count. Returns "unknown" if this
- * replica does not know the view of the certificate yet. In this case, this replica cannot check the certificate yet.
+ * Checks against the view of the certificate's instance, so votes of former members never count. "unknown" if that view
+ * is not known yet.
  */
 export function certificateChecksAt(viewAt: ViewAt, certificate: Certificate): SignatureCheck[] | "unknown" | null {
   const view = viewAt(certificate.instance);
@@ -37,9 +34,8 @@ export function certificateChecksAt(viewAt: ViewAt, certificate: Certificate): S
 }
 
 /**
- * Returns the signatures that the caller must verify before it trusts this certificate, even if the certificate comes from the replica's
- * own disk. Returns null if this is no certificate of this view: it has too few votes, two votes by one member, or a vote by a replica that
- * is not a member. In cft mode there are no signatures to verify.
+ * The signatures that the caller must verify, even for a certificate from its own disk. Null if there are too few
+ * votes, two by one member, or one by a stranger.
  */
 export function certificateChecks(view: View, certificate: Certificate): SignatureCheck[] | null {
   const { votes } = certificate;

@@ -1,24 +1,21 @@
 /**
- * Counts the commands of a request for its cost (`COMMAND_COST` in limits.ts). A transaction counts as many commands as it has comparisons
- * and operations. So a client gets no larger share of the cluster by putting its commands into transactions.
+ * Counts the commands of a request for its cost. A transaction counts its comparisons and operations, so that wrapping
+ * commands in transactions gets a client no larger share.
  */
 import { decoded, isRejection } from "../base/errors.ts";
 import { REQUEST_COMMANDS_MAX, TXN_DEPTH_MAX } from "../base/limits.ts";
 import { decodeStoreCommand, storeCommandSchema } from "../store/store-commands.ts";
 
 const { txn: TXN } = storeCommandSchema.tags;
-/** The first byte of an encoded transaction: an array with four items. */
+/** A CBOR array of four items. */
 const TXN_HEAD = 0x84;
 
-/**
- * For each transaction, the number of commands that it counts as. The numbers are kept as long as the transaction is in memory, because the
- * cost of a request is needed several times.
- */
+/** Cached, because the cost of a request is needed several times. */
 const counts = new WeakMap<Uint8Array, number>();
 
 /**
- * Returns the number of commands, but at most `REQUEST_COMMANDS_MAX`, the largest number in a request without transactions. So the cost of
- * a request has an upper limit. A command that cannot be decoded counts as one command.
+ * At most `REQUEST_COMMANDS_MAX`, so that the cost of a request is bounded. A command that cannot be decoded counts as
+ * one.
  */
 export function countCommands(commands: readonly Uint8Array[]): number {
   return Math.min(countAll(commands), REQUEST_COMMANDS_MAX);

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the bodies of GRANT, REVOKE and LIST statements (protocol section 2). Each grant has only one
- * encoding: its prefixes are in byte order, and no prefix begins with another one.
+ * The bodies of GRANT, REVOKE and LIST (protocol section 2). A grant has one encoding: its prefixes ascend, and none
+ * begins with another.
  */
 import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u53, union } from "../base/codec.ts";
@@ -10,10 +10,7 @@ import { GRANT_PREFIXES_MAX, GRANTS_PAGE_MAX, KEY_BYTES_MAX } from "../base/limi
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { areCanonical } from "../store/key-ranges.ts";
 
-/**
- * The rights of a client. It may read the keys that begin with a prefix in `read`, and write the keys that begin with a prefix in `write`.
- * Prefixes are latin1 strings. The empty prefix stands for all keys.
- */
+/** The prefixes (latin1) of the keys that a client may read and write. The empty prefix stands for all keys. */
 export interface Rights {
   readonly read: readonly string[];
   readonly write: readonly string[];
@@ -21,10 +18,9 @@ export interface Rights {
 
 export const ALL_RIGHTS: Rights = { read: [""], write: [""] };
 
-/** A grant for the client with these public keys. The id of the client is a hash of these keys. */
 export interface Grant extends Rights {
   readonly keys: Uint8Array;
-  /** The grant ends when agreed time reaches this value (milliseconds since 1970). 0: the grant never ends. */
+  /** In agreed time, milliseconds since 1970; 0 for never. */
   readonly expiresMs: number;
 }
 
@@ -37,7 +33,7 @@ export function encodeGrant({ keys, expiresMs, read, write }: Grant): Uint8Array
   return writer.finish();
 }
 
-/** Decodes the body of a GRANT. @throws Malformed, also if the grant gives no rights */
+/** @throws Malformed, also if the grant gives no rights */
 export function decodeGrant(body: Uint8Array): Grant {
   const reader = new Reader(body);
   const keys = reader.raw(PUBLIC_KEYS_BYTES);
@@ -62,18 +58,18 @@ export function encodeRevocation(client: Digest): Uint8Array {
   return bytesOf(client);
 }
 
-/** Returns the client id in the body of a REVOKE. @throws Malformed */
+/** The client id in a REVOKE. @throws Malformed */
 export function decodeRevocation(body: Uint8Array): Digest {
   if (body.length !== 32) throw new Malformed("REVOCATION");
   return latin1(body) as Digest;
 }
 
-/** Encodes the body of a LIST, which asks for the rights of clients with ids above `after`, or of all clients if `after` is null. */
+/** A LIST asks for the clients with ids above `after`, or for all if that is null. */
 export function encodeListing(after: Digest | null): Uint8Array {
   return after === null ? new Uint8Array(0) : bytesOf(after);
 }
 
-/** Returns the field `after` in the body of a LIST (see `encodeListing`). @throws Malformed */
+/** @throws Malformed */
 export function decodeListing(body: Uint8Array): Digest | null {
   if (body.length === 0) return null;
   if (body.length !== 32) throw new Malformed("LISTING");
@@ -83,7 +79,6 @@ export function decodeListing(body: Uint8Array): Digest | null {
 const digestBytes = bytes({ min: 32, max: 32 });
 const prefixList = list(bytes({ max: KEY_BYTES_MAX }), { max: GRANT_PREFIXES_MAX });
 
-/** One client in the answer to a LIST. */
 const listedSchema = union({
   /** The cluster file names this client, so it may do everything. */
   founding: [1, { id: digestBytes }],
@@ -97,18 +92,18 @@ const listedSchema = union({
 export type ListedClient = Infer<typeof listedSchema>;
 
 const listingSchema = record({
-  /** If `open` is true, every client may do everything, and the other fields have no meaning. */
+  /** Every client may do everything, and the other fields have no meaning. */
   open: bool,
-  /** The number of the newest statement that replicas processed. The next statement needs a higher number. */
+  /** Of the newest processed statement. The next one needs a higher number. */
   number: u53,
-  /** The time of the batch with the LIST. A grant has ended if its `expiresMs` is not 0 and not later than this time. */
+  /** The time of the batch with the LIST. Grants that expire at or before it have ended. */
   nowMs: u53,
   clients: list(listedSchema, { max: GRANTS_PAGE_MAX }),
-  /** If `next` is not null, there are more clients. Ask again for the clients with ids above `next`. */
+  /** Unless this is null, there are more clients with ids above it. */
   next: nullable(digestBytes),
 });
 export type Listing = Infer<typeof listingSchema>;
 
 export const encodeListingPage = (listing: Listing): Uint8Array => encode(listingSchema, listing);
-/** Decodes the answer to a LIST. @throws Malformed */
+/** @throws Malformed */
 export const decodeListingPage = (input: Uint8Array): Listing => decode(listingSchema, input);

@@ -1,7 +1,7 @@
 /**
- * Client requests and their envelopes (protocol sections 2 and 3). The client encodes a request once, and replicas pass on the same
- * bytes. The *envelope* is sent together with the request, and proves which client sent the request. It is not a part of the request:
- * batches do not contain it, and the digest of a request is computed without it.
+ * Requests and their envelopes (protocol sections 2 and 3). The client encodes a request once, and replicas pass on the
+ * same bytes. The *envelope* travels beside the request and proves its sender. It is neither in batches nor in the
+ * request's digest.
  */
 import { bufferOver, type Digest, latin1Slice } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
@@ -11,7 +11,7 @@ import type { Crypto } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { writeTag } from "./view.ts";
 
-/** The length of one MAC in an `Authenticator`: an HMAC that is cut to 16 bytes. */
+/** A truncated HMAC. */
 export const AUTHENTICATOR_BYTES = 16;
 export const SIGNATURE_BYTES = 64;
 
@@ -21,8 +21,8 @@ export const REQUEST_KINDS = ["unordered", "ordered", "resolve", "administer"] a
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 /**
- * The `ackedBelow` of a local read. The mark is part of the request's digest, so the answer can never count for a linearizable read.
- * Replicas of earlier releases ignore it.
+ * The `ackedBelow` of a local read. It enters the digest, so the answer never counts for a linearizable read. Earlier
+ * releases ignore it.
  */
 export const LOCAL_READ = 1;
 
@@ -32,21 +32,21 @@ export interface RequestFields {
   readonly session: number;
   readonly sequence: number;
   /**
-   * The client has finished all its requests with a lower sequence, so replicas need not keep the replies to them. This number is at most
-   * `sequence`. In an unordered request it is 0, or `LOCAL_READ`.
+   * The client has finished all lower sequences, so their replies may be dropped. At most `sequence`; in an unordered
+   * request 0 or `LOCAL_READ`.
    */
   readonly ackedBelow: number;
   readonly kind: RequestKind;
-  /** The request is not executed if the time of its batch is later than this (milliseconds since 1970). 0 if there is no deadline. */
+  /** The latest time of a batch that may execute the request, in milliseconds since 1970, or 0 for none. */
   readonly deadlineMs: number;
   /**
-   * The encoded commands. Only the service can decode them. A `resolve` has exactly one command, which `encodeResolve` makes. An
-   * `administer` has exactly one command: a signed statement.
+   * Opaque to all but the service. A `resolve` has exactly one (`encodeResolve`), and so has an `administer`: a signed
+   * statement.
    */
   readonly commands: readonly Uint8Array[];
 }
 
-/** A decoded request with its original bytes. `key` has the encoded client, session and sequence, and is used as the key in maps. */
+/** With its original bytes. `key` is the encoded client, session and sequence, for maps. */
 export interface Request extends RequestFields {
   readonly bytes: Uint8Array;
   readonly digest: Digest;
@@ -54,7 +54,7 @@ export interface Request extends RequestFields {
 }
 
 const writer = new Writer(4096);
-/** The size of a request without commands. */
+/** A request without commands. */
 const HEADER_BYTES = 4 + 32 + 32 + 3 * 8 + 1 + 8 + 4;
 
 export function encodeRequest(request: RequestFields): Uint8Array {
@@ -67,11 +67,7 @@ export function encodeRequest(request: RequestFields): Uint8Array {
   return writer.finish();
 }
 
-/**
- * Decodes a request and checks its format, its ranges and `ackedBelow <= sequence`. Computes the digest, unless the caller passes it as
- * `known`.
- * @throws Malformed
- */
+/** Checks the format, the ranges and `ackedBelow <= sequence`. `known` saves computing the digest. @throws Malformed */
 export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest | null = null): Request {
   if (bytes.length > REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
   const reader = new Reader(bytes);
@@ -97,30 +93,27 @@ export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest |
   return { cluster, client, session, sequence, ackedBelow, kind, deadlineMs, commands, bytes, digest, key };
 }
 
-/** The positions of fields in an encoded request. Session and sequence together are its *name*. */
+/** Offsets in an encoded request. Session and sequence together are its *name*. */
 const CLIENT_AT = 4 + 32;
 const NAME_AT = CLIENT_AT + 32;
 const NAME_BYTES = 2 * 8;
 const KIND_AT = NAME_AT + 3 * 8;
 
-/** Returns `Request.key` without decoding the request. The bytes must be at least as long as a request without commands. */
+/** `Request.key` without decoding. The bytes must have at least `HEADER_BYTES`. */
 export function requestKey(bytes: Uint8Array): string {
   return latin1Slice(bufferOver(bytes), CLIENT_AT, NAME_AT + NAME_BYTES);
 }
 
-/** The fields that `glance` reads from a request that is not checked yet. */
+/** Fields of a request that is not checked yet. */
 export interface Glance {
   readonly kind: RequestKind;
   /** The encoded session and sequence. */
   readonly name: Uint8Array;
-  /** True if the client says that it has finished all earlier requests of this session: `ackedBelow` is equal to the sequence. */
+  /** The only unfinished request of its session: `ackedBelow` equals the sequence. */
   readonly lone: boolean;
 }
 
-/**
- * Reads only a few fields, without decoding the whole request. These fields are enough for a replica to refuse a request.
- * Returns null if the kind is not valid.
- */
+/** Reads just enough to refuse a request cheaply. Null if the kind is not valid. */
 export function glance(bytes: Uint8Array): Glance | null {
   const kind = REQUEST_KINDS[bytes[KIND_AT] ?? REQUEST_KINDS.length];
   if (kind === undefined) return null;
@@ -129,7 +122,6 @@ export function glance(bytes: Uint8Array): Glance | null {
   return { kind, name: bytes.subarray(NAME_AT, NAME_AT + NAME_BYTES), lone };
 }
 
-/** The earlier request about which a `resolve` asks. */
 export interface ResolveTarget {
   readonly session: number;
   readonly sequence: number;
@@ -139,13 +131,10 @@ export function encodeResolve(target: ResolveTarget): Uint8Array {
   return new Writer(16).u53(target.session).u53(target.sequence).finish();
 }
 
-/**
- * A RESOLVE of this sequence in its own session says that the client has finished the session. Below level 6, replicas refuse it and change
- * nothing.
- */
+/** A RESOLVE of this sequence in its own session ends the session. Below level 6 it is refused, and changes nothing. */
 export const SESSION_END = 0;
 
-/** Decodes the command of a `resolve` request. @throws Malformed */
+/** @throws Malformed */
 export function decodeResolve(bytes: Uint8Array): ResolveTarget {
   const reader = new Reader(bytes);
   const target = { session: reader.u53(), sequence: reader.u53() };
@@ -154,35 +143,33 @@ export function decodeResolve(bytes: Uint8Array): ResolveTarget {
 }
 
 /**
- * Proves which client sent a request. It is either a vector with one MAC for each member, or one signature. A signature comes with one MAC
- * for the receiver. The receiver checks this MAC first, because this takes less time.
+ * One MAC for each member, or a signature. A signature comes with a MAC for the receiver, which is cheaper and checked
+ * first.
  */
 export type Authenticator =
-  /** `macs` is one latin1 string with 16 characters for each member, in the order of `View.members`. A replica checks only its own MAC. */
+  /** 16 latin1 characters for each member, in the order of `View.members`. A replica checks only its own. */
   | { readonly type: "vector"; readonly macs: string }
   | { readonly type: "signature"; readonly signature: Uint8Array; readonly mac: string };
 
 export interface Envelope {
   readonly view: number;
   /**
-   * The replica that sends a large result in full, while the others send its digest. The value is `EVERYBODY` when the client sends the
-   * request again.
+   * The replica that sends a large result in full, while the others send its digest. `EVERYBODY` in a retransmission.
    */
   readonly replier: number;
   /**
-   * The client's public keys (64 bytes). Null if a quorum has already executed another request of the client, because the replicas then
-   * know the keys. But when the client sends a request again, its envelope always has the keys.
+   * The client's public keys (64 bytes). Null once a quorum has executed one of its requests, except in a
+   * retransmission.
    */
   readonly keys: Uint8Array | null;
   readonly authenticator: Authenticator;
 }
 
-/** A value of `Envelope.replier`: every replica sends the full result. */
+/** As `Envelope.replier`: every replica sends the full result. */
 export const EVERYBODY = 0xffff_ffff;
 
 /**
- * A value of `Envelope.replier`: the client sent the request only to the leader. The leader collects the replies of a quorum and sends them
- * to the client (reply-collector.ts).
+ * As `Envelope.replier`: only the leader got the request, and it collects the replies of a quorum (reply-collector.ts).
  */
 export const COLLECTOR = 0xffff_fffe;
 
@@ -205,17 +192,16 @@ export function encodeEnvelope(envelope: Envelope): Uint8Array {
 
 const FLAGS_AT = 8;
 
-/** Returns true if an envelope asks the leader to collect the replies. Takes the encoded envelope. */
 export function asksCollector(envelope: Uint8Array): boolean {
   return envelope[4] === 0xff && envelope[5] === 0xff && envelope[6] === 0xff && envelope[7] === 0xfe;
 }
 
-/** Returns true if an envelope says that it has a signature. This function does not check the signature. Takes the encoded envelope. */
+/** Does not check the signature. */
 export function claimsSignature(envelope: Uint8Array): boolean {
   return ((envelope[FLAGS_AT] ?? 0) & FLAG_SIGNED) !== 0;
 }
 
-/** Decodes the envelope of a request. @throws Malformed */
+/** @throws Malformed */
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const reader = new Reader(bytes);
   const view = reader.u32();
@@ -238,17 +224,14 @@ function readVector(reader: Reader): Authenticator {
   return { type: "vector", macs: reader.rawLatin1(count * AUTHENTICATOR_BYTES) };
 }
 
-/** Returns the MAC of the member at this position. The result is shorter than a MAC if `macs` has none for the member. */
+/** Shorter than a MAC if `macs` has none at this position. */
 export function macAt(macs: string, position: number): string {
   return macs.slice(position * AUTHENTICATOR_BYTES, (position + 1) * AUTHENTICATOR_BYTES);
 }
 
 const statement = new Writer(128);
 
-/**
- * Returns the bytes over which a client computes its MACs or its signature for one request. The MACs are cut to 16 bytes, and their keys
- * have the purpose `client-to-replica` (identity.ts). The next call overwrites the returned bytes.
- */
+/** What a client's MACs (purpose `client-to-replica`) or its signature cover. The next call overwrites the result. */
 export function requestStatement(cluster: Digest, view: number, digest: Digest): Uint8Array {
   return writeTag(statement.reset(), "quorate/request/1", cluster).u32(view).rawLatin1(digest).view();
 }

@@ -1,6 +1,5 @@
 /**
- * A view is the membership of the cluster: which replicas are members, how many votes decide, and which member leads (protocol
- * section 1). Pure functions only.
+ * A *view* is the membership of the cluster: its members, how many votes decide, and who leads (protocol section 1).
  */
 import { bytesOf, copyOf, type Digest, latin1 } from "../base/bytes.ts";
 import { Malformed, QuorateError } from "../base/errors.ts";
@@ -13,15 +12,12 @@ const KEY_BYTES = 32;
 export type ReplicaId = number;
 export type Mode = "bft" | "cft";
 /**
- * In the fault model `malicious`, leaders take turns, each leader must be as fast as the others are, and clients sign their requests
- * (protocol section 5).
+ * With `malicious`, leaders take turns, each must be as fast as the others, and clients sign their requests (protocol
+ * section 5).
  */
 export type FaultModel = "plain" | "malicious";
 
-/**
- * The default of `rotation`: how many consecutive instances each leader orders when leaders take turns
- * (decision 027).
- */
+/** The instances that each leader orders in a row when leaders take turns (decision 027). */
 export const ROTATION_DEFAULT = 1_000;
 export const ROTATION_MAX = 1_000_000;
 
@@ -43,10 +39,9 @@ export interface Member {
  * The membership of a cluster, and the numbers of replicas that follow from it. Invariants:
  * 1. Members are sorted by id, and ids are unique.
  * 2. n >= 3f+1 in bft, n >= 2f+1 in cft.
- * 3. Any two quorums share at least one correct replica. A weak quorum holds at least one correct replica (in cft: one that has not
- *    crashed).
- * 4. Leaders take turns in the fault model `malicious`, and only there. So `rotation` also shows the fault model: it is above 0 only for
- *    `malicious`. The digest of the view covers `rotation`, and so it also covers the fault model.
+ * 3. Any two quorums share a correct replica. A weak quorum holds a correct replica (in cft: one that has not crashed).
+ * 4. `rotation` is above 0 exactly in the fault model `malicious`. So the digest of the view, which covers it, covers
+ *    the fault model.
  */
 export interface View {
   /** The number of the view. The first view of a cluster is 0. */
@@ -56,50 +51,41 @@ export interface View {
   /** "bft": replicas may fail in any way. "cft": replicas may only crash. */
   readonly mode: Mode;
   readonly members: readonly Member[];
-  /** All ids that members have or had are below this number. So the id of a new member must be this number or a higher one. */
+  /** The ids of all members and former members are below this number, and that of a new member must not be. */
   readonly idsBelow: number;
   /** The Ed25519 public keys of the administrators. */
   readonly administrators: readonly Uint8Array[];
-  /** How many administrators must sign a statement (administration.ts). */
+  /** How many administrators must sign a statement. */
   readonly administratorThreshold: number;
   /** The number of members. */
   readonly n: number;
   /** How many members may be faulty. */
   readonly f: number;
-  /** The size of a quorum (Q): floor((n+f)/2)+1 in bft, and floor(n/2)+1 in cft. Test for a quorum with `votes >= view.quorum`. */
+  /** The size of a quorum (Q): floor((n+f)/2)+1 in bft, and floor(n/2)+1 in cft. */
   readonly quorum: number;
   /** The size of a weak quorum (W): f+1 in bft, and 1 in cft. */
   readonly weakQuorum: number;
-  /**
-   * n-Q+1. If this many replicas do not take part, there is no quorum. Any group of this many replicas has at least one correct replica.
-   */
+  /** n-Q+1: without so many replicas there is no quorum. At least one of them is correct. */
   readonly blocking: number;
   /**
-   * How many replicas must report something before this replica acts on it, for example an overdue request. The number is 2f+1 in bft, and
-   * 1 in cft. At least W of them are correct. These W send the same report to the leader, and W reports are enough for a correct leader.
+   * How many replicas must report something, such as an overdue request, before a replica acts: 2f+1 in bft, and 1 in
+   * cft. W of them are correct and also tell the leader, which is enough for a correct leader.
    */
   readonly witnesses: number;
   /**
-   * A replica that lost its journal asks all others how it may have voted, and needs this many answers. The replica itself counts as one of
-   * the f faulty ones. So the others that answer include a correct member of every quorum in which it took part. The number is n-Q+f in
-   * bft. In cft, and if f is 0, it is n-Q+1: one member of each such quorum is enough, because no replica lies, and a replica that also lost
-   * its journal does not answer.
+   * The answers that a replica needs for vote recovery after it lost its journal: n-Q+f in bft. It counts as one of the
+   * f itself, so these include a correct member of every quorum that it was in. In cft, and if f is 0, n-Q+1 are
+   * enough: nobody lies, and a replica that also lost its journal does not answer.
    */
   readonly rememberers: number;
   /**
-   * A replica that starts with its journal asks the others before it votes, and needs this many answers. The number is n-Q+f in bft. It is
-   * n-f-1 in cft, because at least this many other replicas always answer.
+   * The answers that a replica needs before it votes after a start with its journal: n-Q+f in bft, and in cft n-f-1,
+   * the others that always answer.
    */
   readonly consulted: number;
-  /**
-   * When a replica fetches a state from a donor, this many other members must have the same root. Together with the donor, W members then
-   * confirm the state. The number is f in bft, and 0 in cft.
-   */
+  /** How many members besides the donor must confirm the root of a fetched state, to make W: f in bft, and 0 in cft. */
   readonly rootWitnesses: number;
-  /**
-   * n - f. At least this many replicas always answer, so a replica can wait for this many answers. The synchronizer waits for this many
-   * STOPDATA messages.
-   */
+  /** n-f: so many replicas always answer. The synchronizer waits for this many STOPDATA messages. */
   readonly reachable: number;
   /** How many consecutive instances each leader orders when leaders take turns. 0 if they do not take turns. */
   readonly rotation: number;
@@ -114,9 +100,7 @@ export interface ViewOptions {
   readonly mode: Mode;
   readonly f: number;
   readonly members: readonly Member[];
-  /**
-   * The default is the highest id plus one. Use the default only for the first view. Later views must also count the ids of former members.
-   */
+  /** The default, the highest id plus one, is right only for the first view: later ones must count former members. */
   readonly idsBelow?: number;
   readonly administrators: readonly Uint8Array[];
   /** The default is 1. */
@@ -132,17 +116,15 @@ export function weakQuorumOf({ f, mode }: { f: number; mode: Mode }): number {
   return mode === "bft" ? f + 1 : 1;
 }
 
-/** The largest number of faults that n replicas can tolerate. */
 export function faultsTolerated(sizes: { n: number; mode: Mode }): number {
   return sizes.mode === "bft" ? Math.floor((sizes.n - 1) / 3) : Math.floor((sizes.n - 1) / 2);
 }
 
-/** The smallest number of replicas that can tolerate f faults. */
 export function replicasFor(sizes: { f: number; mode: Mode }): number {
   return sizes.mode === "bft" ? 3 * sizes.f + 1 : 2 * sizes.f + 1;
 }
 
-/** Computes a view from its members and settings. @throws QuorateError CONFIG_INVALID if they break an invariant of `View`. */
+/** @throws QuorateError CONFIG_INVALID if the options break an invariant of `View` */
 export function viewOf(crypto: Crypto, options: ViewOptions): View {
   const members = [...options.members].sort((a, b) => a.id - b.id);
   const n = members.length;
@@ -190,14 +172,12 @@ function viewDigest(crypto: Crypto, view: Required<ViewOptions>): Digest {
   return crypto.sha256(writeView(writer, view).view());
 }
 
-/**
- * Encodes everything in a view except the id of its cluster. The digest of the view is computed from the id of the cluster and these bytes.
- */
+/** Everything but the cluster id. The digest of the view covers that id and these bytes. */
 export function encodeView(view: View): Uint8Array {
   return writeView(new Writer(1024), view).finish();
 }
 
-/** Decodes the bytes of `encodeView`. @throws Malformed; QuorateError CONFIG_INVALID if `viewOf` refuses the view */
+/** @throws Malformed; QuorateError CONFIG_INVALID if `viewOf` refuses the view */
 export function decodeView(crypto: Crypto, cluster: Digest, bytes: Uint8Array): View {
   const reader = new Reader(bytes);
   const id = reader.u32();
@@ -247,17 +227,13 @@ export function memberOf(view: View, id: ReplicaId): Member | undefined {
   return view.members.find((member) => member.id === id);
 }
 
-/**
- * Returns the position of a replica in the list of members, or -1 if it is not a member. The order of the MACs that a client sends with a
- * request, and the schedule of checkpoints, depend on this position.
- */
+/** The index in `members`, or -1. It decides the order of a client's MACs and the schedule of checkpoints. */
 export function positionOf(view: View, id: ReplicaId): number {
   return view.members.findIndex((member) => member.id === id);
 }
 
 /**
- * Returns the leader of an instance in a regency. When leaders take turns, each one orders `rotation` consecutive instances. Each new
- * regency moves all turns to the next member.
+ * When leaders take turns, each orders `rotation` instances in a row. Each regency shifts all turns to the next member.
  */
 export function leaderOf(view: View, regency: number, instance: number): ReplicaId {
   const shift = view.rotation > 0 ? Math.floor(instance / view.rotation) : 0;
@@ -265,8 +241,8 @@ export function leaderOf(view: View, regency: number, instance: number): Replica
 }
 
 /**
- * Returns h(0), the digest with which the history begins. This *genesis digest* is computed from the cluster id, the first view and
- * `clientsDigest`, which covers the rest of the cluster file: `clients`, `maxClients`, `signedRequests` and `origin`.
+ * h(0), from the cluster id, the first view and `clientsDigest`, which covers the rest of the cluster file: `clients`,
+ * `maxClients`, `signedRequests` and `origin`.
  */
 export function genesisDigest(crypto: Crypto, view: View, clientsDigest: Digest): Digest {
   const writer = new Writer();
@@ -275,8 +251,7 @@ export function genesisDigest(crypto: Crypto, view: View, clientsDigest: Digest)
 }
 
 /**
- * Writes the first fields of all data that is signed, hashed or protected by a MAC: the length of the tag, the tag and the cluster id. The
- * tag is a text that names the kind of the data. So a signature on data of one kind is never valid for data of another kind.
+ * Domain separation: all that is signed, hashed or covered by a MAC begins with the tag of its kind and the cluster id.
  */
 export function writeTag(writer: Writer, tag: string, cluster: Digest): Writer {
   return writer.u8(tag.length).rawLatin1(tag).rawLatin1(cluster);

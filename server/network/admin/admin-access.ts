@@ -1,11 +1,13 @@
 /**
- * Decides who may read what at the admin port, and decrypts requests (protocol section 2, "The admin port"). Everybody may read the
- * health checks and /ready, and send invitations, so this file does not check these requests. Guarantees:
- * 1. If `admin.access` is "local", only callers on this machine read anything here without encryption. All others must send an encrypted
- *    request that is signed with a key that this cluster knows. To read the status and the metrics, a caller can instead send the token of
+ * Who may read what at the admin port (protocol section 2, "The admin port"). Health checks, /ready and invitations are
+ * open to all.
+ *
+ * Guarantees:
+ * 1. If `admin.access` is "local", only callers on this machine read anything else without encryption. Others need an
+ *    encrypted request, signed with a key that the cluster knows, or for status and metrics the token of
  *    `admin.tokenFile`.
- * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt. The request says so, and the replica
- *    refuses it: somebody on the way has hidden from the client that this replica can encrypt.
+ * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and says so. The
+ *    replica refuses such a request as a downgrade attack.
  */
 
 import { timingSafeEqual } from "node:crypto";
@@ -21,22 +23,19 @@ export interface AdminAccessOptions {
   readonly crypto: Crypto;
   readonly cluster: Digest;
   readonly replica: number;
-  /** The current keys of this replica. */
   readonly keys: () => BoxKeys;
   readonly nowMs: () => number;
   /** "all": everybody may read the status and the metrics, and snapshots may be sent without encryption. */
   readonly access: "local" | "all";
-  /** Everybody who sends this token may read the status and the metrics. Null if there is none. */
+  /** Opens the status and the metrics. Null if there is none. */
   readonly token: string | null;
-  /** Returns true if administrators have decided that clients must encrypt. */
+  /** Administrators have decided that clients must encrypt. */
   mustEncrypt?(): boolean;
-  /** Returns true if the owner of these keys is a client, an administrator or a replica of this cluster. */
+  /** The keys are those of a client, an administrator or a replica of this cluster. */
   knows(keys: PublicKeys): boolean;
 }
 
-/** The parts of a GET request that decide whether the caller gets an answer. */
 export interface AccessRequest extends SignedGet {
-  /** The address of the caller. */
   readonly remote: string;
 }
 
@@ -52,13 +51,13 @@ export class AdminAccess {
     this.#options = options;
   }
 
-  /** Decrypts a request, or returns null if it was not encrypted for this replica. */
+  /** Null if the request was not encrypted for this replica. */
   open(message: Uint8Array): ReturnType<typeof openRequest> {
     const { crypto, cluster, replica, keys } = this.#options;
     return openRequest(crypto, { cluster, replica, own: keys() }, message);
   }
 
-  /** Returns why the caller may not read the status or the metrics, or null. */
+  /** Why the caller may not read the status or the metrics, or null. */
   refusesStatus(request: AccessRequest): string | null {
     if (this.#isOpenTo(request) || this.#hasToken(request)) return null;
     if (!request.sealed) return ENCRYPT;
@@ -67,9 +66,7 @@ export class AdminAccess {
     );
   }
 
-  /**
-   * Returns why a request for a part of a snapshot is refused, or null. The signature of the request is checked later (snapshot/access.ts).
-   */
+  /** Why a request for a snapshot is refused, or null. Its signature is checked later (snapshot/access.ts). */
   refusesSnapshot(request: AccessRequest): string | null {
     if (new URLSearchParams(request.query).has(UNSEALED_PARAMETER)) return HIDDEN;
     if (request.sealed || isThisMachine(request.remote)) return null;

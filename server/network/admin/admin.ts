@@ -1,7 +1,9 @@
 /**
- * The admin port of a replica. GET (or HEAD) /livez, /readyz (alias /health) and /ready answer every caller. `AdminAccess` decides who may
- * read /metrics, /status, /cluster.json and /snapshot/…. POST /sealed takes an encrypted GET for any of these paths. POST /invitation takes an invitation:
- * with it, administrators allow a replica that will become a member to fetch the state. Answers are never cached.
+ * The admin port of a replica, on node:http. Answers are never cached.
+ * - GET or HEAD /livez, /readyz (alias /health) and /ready answer every caller.
+ * - `AdminAccess` guards /metrics, /status, /cluster.json and /snapshot/….
+ * - POST /sealed takes an encrypted GET for any of these paths.
+ * - POST /invitation takes the statement with which administrators let a future member fetch the state.
  */
 import { createServer } from "node:http";
 import { concat, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
@@ -14,11 +16,11 @@ import type { AccessRequest, AdminAccess } from "./admin-access.ts";
 export interface HealthCheck {
   readonly name: string;
   readonly ok: boolean;
-  /** One line with the reason, for operators. */
+  /** One line for operators. */
   readonly detail?: string;
 }
 
-/** `ok` decides the HTTP status of the answer (200 or 503). `checks` contains the reasons. */
+/** `ok` decides between the HTTP statuses 200 and 503. */
 export interface Health {
   readonly ok: boolean;
   readonly checks: readonly HealthCheck[];
@@ -27,20 +29,16 @@ export interface Health {
 export interface AdminRoutes {
   livez(): Health;
   readyz(): Health;
-  /** Returns all metrics as Prometheus text. */
+  /** Prometheus text. */
   metrics(): Promise<string>;
-  /** Returns the answer to /status: any object that JSON can represent. */
   status(): Promise<object>;
-  /** Returns the content of the cluster file with which this replica runs. */
+  /** The cluster file with which the replica runs. */
   clusterFile?(): object;
-  /** Answers requests for paths below /snapshot/. Without this function, these paths do not exist. */
+  /** Without it, the paths below /snapshot/ do not exist. */
   snapshot?(request: SnapshotRequest): Promise<SnapshotAnswer>;
-  /**
-   * Returns the READY of this replica as JSON, or null while there is none. With a READY, a replica that will become a member confirms that
-   * it has the state (protocol/membership/reconfiguration.ts).
-   */
+  /** The READY of a future member as JSON, or null while there is none. */
   ready?(): string | null;
-  /** Takes an invitation that administrators signed. Returns false when the body is not a valid one. */
+  /** False if the body is not a valid invitation. */
   invitation?(body: Uint8Array): boolean;
 }
 
@@ -54,15 +52,14 @@ export interface SnapshotAnswer {
 export interface AdminOptions {
   readonly listen: ListenAddress;
   readonly routes: AdminRoutes;
-  /** Decides who may read what. Without `access`, everybody may read everything here, and the port takes no encrypted requests. */
+  /** Without it, everybody may read everything, and there are no encrypted requests. */
   readonly access?: AdminAccess;
-  /** The setting that the error names when the port is taken; "adminPort" by default. */
+  /** Named in the error if the port is taken; "adminPort" by default. */
   readonly setting?: string;
-  /** Greatest number of open connections; by default that of `socketBudget`. */
+  /** By default that of `socketBudget`. `onFull` reports each connection that is refused for it. */
   readonly socketsMax?: number;
-  /** Called when a connection was refused because the greatest number of connections is open. */
   readonly onFull?: () => void;
-  /** Called when the function for a path threw an error. The caller gets status 500 without the reason. */
+  /** A route threw. The caller gets status 500 without the reason. */
   readonly onError?: (error: unknown) => void;
 }
 
@@ -75,7 +72,7 @@ interface Answer {
   readonly status: number;
   readonly type: string;
   readonly body: string | Uint8Array;
-  /** The methods that the path accepts. This is set only if the request used another method. */
+  /** The methods of the path, if the request used another. */
   readonly allow?: string;
 }
 
@@ -83,7 +80,7 @@ const TEXT = "text/plain; charset=utf-8";
 const METRICS = "text/plain; version=0.0.4; charset=utf-8";
 const JSON_TYPE = "application/json; charset=utf-8";
 const BYTES = "application/octet-stream";
-/** The largest body that is accepted. Every invitation is smaller. */
+/** Every invitation is smaller. */
 const BODY_BYTES_MAX = 16 * 1024;
 
 function headersOf(answer: Answer): Record<string, string> {
@@ -112,7 +109,7 @@ function healthAnswer(name: string, health: Health, verbose: boolean): Answer {
 
 interface AdminRequest extends AccessRequest {
   readonly method: string;
-  /** The body of a POST. Empty when it is larger than `BODY_BYTES_MAX`. */
+  /** Empty if it is larger than `BODY_BYTES_MAX`. */
   readonly body: Uint8Array;
 }
 
@@ -127,7 +124,6 @@ function invitationAnswer(routes: AdminRoutes, { method, body }: AdminRequest): 
   return { status: 400, type: TEXT, body: "no invitation that counts here\n" };
 }
 
-/** Answers an encrypted GET. The answer is encrypted, too. */
 async function sealedAnswer(options: AdminOptions, access: AdminAccess, request: AdminRequest): Promise<Answer> {
   if (request.method !== "POST") return onlyFor(["POST"]);
   const opened = access.open(request.body);
@@ -148,14 +144,13 @@ function partsOf(url: string): { path: string; query: string } {
   return { path, query: query.join("?") };
 }
 
-/** Returns why this caller may not read this path, or null. */
 function refusalOf({ access }: AdminOptions, request: AdminRequest): string | null {
   if (!access) return null;
   if (SNAPSHOT_PATHS.has(request.path)) return access.refusesSnapshot(request);
   return GUARDED.has(request.path) ? access.refusesStatus(request) : null;
 }
 
-/** Answers one request. The promise never rejects. */
+/** Never rejects. */
 async function answerTo(options: AdminOptions, request: AdminRequest): Promise<Answer> {
   const { routes, access } = options;
   const verbose = new URLSearchParams(request.query).has("verbose");
@@ -193,7 +188,6 @@ async function answerTo(options: AdminOptions, request: AdminRequest): Promise<A
   }
 }
 const PATHS = new Set(["/ready", "/livez", "/readyz", "/health", "/metrics", "/status", "/cluster.json"]);
-/** `AdminAccess` decides who may read these paths. Everybody may read the health checks and /ready. */
 const GUARDED = new Set(["/metrics", "/status", "/cluster.json"]);
 const SNAPSHOT_PATHS = new Set(["/snapshot/offer", "/snapshot/manifest", "/snapshot/chunk", "/snapshot/log"]);
 
@@ -204,7 +198,7 @@ function callerOf(address: string, header: (name: string) => unknown): string {
   return PROXY_HEADERS.some(header) ? "" : address;
 }
 
-/** Collects a request's body. A body that is too large counts as empty. */
+/** A body that is too large counts as empty. */
 class Body {
   #chunks: Uint8Array[] = [];
   #bytes = 0;
@@ -235,7 +229,7 @@ export async function openAdmin(options: AdminOptions): Promise<Admin> {
     const asked = { method, ...partsOf(request.url ?? ""), ...caller, sealed: false };
     request.on("end", () => {
       void answerTo(options, { ...asked, body: body.bytes }).then((answer) => {
-        // The length is set here, because Node.js does not add it to an answer to HEAD.
+        // Node does not add the length to an answer to HEAD.
         const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
         response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
       });

@@ -1,15 +1,11 @@
 /**
- * A histogram for values that are measured in every instance. To add a value takes only a few nanoseconds, because this histogram compares
- * no labels. The histograms of prom-client do that for each value. prom-client reads this histogram when `/metrics` is requested, and shows
- * it like its own histograms.
+ * A histogram for the path of every instance. Unlike those of prom-client it compares no labels, so a value takes
+ * nanoseconds. The registry shows it like its own.
  */
 import type { Histogram, Registry } from "prom-client";
 
 interface Series {
-  /**
-   * The number of values in each bucket. A value is counted only in the first bucket that it fits into. Values above the bound of the last
-   * bucket are counted only in `count`.
-   */
+  /** Not cumulative. Values above the last bound are only in `count`. */
   readonly buckets: number[];
   count: number;
   sum: number;
@@ -18,9 +14,9 @@ interface Series {
 interface Options {
   readonly name: string;
   readonly help: string;
-  /** The upper bounds of the buckets, the lowest first. */
+  /** Upper bounds, ascending. */
   readonly buckets: readonly number[];
-  /** The name of the label that distinguishes the series. Without a label, there is only one series, and its name is "". */
+  /** The label that tells the series apart. Without one, the only series has the name "". */
   readonly label?: string;
 }
 
@@ -55,7 +51,7 @@ export class Distribution {
     }
   }
 
-  /** Returns the values in the form that the registry expects. The registry calls this function. */
+  /** For the registry. */
   async get(): Promise<object> {
     const { name, help, buckets, label } = this.#options;
     const values: object[] = [];

@@ -1,22 +1,21 @@
 /**
- * The metrics of one replica (docs/reference/status-and-metrics.md), in a registry of their own. Code that runs often counts in plain numbers and maps. These
- * numbers are copied to prom-client only when `/metrics` is requested.
+ * The metrics of one replica (docs/reference/status-and-metrics.md), in a registry of their own. Hot paths count in
+ * plain numbers and maps, which prom-client reads only for `/metrics`.
  */
 import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
 import type { KeptHistory } from "../../service/store/contract.ts";
 import type { Fault } from "../base/fault-log.ts";
 import { Distribution } from "./distribution.ts";
 
-/** The phases of an instance. The duration of each phase is measured. */
+/** The timed phases of an instance. */
 export type Phase = "journal" | "verify" | "execute" | "state_write";
 
-/** Greatest number of label combinations for rejections. Rejections with further combinations are counted under the code "OTHER". */
+/** Bounds the label combinations of rejections. Further ones count under the code "OTHER". */
 const REJECTED_KINDS_MAX = 1_024;
 const PHASE_SECONDS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5];
 const BATCH_REQUESTS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 4_000];
 const BATCH_BYTES = [256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_576, 4_194_304];
 
-/** The values of a transfer that the metrics show. */
 export interface TransferGauges {
   readonly phase: string;
   readonly donor: number | null;
@@ -35,7 +34,7 @@ interface Rejected {
 
 export class Metrics {
   readonly registry = new Registry();
-  // The driver sets or raises these values. They are read when metrics are requested.
+  // The driver sets these values.
   view = 0;
   regency = 0;
   isLeader = false;
@@ -56,7 +55,7 @@ export class Metrics {
   clientConnections = 0;
   plainClients = 0;
   watches = 0;
-  /** How much history the service keeps. Null if it keeps none. */
+  /** Null if the service keeps none. */
   history: (KeptHistory & { readonly oldest: string }) | null = null;
   timeAheadSeconds = 0;
   clockErrorSeconds = 0;
@@ -66,7 +65,7 @@ export class Metrics {
   rootMismatches = 0;
   alarms = 0;
   logLinesLost = 0;
-  /** The values of the transfer that runs at the moment. Null while no state is fetched from other replicas. */
+  /** Null while no state is fetched. */
   transfer: TransferGauges | null = null;
   #checkpoint = { instance: 0, bytes: 0, seconds: 0 };
   readonly #requests = new Map<string, number>();
@@ -100,22 +99,20 @@ export class Metrics {
     });
   }
 
-  /** Raises the number of requests with this result, such as "busy". */
   countRequest(result: string, count = 1): void {
     this.#requests.set(result, (this.#requests.get(result) ?? 0) + count);
   }
 
-  /** Sets the number of requests with this result to a total that another module has counted. */
+  /** For a total that another module has counted. */
   setRequests(result: string, total: number): void {
     this.#requests.set(result, total);
   }
 
-  /** Counts a fetch. `kind` names what was fetched, such as batches or history. */
+  /** `kind` is what was fetched, such as batches or history. */
   countFetch(kind: string): void {
     this.#fetches.set(kind, (this.#fetches.get(kind) ?? 0) + 1);
   }
 
-  /** Counts a refusal of bytes that a peer or client sent. */
   countRejected(fault: Pick<Fault, "source" | "from" | "code">): void {
     const from = fault.from === null ? "unknown" : String(fault.from);
     let rejected = this.#rejected.get(`${fault.source} ${from} ${fault.code}`);
@@ -136,10 +133,7 @@ export class Metrics {
     return rejected;
   }
 
-  /**
-   * Returns how often each of the other replicas broke the protocol, for each fault code. The list has at most `most` entries, the highest
-   * counts first.
-   */
+  /** How often other replicas broke the protocol, by replica and code: the `most` highest counts, descending. */
   faultsOfReplicas(most: number): { readonly replica: number; readonly code: string; readonly count: number }[] {
     const authentic = [...this.#rejected.values()].filter(
       ({ source, from }) => source === "message" && /^\d+$/.test(from),
@@ -165,12 +159,11 @@ export class Metrics {
     this.#phases.add(seconds, phase);
   }
 
-  /** Returns all metrics as Prometheus text. */
+  /** Prometheus text. */
   text(): Promise<string> {
     return this.registry.metrics();
   }
 
-  /** Removes all metrics from the registry. */
   close(): void {
     this.registry.clear();
   }

@@ -1,21 +1,18 @@
 /**
- * Waits for an address or a name that does not exist yet, for example at boot before the network is set up. It tries again until the
- * address exists, and logs that it waits.
+ * Waits, and logs that it waits, for an address or a name that does not exist yet, as at boot before the network is up.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { FaultLogger } from "./fault-log.ts";
 
 const RETRY_MS = 1_000;
-/** The wait is logged immediately, and then every minute. */
+/** The wait is logged at once, and then every minute. */
 const ATTEMPTS_PER_LINE = 60;
 /**
- * The error codes of a problem that may end without a change of the configuration: the address does not exist on this machine, the name
- * does not exist, or no name server answers.
+ * Errors that may end by themselves: the machine lacks the address, the name does not exist, or no name server answers.
  */
 const MAY_COME: ReadonlySet<unknown> = new Set(["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN", "EAI_FAIL", "EAI_NODATA"]);
 
-/** Returns true if a port could not be opened because its address does not exist yet, but may exist later. */
 export function isAwaited(error: unknown): boolean {
   return error instanceof QuorateError && MAY_COME.has(error.detail.errno);
 }
@@ -34,8 +31,8 @@ export class AddressWait {
   }
 
   /**
-   * Calls `open` again and again until the address that it needs exists.
-   * @throws QuorateError ABORTED if `end` or the signal ended the wait first; every other error that `open` throws
+   * Retries `open` until its address exists.
+   * @throws QuorateError ABORTED if `end` or the signal came first; every other error of `open`
    */
   async until<T>(open: () => Promise<T>): Promise<T> {
     const signal = this.#ended;
@@ -53,10 +50,7 @@ export class AddressWait {
     }
   }
 
-  /**
-   * Waits for `wanted`, and returns its result or throws its error. @throws QuorateError ABORTED if `end` or the signal ended the wait
-   * first
-   */
+  /** Settles like `wanted`. @throws QuorateError ABORTED if `end` or the signal came first */
   async orEnded<T>(wanted: Promise<T>): Promise<T> {
     const signal = this.#ended;
     const ended = new Promise<never>((_, reject) => {
@@ -67,7 +61,6 @@ export class AddressWait {
     return await Promise.race([wanted, ended]);
   }
 
-  /** Ends every wait. */
   end(): void {
     this.#ending.abort();
   }

@@ -1,35 +1,30 @@
 /**
- * Logs the faults of peers and clients. Every fault is counted. Faults with the same code from the same sender are of one *kind*. The
- * logger writes at most one line per period for each kind, so that an attacker cannot fill the disk (protocol section 2).
+ * Counts every fault of peers and clients, but logs each *kind* (code and sender) only once in a period, so that an
+ * attacker cannot fill the disk (protocol section 2).
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 export interface Fault {
   readonly source: "link" | "gateway" | "message";
-  /** The authenticated replica, or null. If it is null, the address of the sender (without its port) identifies the sender. */
+  /** Null without authentication. Then the address, without its port, identifies the sender. */
   readonly from: ReplicaId | null;
   readonly code: string;
-  /** The address of the sender, as `host:port` or `host`; may be empty. */
+  /** `host:port` or `host`; may be empty. */
   readonly remote: string;
 }
 
-/** The part of a pino logger that is used here. */
 export interface FaultLogger {
   warn(fields: Record<string, unknown>, message: string): void;
 }
 
 export interface FaultLogOptions {
   readonly logger: FaultLogger;
-  /** Called for every fault, to count it in the metric. */
   readonly count: (fault: Fault) => void;
-  /** Returns a time in milliseconds that never goes back. */
+  /** Monotonic, in milliseconds. */
   readonly now: () => number;
-  /** After a log line for one kind of fault, further faults of this kind are not logged for this time; one minute by default. */
+  /** One minute by default. */
   readonly periodMs?: number;
-  /**
-   * How many kinds of faults are remembered at a time; 1,024 by default. Faults of further kinds are counted but not logged, until a
-   * remembered kind expires.
-   */
+  /** 1,024 by default. Further kinds are not logged until a remembered one expires. */
   readonly kindsMax?: number;
 }
 
@@ -77,7 +72,7 @@ export class FaultLog {
   }
 }
 
-/** Removes the port from `host:port` and `[v6]:port`. An address without a port stays as it is. */
+/** For `host:port`, `[v6]:port`, and addresses without a port. */
 function withoutPort(remote: string): string {
   if (remote.startsWith("[")) return remote.slice(1, remote.indexOf("]"));
   const colon = remote.indexOf(":");

@@ -12,7 +12,7 @@ export interface ListenAddress {
 
 export interface ListenOptions {
   readonly listen: ListenAddress;
-  /** The setting that the error message names when the port cannot be opened. */
+  /** Named in the error if the port cannot be opened. */
   readonly setting: string;
 }
 
@@ -26,7 +26,7 @@ const NOT_THE_ADDRESS: Readonly<Record<string, string>> = {
   ENFILE: "the system has too many open files",
 };
 
-/** Resolves with the port once the server listens. @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
+/** Resolves with the port. @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
 export function listening(server: Server, options: ListenOptions): Promise<number> {
   const { listen, setting } = options;
   return new Promise((resolve, reject) => {
@@ -40,9 +40,7 @@ export function listening(server: Server, options: ListenOptions): Promise<numbe
   });
 }
 
-/**
- * Returns the error PORT_IN_USE, or CONFIG_INVALID for an address on which the server cannot listen. `setting` names the setting to change.
- */
+/** PORT_IN_USE, or CONFIG_INVALID for every other cause. */
 export function listenError(options: ListenOptions & { cause: unknown }): QuorateError {
   const { listen, setting, cause } = options;
   const code = systemCode(cause);

@@ -1,7 +1,6 @@
 /**
- * The operator's certificate for `wss:` connections of clients. The files are read again every `LOOK_MS`, so a renewed certificate needs no
- * restart. Guarantees: a new certificate replaces the old one only if it can be used; while the files are wrong, the old certificate stays
- * and there is an alarm. Without any usable certificate, the replica still serves `ws:` connections.
+ * The operator's certificate for `wss:`. Its files are read every `LOOK_MS`, so a renewal needs no restart. While they
+ * are wrong, the old certificate stays and there is an alarm. Without any usable certificate, `ws:` is still served.
  */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
@@ -15,12 +14,12 @@ import type { DriverLogger } from "../../ports/logger.ts";
 
 /** Absolute paths of files in PEM form. */
 export interface CertificateFiles {
-  /** The certificate of this replica, followed by the intermediate certificates, if there are any. */
+  /** The replica's certificate, then any intermediate ones. */
   readonly certFile: string;
   readonly keyFile: string;
 }
 
-/** A certificate and its key in PEM form. They were checked, and can be used for TLS. */
+/** A certificate and its key, checked. */
 export interface Pem {
   readonly cert: string;
   readonly key: string;
@@ -36,10 +35,7 @@ const LOOK_MS = 10_000;
 /** The alarm begins when this share of the certificate's lifetime is left. */
 const EXPIRY_SHARE = 0.1;
 
-/**
- * Reads the files. Returns `known` if they have not changed.
- * @throws QuorateError CONFIG_INVALID, KEY_FILE_PERMISSIONS
- */
+/** Returns `known` if the files have not changed. @throws QuorateError CONFIG_INVALID, KEY_FILE_PERMISSIONS */
 export function loadCertificate({ certFile, keyFile }: CertificateFiles, known: Loaded | null = null): Loaded {
   const [cert, key] = [readPem(certFile), readPem(keyFile)];
   refuseReadable(keyFile);
@@ -58,10 +54,7 @@ export function loadCertificate({ certFile, keyFile }: CertificateFiles, known: 
   return { pem: { cert, key }, fromMs: Date.parse(own.validFrom), untilMs: Date.parse(own.validTo) };
 }
 
-/**
- * Checks that a replica can use the certificate and its key, and that the certificate has not expired.
- * @throws QuorateError CONFIG_INVALID, KEY_FILE_PERMISSIONS
- */
+/** Also refuses an expired certificate. @throws QuorateError CONFIG_INVALID, KEY_FILE_PERMISSIONS */
 export function checkCertificate(files: CertificateFiles, nowMs: number): void {
   const { untilMs } = loadCertificate(files);
   if (untilMs <= nowMs) throw invalid(`${files.certFile} expired on ${dayOf(untilMs)}; put a new certificate there`);
@@ -104,14 +97,13 @@ export class Certificate {
     this.#logger = logger;
     this.#nowMs = nowMs;
     this.look();
-    // `look` must find a fault twice before it gives an alarm. At the start, the second check follows immediately, so that the alarm does
-    // not begin later.
+    // A second look at once, so that the alarm is there from the start.
     if (this.#fault !== null) this.look();
     this.#timer = setInterval(() => this.look(), LOOK_MS);
     this.#timer.unref();
   }
 
-  /** Null while there is no usable certificate. It is the same object until the certificate changes. */
+  /** Null while there is no usable certificate. The same object until the certificate changes. */
   get pem(): Pem | null {
     return this.#loaded?.pem ?? null;
   }
@@ -120,10 +112,7 @@ export class Certificate {
     return this.#alarm;
   }
 
-  /**
-   * Reads the files again. A fault counts only when it is found twice in a row, because somebody may be replacing the two files at this
-   * moment.
-   */
+  /** A fault counts only the second time in a row, because somebody may be replacing the two files right now. */
   look(): void {
     const fault = this.#load();
     const lasting = fault !== null && fault === this.#fault;

@@ -1,8 +1,7 @@
 /**
- * The protocol of a gateway on one client connection, independent of the WebSocket library (protocol sections 2, 3 and 8): HELLO
- * with a fresh nonce, an AUTH with a MAC over this nonce, WELCOME, then requests. This file also applies all limits: how long a handshake
- * may take, how many connections may be open, and how many unread bytes may be queued. The WebSocket servers only move bytes
- * (carrier.ts).
+ * The gateway's rules for a client connection, whatever carries it (protocol sections 2, 3 and 8): HELLO with a fresh
+ * nonce, AUTH with a MAC over it, WELCOME, then requests. It also bounds the time of a handshake, the connections and
+ * their unread bytes.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -48,12 +47,12 @@ import { GatewayEncryption } from "./gateway-encryption.ts";
 
 export type CloseName = keyof typeof CLOSE_CODES;
 
-/** The limits of a gateway. Tests may set lower values. */
+/** Tests may set lower values. */
 export interface GatewayLimits extends CarrierLimits {
   readonly connectionsMax: number;
   readonly connectionsPerClientMax: number;
   readonly strangersMax: number;
-  /** How many unread bytes may be queued for all connections together. */
+  /** Unread bytes of all connections. */
   readonly queuesBytesMax: number;
 }
 
@@ -68,7 +67,6 @@ export const GATEWAY_LIMITS: GatewayLimits = {
   idleMs: IDLE_CONNECTION_MS_MAX,
 };
 
-/** Returns the client's id, or the reason why it may not connect. */
 export type Authenticate = (
   auth: Auth,
   nonce: Uint8Array,
@@ -76,8 +74,8 @@ export type Authenticate = (
 ) => { client: Digest } | { refused: CloseName };
 
 /**
- * Returns the check that real gateways use. The sender must be a client. The MAC in its AUTH must be valid for this replica and this nonce.
- * An administrator may connect too, but must also sign the AUTH, because the MAC does not prove that the sender has the secret signing key.
+ * The sender must be a client, with a MAC that is valid for this replica and nonce. An administrator must also sign,
+ * because the MAC does not prove possession of the signing key.
  */
 export function authenticator(options: {
   crypto: Crypto;
@@ -108,11 +106,11 @@ export function authenticator(options: {
   };
 }
 
-/** The clock for the handshake deadline. The simulator uses its own clock. */
+/** The simulator has its own. */
 export interface SessionTime {
-  /** Returns a time in milliseconds that never goes back. */
+  /** Monotonic. */
   nowMs(): number;
-  /** Calls `run` repeatedly, once in each period, until the returned function is called. */
+  /** Repeats `run` until the returned function is called. */
   every(periodMs: number, run: () => void): () => void;
 }
 
@@ -132,9 +130,8 @@ export interface ClientSessionsOptions {
   readonly authenticate: Authenticate;
   readonly events: Omit<GatewayEvents, "admit" | "administers">;
   readonly limits: GatewayLimits;
-  /** The keys with which the gateway encrypts. Without these keys, the gateway cannot encrypt. */
+  /** Without these keys, the gateway cannot encrypt. */
   readonly identity?: Identity;
-  /** The clock; the real time by default. */
   readonly time?: SessionTime;
 }
 
@@ -146,18 +143,15 @@ const STILL_HERE = encodeNotice(0);
 /** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
 const QUIET_LOOKS_MAX = 3;
 /**
- * On average, each connection gets at most one answer with view links in this time. But the gateway may send up to `ANSWERS_AT_ONCE_MAX`
- * answers without a pause between them. Further requests for view links are dropped.
+ * The rate limit for a connection's questions: one answer in this time, with a burst of `ANSWERS_AT_ONCE_MAX`. The rest
+ * is dropped.
  */
 const ANSWER_MS_MIN = 250;
 const ANSWERS_AT_ONCE_MAX = 8;
-/**
- * The reason that a client without encryption gets when administrators have forbidden connections without encryption. Clients of the first
- * release show it to their user. A WebSocket can send at most 123 bytes as the reason for closing.
- */
+/** Clients of the first release show this to their user. The reason of a close frame has at most 123 bytes. */
 export const PLAIN_REASON = "this cluster accepts only encrypted connections: install a newer release of the client";
 
-/** One connection. Its WebSocket server uses it as a `Receiver`, and all other modules use it as a `ClientConnection`. */
+/** Its WebSocket server sees a `Receiver`, and the replica a `ClientConnection`. */
 export class ClientSession implements ClientConnection, Receiver {
   readonly id: number;
   client: Digest = "";
@@ -166,25 +160,19 @@ export class ClientSession implements ClientConnection, Receiver {
   readonly nonce: Uint8Array;
   authenticated = false;
   /**
-   * True for a client that has connected again too early, after the gateway had cut it off for flooding. The gateway does not answer this
-   * client, and closes the connection when the time for the handshake is over. If the gateway refused the client immediately, the client
-   * would connect again and again.
+   * The client came back while it is cut off for flooding. It gets no answer until the handshake times out, because
+   * after a refusal it would connect again at once.
    */
   held = false;
   closed = false;
-  /** True if this client asked to be told who the leader is. */
   followsLeader = false;
   acceptsLargeAnswers = false;
   readsLargeValues = false;
-  /** The kind of ping that this client sends, or null. */
   ping: PingName | null = null;
   quietLooks = 0;
   /** Null if the gateway cannot encrypt. */
   encryption: GatewayEncryption | null = null;
-  /**
-   * Limits how often this client gets view links. Each answer with view links moves this time forward by `ANSWER_MS_MIN`. While the time is
-   * too far in the future, the gateway drops requests for view links.
-   */
+  /** The time of the rate limit: each answer moves it forward by `ANSWER_MS_MIN`. */
   answersPaidMs = 0;
   readonly together: ((send: () => void) => void) | null;
   readonly #owner: ClientSessions;
@@ -214,7 +202,6 @@ export class ClientSession implements ClientConnection, Receiver {
     return this.#carrier.remote;
   }
 
-  /** True if nobody on the way can read what the client and the gateway send after the handshake. */
   get encrypted(): boolean {
     return this.encryption?.begun === true;
   }
@@ -231,12 +218,11 @@ export class ClientSession implements ClientConnection, Receiver {
     return false;
   }
 
-  /** Sends the WELCOME, which completes the handshake. A carrier that can encrypt frames does so from now on. */
+  /** Completes the handshake. A carrier that can encrypt does so from now on. */
   welcome(): void {
     if (this.send(WELCOME) && this.#carrier.encryption) this.encryption?.handOver(this.#carrier.encryption);
   }
 
-  /** Bytes that the client has not read yet. */
   get queuedBytes(): number {
     return this.closed ? 0 : this.#carrier.queuedBytes;
   }
@@ -252,7 +238,6 @@ export class ClientSession implements ClientConnection, Receiver {
     this.#owner.remove(this);
   }
 
-  /** Closes the connection of a client that does not encrypt, although it must. */
   refusePlain(): void {
     if (this.closed) return;
     this.#owner.fault("PLAIN", this.remote);
@@ -272,7 +257,7 @@ export class ClientSession implements ClientConnection, Receiver {
     else this.fail("BAD_FRAME", "TEXT_FRAME");
   }
 
-  /** Handles a frame that is not encrypted any more. Null stands for a frame that could not be decrypted. */
+  /** Null stands for a frame that could not be decrypted. */
   decrypted(bytes: Uint8Array | null): void {
     if (this.closed) return;
     if (bytes === null) {
@@ -314,7 +299,6 @@ export class ClientSession implements ClientConnection, Receiver {
   }
 }
 
-/** All connections of one gateway. */
 export class ClientSessions implements Receivers<ClientSession> {
   readonly events: Omit<GatewayEvents, "admit" | "administers">;
   readonly limits: GatewayLimits;
@@ -324,7 +308,7 @@ export class ClientSessions implements Receivers<ClientSession> {
   /** Connections that are not authenticated yet, oldest first. */
   readonly #strangers = new Set<ClientSession>();
   readonly #bySession = new Map<Digest, Map<number, ClientSession>>();
-  /** The connections with unread bytes. For each connection: how many unread bytes it had at its last check. `#queuedBytes` is the sum. */
+  /** The connections with unread bytes, as of their last check. `#queuedBytes` is the sum. */
   readonly #slow = new Map<ClientSession, number>();
   #queuedBytes = 0;
   readonly #time: SessionTime;
@@ -343,14 +327,12 @@ export class ClientSessions implements Receivers<ClientSession> {
     return this.#open.size;
   }
 
-  /** The sum of the unread bytes of all connections. Each connection counts with the number of its last check. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
   /**
-   * Opens a connection and sends HELLO. If too many connections are open, closes the oldest unauthenticated one. If no other connection is
-   * unauthenticated, closes the new connection.
+   * Sends HELLO. If too many connections are open, evicts the oldest unauthenticated one, or else closes the new one.
    */
   open(carrier: Carrier): ClientSession {
     const { crypto, cluster, replica, view, identity } = this.#options;
@@ -372,10 +354,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     return session;
   }
 
-  /**
-   * Called when a client has unread bytes. If all clients together have too many unread bytes, closes the connection with the most unread
-   * bytes.
-   */
+  /** If all clients together have too many unread bytes, closes the connection with the most. */
   queued(session: ClientSession): void {
     this.#look(session);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
@@ -386,7 +365,6 @@ export class ClientSessions implements Receivers<ClientSession> {
     slowest.fail("TOO_SLOW", "TOO_SLOW");
   }
 
-  /** Updates the number of unread bytes of this connection. */
   #look(session: ClientSession): void {
     const { queuedBytes } = session;
     this.#queuedBytes += queuedBytes - (this.#slow.get(session) ?? 0);
@@ -398,10 +376,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     return this.#bySession.get(client)?.get(session);
   }
 
-  /**
-   * Passes a request to the replica. If this request makes the client's traffic a flood, `came` closes the connection, and the request is
-   * ignored.
-   */
+  /** `came` closes the connection if this request makes a flood. */
   request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void {
     this.floods.came(session.client, request.length, this.#time.nowMs());
     if (!session.closed) this.events.onRequest(session, envelope, request);
@@ -417,8 +392,7 @@ export class ClientSessions implements Receivers<ClientSession> {
       return;
     }
     const { crypto, authenticate } = this.#options;
-    // The flood check comes first, because it is cheap. To verify the AUTH, the gateway computes a shared key, which costs more than
-    // everything else here.
+    // The flood check comes first: the shared key for the AUTH costs more than everything else here.
     session.held = this.floods.barred(clientIdOf(crypto, publicKeysFrom(auth.keys)), this.#time.nowMs());
     if (session.held) return;
     const outcome = authenticate(auth, session.nonce, session.encrypted);
@@ -464,12 +438,10 @@ export class ClientSessions implements Receivers<ClientSession> {
     session.send(encodeLeader(this.events.collector?.() ?? null));
   }
 
-  /** Called when the information about the leader has changed. Sends it to every client that asked for it. */
   collectorChanged(): void {
     for (const session of this.#open) if (session.followsLeader) this.#tellLeader(session);
   }
 
-  /** Closes all connections of clients that do not encrypt. */
   requireEncryption(): void {
     for (const session of this.#open) if (session.authenticated && !session.encrypted) session.refusePlain();
   }
@@ -494,10 +466,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     session.welcome();
   }
 
-  /**
-   * Returns true if this client may have one more connection. If the gateway is full, the client with the most connections loses one of
-   * them.
-   */
+  /** If the gateway is full, the client with the most connections loses one of them. */
   #mayStay(client: Digest, session: number): boolean {
     const { connectionsMax, connectionsPerClientMax, strangersMax } = this.limits;
     const own = this.#bySession.get(client);
@@ -533,7 +502,6 @@ export class ClientSessions implements Receivers<ClientSession> {
     this.events.onClosed(session);
   }
 
-  /** Closes all connections with GOING_AWAY. */
   close(): void {
     this.#endWatch();
     for (const session of this.#open) session.close(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");

@@ -1,15 +1,13 @@
 /**
- * Decides which clients are cut off for flooding: their connections are closed, and new ones are refused for a while (protocol
- * section 8, "Floods"). A client *floods* this replica if it sends many times its share of the traffic, and continues although its requests
- * are refused. To refuse one frame costs little. But many frames per second take the time that this replica needs for other clients. The
- * WebSocket libraries cannot stop reading from a single connection, so the gateway closes the connection. The decision depends on how much
- * traffic arrived and how much was refused in each time window.
+ * Cuts off clients that *flood*: they send many times their share, and go on although they are refused (protocol
+ * section 8, "Floods"). Even refusals take time, and the WebSocket libraries cannot pause one connection. So the
+ * client's connections are closed, and it is *barred* from new ones for a while. Traffic is judged in time windows.
  *
  * Invariants:
- * 1. A client is never cut off if it is the only one, if at least half of the other clients send as much as it does, or if its requests
- *    were refused in fewer than `STRIKES` consecutive windows.
- * 2. A client that pauses after BUSY is never cut off, however many commands it has to send.
- * 3. The memory use is limited by the number of clients that sent something in this window, and by `OFFENDERS_MAX`.
+ * 1. A client is never cut off if it is the only one, if at least half of the others send as much, or if it was refused
+ *    in fewer than `STRIKES` consecutive windows.
+ * 2. A client that pauses after BUSY is never cut off, however much it has to send.
+ * 3. Memory is bounded by the clients of this window, and by `OFFENDERS_MAX`.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { REQUEST_COST } from "../../../protocol/base/limits.ts";
@@ -17,22 +15,13 @@ import { requestCost } from "../../consensus/queue/admission.ts";
 import { lowerMedian } from "../../consensus/state/median.ts";
 
 const WINDOW_MS = 250;
-/** A client is cut off when it flooded this replica in this many consecutive time windows. */
+/** Consecutive windows of flooding after which a client is cut off. */
 const STRIKES = 4;
-/**
- * A client counts as flooding only if it sends more than this many times its share of the served traffic, and more than this many times the
- * median of all clients.
- */
+/** A flood is more than this many times the client's share of the served traffic, and of the median of all clients. */
 const SHARES = 8;
-/**
- * A client counts as flooding only if the refused part of its traffic costs at least this much in a window. Less does not disturb other
- * clients.
- */
+/** And its refused part costs at least this much in a window. Less disturbs nobody. */
 const AWAY_COST_MIN = 500 * REQUEST_COST;
-/**
- * How long a client is cut off the first time. Each further time is twice as long, up to `BARRED_MS_MAX`. If the client was not cut off
- * during the last `FORGIVEN_MS`, the next time counts as the first one.
- */
+/** The bar doubles each time, up to `BARRED_MS_MAX`, and begins here again after `FORGIVEN_MS` without one. */
 const BARRED_MS_MIN = 10_000;
 const BARRED_MS_MAX = 60_000;
 const FORGIVEN_MS = 120_000;
@@ -51,7 +40,6 @@ interface Offence {
 export class FloodGuard {
   readonly #cutOff: (client: Digest) => void;
   #traffic = new Map<Digest, Traffic>();
-  /** For each client, the number of consecutive time windows in which it flooded this replica with requests. */
   #strikes = new Map<Digest, number>();
   readonly #offences = new Map<Digest, Offence>();
   #windowMs = Number.NEGATIVE_INFINITY;
@@ -61,18 +49,16 @@ export class FloodGuard {
     this.#cutOff = cutOff;
   }
 
-  /** Records a frame of this many bytes. */
   came(client: Digest, bytes: number, nowMs: number): void {
     if (nowMs >= this.#windowMs + WINDOW_MS) this.#judge(nowMs);
     this.#of(client).came += requestCost(bytes, 0);
   }
 
-  /** Records that there was no room for a request. Must be called even if the client gets no answer BUSY. */
+  /** A request found no room. Must be called even if the client gets no BUSY. */
   turnedAway(client: Digest, bytes: number): void {
     this.#of(client).away += requestCost(bytes, 0);
   }
 
-  /** Returns true while the client is cut off. */
   barred(client: Digest, nowMs: number): boolean {
     return nowMs < (this.#offences.get(client)?.untilMs ?? Number.NEGATIVE_INFINITY);
   }
@@ -87,8 +73,8 @@ export class FloodGuard {
   }
 
   /**
-   * Decides which clients flooded this replica in the time window that has ended. A client gets a *strike* for each window in which it
-   * floods. Its earlier strikes count only if this window directly follows the last window that was judged.
+   * Gives a *strike* to each client that flooded in the window that has ended. Earlier strikes count only if the
+   * windows are adjacent.
    */
   #judge(nowMs: number): void {
     const inTurn = nowMs < this.#windowMs + 2 * WINDOW_MS;
@@ -99,8 +85,7 @@ export class FloodGuard {
     this.#windowMs = nowMs;
     let served = 0;
     for (const { came, away } of traffic.values()) served += came - away;
-    // The median protects clients that send as much as the others. So no client counts as flooding if all clients send more than this
-    // replica can serve, or if this replica serves nobody for a moment.
+    // With the median, nobody floods when all clients overload the replica, or when it serves nobody for a moment.
     const typical = lowerMedian([...traffic.values()].map(({ came }) => came)) ?? 0;
     const most = SHARES * Math.max(served / traffic.size, typical);
     for (const [client, { came, away }] of traffic) {

@@ -1,6 +1,6 @@
 /**
- * Decrypts and encrypts all frames of one client connection for the gateway (protocol section 2, "Encryption"). Clients of the
- * first release do not begin a handshake, and their frames pass unchanged.
+ * The gateway's end of the encryption of a connection (protocol section 2, "Encryption"). Clients of the first release
+ * begin no handshake, and their frames pass unchanged.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -19,7 +19,6 @@ export interface GatewayEncryptionOptions {
   readonly crypto: Crypto;
   readonly cluster: Digest;
   readonly own: BoxKeys;
-  /** The HELLO of this connection. */
   readonly hello: Uint8Array;
 }
 
@@ -28,26 +27,26 @@ export class GatewayEncryption {
   #handshake: NoiseHandshake | null = null;
   #keys: NoiseKeys | null = null;
   #cipher: FrameCipher | null = null;
-  /** Not null if the carrier encrypts the frames after the handshake. */
+  /** Set once the carrier has taken over the encryption. */
   #carrier: CarrierEncryption | null = null;
 
   constructor(options: GatewayEncryptionOptions) {
     this.#options = options;
   }
 
-  /** True if the client has begun a handshake, so that everything after it is encrypted. */
+  /** The client has begun a handshake, so all that follows is encrypted. */
   get begun(): boolean {
     return this.#handshake !== null;
   }
 
-  /** Call this when the client has said that it can open frames with AES-GCM. Before the handshake is complete, this has no effect. */
+  /** Has no effect before the handshake is complete. */
   acceptGcm(): void {
     (this.#cipher ?? this.#carrier)?.acceptGcm();
   }
 
   /**
-   * Gives the keys to the carrier, if there was a handshake. Call this directly after the WELCOME was sent, so that no key is used twice
-   * with the same counter. From then on, only frames that the carrier has decrypted are valid, so `received` returns null.
+   * Gives the keys, if any, to the carrier. Must directly follow the WELCOME, so that no counter is used twice. From
+   * then on only the carrier decrypts, and `received` returns null.
    */
   handOver(carrier: CarrierEncryption): void {
     if (!this.#keys) return;
@@ -57,7 +56,7 @@ export class GatewayEncryption {
     this.#carrier = carrier;
   }
 
-  /** Returns the frame that the client sent, or null if somebody changed it or the client must not send it now. */
+  /** Null if the frame was changed, or the client must not send it now. */
   received(bytes: Uint8Array): Uint8Array | null {
     if (this.#cipher) return payloadOf(this.#cipher.open(bytes));
     if (this.#handshake) return null;
@@ -71,9 +70,7 @@ export class GatewayEncryption {
     return frame;
   }
 
-  /**
-   * Returns the bytes to send for this frame. They are encrypted if the client has begun a handshake. The WELCOME completes this handshake.
-   */
+  /** The bytes to send for this frame. The WELCOME completes a handshake that the client has begun. */
   sent(frame: Uint8Array): Uint8Array {
     if (this.#cipher) return this.#cipher.seal(frame);
     if (this.#carrier || this.#handshake === null || frameTypeOf(frame) !== "WELCOME") return frame;

@@ -1,15 +1,14 @@
 /**
- * The client gateway on uWebSockets.js (contract.ts). It only moves bytes; the rules are in client-session.ts. The ArrayBuffer of a message
- * is detached when the handler returns. So the byte arrays that `onRequest` receives are valid only during the call.
+ * A WebSocket server (carrier.ts) on uWebSockets.js. The ArrayBuffer of a message is detached when its handler returns.
  */
 import type { Carrier, GatewayServer, GatewayServerOptions, Receiver } from "./carrier.ts";
 import { boundConnections, listenUws, type Uws, type UwsSocket } from "./uws.ts";
 
-/** A close frame may exceed the limit of the queue by this many bytes. */
+/** A close frame may exceed the queue limit by this much. */
 const CLOSE_FRAME_BYTES = 1_024;
 /** How long clients have to read the close frame before their connections are cut. */
 const GOODBYE_MS = 100;
-/** The close code that uWebSockets.js reports for a connection that ended without a close frame. */
+/** The close code for a connection that ended without a close frame. */
 const ABNORMAL = 1006;
 const UWS_IDLE_SECONDS = { min: 8, max: 960 };
 
@@ -22,7 +21,7 @@ class UwsCarrier implements Carrier {
   readonly remote: string;
   readonly #socket: UwsSocket<Data>;
   readonly #queueBytesMax: number;
-  /** True when data may be buffered. The buffered amount is requested only while this is true, because each request is a call into C++. */
+  /** Data may be buffered. Only then is the amount asked for, which is a call into C++. */
   buffered = false;
 
   constructor(socket: UwsSocket<Data>, queueBytesMax: number) {
@@ -50,7 +49,7 @@ class UwsCarrier implements Carrier {
 }
 
 export interface UwsServer extends GatewayServer {
-  /** Closes the port and all connections immediately, without a close frame. */
+  /** Closes the port and all connections without close frames. */
   cut(): void;
 }
 
@@ -111,10 +110,7 @@ export async function openUwsGateway(uws: Uws, options: GatewayServerOptions): P
   };
 }
 
-/**
- * Returns the fault code for a reason of uWebSockets.js. The library itself closes a connection with bad framing, and gives the reason as
- * English text.
- */
+/** The library closes a connection with bad framing itself, and gives the reason as English text. */
 function faultOf(reason: string): string | null {
   if (reason.includes("too big")) return "FRAME_TOO_LARGE";
   if (reason.includes("nvalid")) return "WEBSOCKET_PROTOCOL";

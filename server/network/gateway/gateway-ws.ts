@@ -1,6 +1,6 @@
 /**
- * The gateway for clients (contract.ts) with the libraries ws and node:http. A replica uses it if uWebSockets.js has no binary here, or if
- * the port also accepts TLS. The rules for connections are in client-session.ts.
+ * A WebSocket server (carrier.ts) on ws and node:http, for machines without a binary of uWebSockets.js and for ports
+ * with TLS.
  */
 import { createServer, type IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -51,7 +51,7 @@ class WsCarrier implements Carrier {
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
 export async function openWsGateway(
   options: GatewayServerOptions & {
-    /** With this function, the port also accepts TLS. It returns the current certificate, or null if there is none. */
+    /** Makes the port accept TLS, too. Returns the current certificate, or null. */
     readonly tls?: (() => Pem | null) | undefined;
   },
 ): Promise<GatewayServer> {
@@ -86,7 +86,7 @@ export async function openWsGateway(
   const closeSilent = pemOf && acceptTls(server, { pemOf, firstByteMs: limits.handshakeMs });
   server.on("upgrade", (request, socket, head) => webSockets.handleUpgrade(request, socket, head, accept));
   const port = await listening(server, options);
-  // If a connection cannot be accepted (too many open files), the server continues.
+  // The server goes on if it cannot accept a connection (too many open files).
   server.on("error", () => sessions.fault("ACCEPT_FAILED", "unknown"));
   const watch = setInterval(() => dropIdle(carriers), limits.idleMs / IDLE_LOOKS);
   return {

@@ -1,7 +1,6 @@
 /**
- * Opens the gateway for clients (contract.ts; protocol sections 2, 3 and 8). The gateway uses the library uWebSockets.js. If
- * uWebSockets.js has no binary here, or if the port accepts TLS, the gateway uses the library ws. Both follow the same rules
- * (client-session.ts) and pass the same test suite. Each of them can run on a thread of its own (thread/).
+ * Opens the gateway for clients (protocol sections 2, 3 and 8): the rules of client-session.ts on uWebSockets.js, or on
+ * ws where that has no binary or the port accepts TLS. Either can run on its own thread (thread/).
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -27,33 +26,25 @@ export interface GatewayOptions {
   readonly crypto: Crypto;
   readonly identity: Identity;
   readonly cluster: Digest;
-  /** The id of the view that HELLO names. This is the view in which the replica was when the gateway opened. */
+  /** The view that HELLO names: that of the replica when the gateway opened. */
   readonly view: number;
   readonly replica: number;
   readonly listen: ListenAddress;
   readonly events: GatewayEvents;
-  /** The server library for the gateway; "auto" by default. */
+  /** "auto" by default. */
   readonly implementation?: Implementation;
   readonly limits?: Partial<GatewayLimits>;
   /**
-   * With this function, the port accepts connections with TLS (`wss:`) and without it (`ws:`), and the gateway always uses the library ws.
-   * The function returns the current certificate, or null if there is none.
+   * Makes the port accept `wss:` beside `ws:`, always with the library ws. Returns the current certificate, or null.
    */
   readonly tls?: (() => Pem | null) | undefined;
-  /** Greatest number of open connections, authenticated or not; by default that of `socketBudget`. */
+  /** Open connections, authenticated or not; by default that of `socketBudget`. */
   readonly socketsMax?: number;
-  /**
-   * With this option, a thread of its own serves the sockets and encrypts the frames. `failed` is called if the thread ends unexpectedly,
-   * which is a bug in our own code.
-   */
+  /** Moves sockets and encryption to a thread. `failed` reports its unexpected end, which is a bug. */
   readonly thread?: { readonly failed: (error: Error) => void };
 }
 
-/**
- * Opens the gateway of a replica. The gateway accepts the AUTH of a client only if the client proves its keys, and if `events.admit` or
- * `events.administers` accepts the client.
- * @throws QuorateError PORT_IN_USE, CONFIG_INVALID; Error if `implementation` is "uws", and uWebSockets.js cannot be loaded on this machine
- */
+/** @throws QuorateError PORT_IN_USE, CONFIG_INVALID; Error if `implementation` is "uws" and that cannot be loaded */
 export async function openGateway(options: GatewayOptions): Promise<Gateway> {
   const { crypto, cluster, replica, identity, view, events, listen, socketsMax = socketBudget().clients } = options;
   const admit = (client: Digest): boolean => events.admit(client);

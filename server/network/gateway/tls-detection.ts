@@ -1,6 +1,6 @@
 /**
- * Lets an HTTP server accept connections with and without TLS on one port. The first byte that a client sends tells which kind it is: a TLS
- * connection begins with 22, and an HTTP request with a letter. The HTTP server treats both in the same way, with the same time limits.
+ * Lets an HTTP server accept connections with and without TLS on one port, with the same time limits. TLS begins with
+ * the byte 22, and HTTP with a letter.
  */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
@@ -10,9 +10,8 @@ import type { Pem } from "./certificate.ts";
 const TLS_HANDSHAKE = 22;
 
 /**
- * Makes `server` accept connections with and without TLS. Call this before the server listens. `pemOf` returns the certificate for a
- * new TLS connection. If it returns null, the connection is closed. A client must send its first byte within `firstByteMs`. Returns a
- * function that closes all connections on which no byte has arrived yet.
+ * Must come before `server` listens. A TLS connection is closed while `pemOf` returns null, and any connection that
+ * sends nothing within `firstByteMs`. The returned function closes those that have sent nothing yet.
  */
 export function acceptTls(
   server: Server,
@@ -37,7 +36,7 @@ export function acceptTls(
   };
   server.off("connection", serve);
   server.on("connection", (socket: Socket) => {
-    // Nothing needs to be done for an error, because a "close" event follows it.
+    // A "close" event follows each error.
     const ignore = (): void => undefined;
     const giveUp = (): void => void socket.destroy();
     const look = (): void => {

@@ -1,6 +1,6 @@
 /**
- * Loads uWebSockets.js where its binary runs, and declares the part of its interface that is used here. Every server listens with
- * `LIBUS_LISTEN_EXCLUSIVE_PORT`. Without this option, a second process could share the port and receive half of the connections.
+ * Loads uWebSockets.js where its binary runs, and declares the part of it that is used. Without
+ * `LIBUS_LISTEN_EXCLUSIVE_PORT`, a second process could share the port and get half of the connections.
  */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -8,17 +8,16 @@ import { createServer } from "node:net";
 import { fileURLToPath } from "node:url";
 import { type ListenOptions, listenError, listening } from "../base/listening.ts";
 
-/** One WebSocket. Each ArrayBuffer that a handler receives is valid only until the handler returns. Copy the data to keep it. */
+/** An ArrayBuffer that a handler gets is valid only until it returns. */
 export interface UwsSocket<Data> {
   /**
-   * Returns 1 if the message was sent, 0 if it was buffered, and 2 if it was dropped because more than `maxBackpressure` bytes are
-   * buffered. Throws once the socket is closed.
+   * 1 if the message was sent, 0 if buffered, and 2 if dropped because of `maxBackpressure`. Throws once the socket is
+   * closed.
    */
   send(message: Uint8Array, isBinary: boolean, compress: boolean): number;
   getBufferedAmount(): number;
   /**
-   * Calls the given function, and sends all frames of this function in one write. If this write cannot send everything, up to 16 KiB stay
-   * buffered. Only the result of the next `send` shows this.
+   * If the one write cannot send everything, up to 16 KiB stay buffered. Only the result of the next `send` shows this.
    */
   cork(send: () => void): void;
   /** Sends a close frame after the buffered data. Calls the close handler immediately. */
@@ -32,7 +31,6 @@ export interface UwsResponse {
   writeHeader(name: string, value: string): UwsResponse;
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;
   upgrade<Data>(data: Data, key: string, protocol: string, extensions: string, context: unknown): void;
-  /** Closes the connection immediately. */
   close(): UwsResponse;
 }
 
@@ -56,7 +54,7 @@ export interface UwsBehavior<Data> {
 export interface UwsApp {
   any(pattern: string, handler: (response: UwsResponse, request: UwsRequest) => void): UwsApp;
   ws<Data>(pattern: string, behavior: UwsBehavior<Data>): UwsApp;
-  /** `change` is 1 when a connection opens and -1 when it closes. If a connection became a WebSocket, there is no call when it closes. */
+  /** `change` is 1 when a connection opens and -1 when it closes, unless it became a WebSocket. */
   filter(seen: (response: UwsResponse, change: number) => void): UwsApp;
   listen(host: string, port: number, options: number, listening: (socket: object | false) => void): UwsApp;
   /** Closes the listening socket and every connection immediately. */
@@ -74,25 +72,19 @@ export interface Uws {
 /** The server library for the gateway. "auto" uses uWebSockets.js where its binary loads. */
 export type Implementation = "uws" | "ws" | "auto";
 
-/**
- * Returns the path of the uWebSockets.js binary in a package for servers. Such a package contains the binary for each version of Node.js in
- * `dist` (build/pack-server.ts).
- */
+/** The package for servers has a binary for each version of Node.js (build/pack-server.ts). */
 function packedBinary(): string {
   const { platform, arch, versions } = process;
   return fileURLToPath(new URL(`../../../uws/uws_${platform}_${arch}_${versions.modules}.node`, import.meta.url));
 }
 
-/**
- * Loads the binary that is packed with this program. If there is none, loads the installed package uWebSockets.js. @throws Error when
- * neither runs here
- */
+/** Prefers the packed binary to the installed package. @throws Error when neither runs here */
 export async function loadUws(): Promise<Uws> {
   const packed = packedBinary();
   return createRequire(packed)(existsSync(packed) ? packed : "uWebSockets.js") as Uws;
 }
 
-/** Returns in one line why "auto" uses the fallback (ws and node:http) on this machine. Returns null if uWebSockets.js runs here. */
+/** In one line, or null if uWebSockets.js runs here. */
 export async function whyNoUws(): Promise<string | null> {
   try {
     await loadUws();
@@ -100,15 +92,12 @@ export async function whyNoUws(): Promise<string | null> {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "MODULE_NOT_FOUND") return "it is not installed";
     const lines = String(error instanceof Error ? error.message : error).split("\n");
-    // The error message of uWebSockets.js begins with the supported platforms. Its last line names the problem.
+    // The library's message begins with the supported platforms. Its last line names the problem.
     return lines.findLast((line) => line.trim() !== "")?.trim() ?? "unknown";
   }
 }
 
-/**
- * Returns the library, or null if the caller must use the fallback. @throws Error if `implementation` is "uws" and the library cannot be
- * loaded
- */
+/** Null means the fallback. @throws Error if `implementation` is "uws" and the library cannot be loaded */
 export async function uwsFor(implementation: Implementation): Promise<Uws | null> {
   if (implementation === "ws") return null;
   try {
@@ -141,8 +130,8 @@ export async function listenUws(uws: Uws, app: UwsApp, options: ListenOptions): 
 }
 
 /**
- * Closes every new connection while `max` connections are open, and calls `turnedAway`. The caller must call the returned function when a
- * WebSocket is closed, because uWebSockets.js does not report this to the function in `filter`.
+ * Closes new connections while `max` are open. The returned function must be called for each WebSocket that closes,
+ * which `filter` does not report.
  */
 export function boundConnections(app: UwsApp, max: number, turnedAway: () => void): () => void {
   let open = 0;
@@ -158,7 +147,7 @@ export function boundConnections(app: UwsApp, max: number, turnedAway: () => voi
   };
 }
 
-/** Returns the listening socket, or null if listening failed. uWebSockets.js calls back immediately and gives no reason for a failure. */
+/** Null if listening failed. The library calls back at once, and gives no reason. */
 function listenToken(app: UwsApp, at: { host: string; port: number; flags: number }): object | null {
   let token: object | null = null;
   app.listen(at.host, at.port, at.flags, (socket) => {
@@ -167,9 +156,7 @@ function listenToken(app: UwsApp, at: { host: string; port: number; flags: numbe
   return token;
 }
 
-/**
- * Returns the reason why the server cannot listen at this address. To find the reason, this function tries to listen there with node:net.
- */
+/** Finds the reason by listening there with node:net. */
 async function whyNot(options: ListenOptions): Promise<unknown> {
   const probe = createServer();
   try {

@@ -8,45 +8,42 @@ import { readU32, Writer } from "../../../protocol/base/layout.ts";
 import { FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { type FrameCipher, SEAL_BYTES } from "../../../protocol/crypto/frame-cipher.ts";
 
-/** Why a link was refused or closed. The set is small and fixed, because the codes are labels of a metric. */
+/** Why a link was refused or closed. These are labels of a metric, so the set is small and fixed. */
 export type LinkFaultCode =
-  /** The handshake was malformed. */
   | "LINK_HANDSHAKE"
-  /** The peer uses another version of the wire format. */
   | "LINK_VERSION"
   | "LINK_CLUSTER"
-  /** The peer has a wrong id: an unknown id, the id of this replica, not the id that was dialled, or an id that does not fit its role. */
+  /** An id that is unknown, the replica's own, not the dialled one, or wrong for its role. */
   | "LINK_IDENTITY"
-  /** A wrong key, or bytes that were changed in the network. */
+  /** A wrong key, or changed bytes. */
   | "LINK_MAC"
-  /** The peer's release cannot encrypt, and from level 3 on every link is encrypted. */
+  /** The peer cannot encrypt, which level 3 demands. */
   | "LINK_PLAIN"
-  /** A frame that was replayed, lost or out of order. */
+  /** A frame was replayed, lost or out of order. */
   | "LINK_COUNTER"
   /** View links that do not lead to a newer view (presentation.ts). */
   | "LINK_CHAIN"
-  /** A frame or message that is longer than allowed, or whose lengths do not match. */
+  /** Too long, or lengths that do not add up. */
   | "LINK_LENGTH"
   /** The handshake took too long, or an open link was silent for too long. */
   | "LINK_TIMEOUT"
-  /** The peer reads too slowly, so this replica's queue for it is full. */
+  /** The peer reads too slowly. */
   | "LINK_QUEUE"
-  /** There are too many unauthenticated connections, so the oldest one is closed. */
+  /** Too many unauthenticated connections; the oldest is evicted. */
   | "LINK_FLOOD"
-  /** This replica tried to send a message above `MESSAGE_BYTES_MAX`. The message was dropped. */
+  /** An own message above `MESSAGE_BYTES_MAX` was dropped. */
   | "LINK_MESSAGE_SIZE";
 
 const LENGTH_BYTES = 4;
 const PAYLOAD_AT = LENGTH_BYTES + SEAL_BYTES;
 const OVERWRITE = { overwrite: true } as const;
 
-/** A message of at least this size is not copied into its frame. It is written separately, directly after the rest of the frame. */
+/** A message of at least this size ends its frame, and is written without a copy. */
 const LARGE_BYTES = 16 * 1024;
 
-/** Greatest number of messages in one frame. It limits the work that one frame can cause at its receiver (50 ms of CPU). */
+/** Bounds the work that one frame causes at its receiver (50 ms of CPU). */
 export const FRAME_MESSAGES_MAX = 4_096;
 const PAYLOAD_BYTES_MAX = FRAME_BYTES_MAX - SEAL_BYTES;
-/** The largest message a link carries, in bytes. */
 export const MESSAGE_BYTES_MAX = PAYLOAD_BYTES_MAX - LENGTH_BYTES;
 
 /** Adds the length prefix that `FrameSplitter` expects. */
@@ -55,12 +52,11 @@ export function framed(body: Uint8Array): Uint8Array {
 }
 
 /**
- * Splits a byte stream into frames. Each frame consists of a length and a *body*. If one chunk contains a whole body, the body is passed on
- * as a part of the chunk, without a copy. Otherwise its parts are copied into a buffer of exactly its size. The buffer is allocated only
- * when the length is known and allowed.
+ * Splits a byte stream into frames: a length and a *body*. A body within one chunk is not copied. For others, a buffer
+ * is allocated once the length is known and allowed.
  */
 export class FrameSplitter {
-  /** The largest body of a frame that is accepted. It is small until the handshake is done. */
+  /** The largest body. Small until the handshake is done. */
   bytesMax: number;
   readonly #header = new Uint8Array(LENGTH_BYTES);
   #headerBytes = 0;
@@ -72,9 +68,8 @@ export class FrameSplitter {
   }
 
   /**
-   * Passes every complete body to `take`, in order. Stops at the first fault, which is LINK_LENGTH or a fault that `take` returns. A caller
-   * may keep a body, but the whole chunk may then stay in memory. After a fault, it is not known where the next frame begins, so the
-   * connection must be closed.
+   * Passes complete bodies to `take`; one that is kept may keep its chunk alive. Stops at LINK_LENGTH or a fault of
+   * `take`, after which the connection must be closed.
    */
   push(chunk: Uint8Array, take: (body: Uint8Array) => LinkFaultCode | null): LinkFaultCode | null {
     let at = 0;

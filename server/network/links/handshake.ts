@@ -1,14 +1,12 @@
 /**
- * The handshake of a replica link (protocol section 2), without I/O. Both sides send HELLO with a random nonce, then PROOF. A PROOF
- * is a MAC over both HELLOs. Its key is computed from the permanent shared secret of the two replicas, both HELLOs, and the ids and public
- * keys of the sender and the receiver, in this order. If both sides can encrypt, two messages of the Noise protocol follow (pattern KK:
- * each side already knows the other's public key). The dialer sends the first one. These messages give both sides the keys of the frames.
- * No other message is accepted before the handshake is complete.
- *
- * The replica with the lower id dials and the other one listens. So there is one connection per pair. Each HELLO names the role of its
- * sender. So a HELLO or PROOF from one side is not valid as a message from the other side. Without encryption, the keys of the frames are
- * computed from the same data as the key of the PROOF, but with another label. The nonce also says which messages its sender knows, and
- * whether it can encrypt (vocabulary.ts).
+ * The handshake of a replica link, without I/O (protocol section 2). The lower id dials. Nothing else is accepted
+ * before its end.
+ * 1. Both send HELLO with their role and a nonce, which also has their vocabulary (vocabulary.ts). The role prevents
+ *    reflection.
+ * 2. Both send PROOF, a MAC over both HELLOs. Its key derives from the permanent shared secret, both HELLOs, and the
+ *    ids and public keys of sender and receiver, in this order.
+ * 3. If both can encrypt, the dialer begins Noise KK, which gives the keys of the frames. Otherwise these derive like
+ *    the key of the PROOF, with another label.
  */
 
 import { bytesOf, copyOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
@@ -25,26 +23,25 @@ import { bothEncrypt, NONCE_BYTES, type Vocabulary, vocabularyIn } from "./vocab
 
 const MAGIC = 0x5142_4c31; // "QBL1"
 const PROOF_BYTES = 32;
-/** The payload of both Noise messages. It says that the sender can open frames with AES-GCM. Older releases send none, and ignore it. */
+/** The payload of both Noise messages: the sender opens AES-GCM. Older releases send none, and ignore it. */
 const OPENS_GCM = Uint8Array.of(1);
-/** The largest body of a frame (everything after the length) that is accepted before a link is authenticated. */
+/** The largest body of a frame before a link is authenticated. */
 export const HANDSHAKE_BODY_BYTES_MAX = 128;
 
 const ROLES = ["dialer", "listener"] as const;
 export type LinkRole = (typeof ROLES)[number];
 
-/** Returns the role of `self` on the link to `peer`. The replica with the lower id dials. */
 export function roleTowards(self: ReplicaId, peer: ReplicaId): LinkRole {
   return self < peer ? "dialer" : "listener";
 }
 
-/** The permanent shared secret of two replicas. It is computed once per peer. */
+/** The permanent shared secret of two replicas, computed once. */
 export interface PeerSecret {
   readonly secret: Uint8Array;
   readonly boxKey: Uint8Array;
 }
 
-/** @throws QuorateError KEY_FILE_INVALID when the member's public key is *of small order*: anybody could compute the shared secret. */
+/** @throws QuorateError KEY_FILE_INVALID for a public key of small order, whose shared secret anybody can compute */
 export function peerSecret(
   crypto: Crypto,
   options: { cluster: Digest; identity: Identity; member: Member },
@@ -54,21 +51,17 @@ export function peerSecret(
   return { secret, boxKey: options.member.boxKey };
 }
 
-/** `boxSecret` and `boxKey` are the keys of this replica. */
+/** With the replica's own keys. */
 export interface HandshakeContext extends BoxKeys {
   readonly crypto: Crypto;
   readonly cluster: Digest;
   readonly self: ReplicaId;
-  /** Returns undefined when `peer` is not another member. */
+  /** Undefined unless `peer` is another member. */
   secretOf(peer: ReplicaId): PeerSecret | undefined;
-  /**
-   * Returns true while a member that misbehaved must wait before it may connect again. Until then, its connections are closed without an
-   * answer.
-   */
+  /** The peer misbehaved and is in backoff: its connections are closed without an answer. */
   refuses(peer: ReplicaId): boolean;
-  /** Returns true if this replica accepts only links that are encrypted. */
   mustEncrypt(): boolean;
-  /** Returns a new nonce of `NONCE_BYTES` bytes. It also names the messages that this replica knows (vocabulary.ts). */
+  /** A new nonce of `NONCE_BYTES` bytes (vocabulary.ts). */
   readonly nonce: () => Uint8Array;
 }
 
@@ -81,10 +74,9 @@ export type HandshakeStep =
   | {
       readonly type: "done";
       readonly peer: ReplicaId;
-      /** Send these bytes before the first frame. They may be empty. */
+      /** To send before the first frame; may be empty. */
       readonly bytes: Uint8Array;
       readonly cipher: FrameCipher;
-      /** The messages that both ends know. */
       readonly vocabulary: Vocabulary;
     };
 
@@ -126,17 +118,17 @@ interface LinkKeys {
   readonly receive: MacKey;
 }
 
-/** One handshake on one connection. The caller passes it the content of each received frame, in order. */
+/** Gets the body of each received frame, in order. */
 export class Handshake {
   readonly #context: HandshakeContext;
   readonly #role: LinkRole;
   readonly #nonce: Uint8Array;
-  /** The id that the other side must have. A listener knows it once the HELLO has arrived. */
+  /** The id that the other side must have. A listener learns it from the HELLO. */
   #peer: ReplicaId | null;
   #dialerHello: Uint8Array = EMPTY;
   #listenerHello: Uint8Array = EMPTY;
   #keys: LinkKeys | null = null;
-  /** The permanent public key of the other side. Null if the link will not be encrypted. */
+  /** The other side's static key, or null if the link will be plain. */
   #encryptedFor: Uint8Array | null = null;
   #noise: NoiseHandshake | null = null;
   #vocabulary: Vocabulary = new Set();
@@ -148,7 +140,6 @@ export class Handshake {
     this.#nonce = context.nonce();
   }
 
-  /** Creates the handshake of the side that dials, and the first bytes that this side sends. */
   static dial(context: HandshakeContext, peer: ReplicaId): { handshake: Handshake; bytes: Uint8Array } {
     const handshake = new Handshake(context, "dialer", peer);
     handshake.#dialerHello = handshake.#hello(peer);
@@ -192,8 +183,7 @@ export class Handshake {
       this.#listenerHello = this.#hello(peer);
     }
     if (bothEncrypt(this.#context.crypto, this.#nonce, hello.nonce)) this.#encryptedFor = secret.boxKey;
-    // Encryption is mandatory here, but the peer cannot encrypt. This replica stops before it sends its PROOF, so the peer never sends
-    // messages on this link.
+    // Stops before the PROOF, so that the peer never sends messages on a plain link.
     else if (this.#context.mustEncrypt()) return { type: "fault", code: "LINK_PLAIN" };
     const keys = this.#deriveKeys(secret, peer);
     this.#keys = keys;

@@ -17,24 +17,22 @@ import { FrameSplitter, framed, type LinkFaultCode } from "./frames.ts";
 
 const MAGIC = 0x5142_5631; // "QBV1"
 const KNOWN_BYTES_MAX = 8;
-/** The largest body of a frame with view links. It has room for four links of the greatest size. */
+/** Room for four view links of the greatest size. */
 const BODY_BYTES_MAX = 4 * (LINK_BYTES_MAX + 4) + 4;
 
 export type PeerAddress = Pick<Member, "host" | "peerPort">;
 
-/** The chain of views that this replica knows. */
 export interface ChainPort {
   newest(): number;
-  /** Returns the encoded view links, beginning with the link from this view to the next one. */
+  /** The encoded view links from this view on. */
   from(viewId: number): readonly Uint8Array[];
   /**
-   * Returns the addresses that the given replica had in earlier views. A replica that lost its data knows only the view in its cluster file
-   * at first, so it may listen at such an address.
+   * A replica's addresses in earlier views. One that lost its data knows only its cluster file, and may listen there.
    */
   formerly(replica: ReplicaId): readonly PeerAddress[];
   /**
-   * Adds valid view links to the chain, beginning at the newest view. Returns false if a link does not continue the chain. Each view link
-   * that is added costs a quorum of signature checks, and so does the first view link that is refused.
+   * Extends the chain. False if a link does not continue it. Each added link costs a quorum of signature checks, and so
+   * does the first refused one.
    */
   take(links: readonly Uint8Array[]): boolean;
 }
@@ -45,19 +43,18 @@ interface Presented {
   readonly newest: number;
 }
 
-/** What the receiver does after a frame. */
 export type PresentationStep =
   | { readonly type: "fault"; readonly code: LinkFaultCode }
-  /** Send these bytes, and wait for the next frame. Its body may have at most `bodyBytesMax` bytes. */
+  /** Send these bytes, and wait for a body of at most `bodyBytesMax`. */
   | { readonly type: "send"; readonly bytes: Uint8Array; readonly bodyBytesMax: number }
   | { readonly type: "done" };
 
-/** Returns true if the sender wants to send view links. `body` is the content of the first frame of a connection. */
+/** `body` is that of the first frame of a connection. */
 export function isPresentation(body: Uint8Array): boolean {
   return body.length >= 4 && new Reader(body).u32() === MAGIC;
 }
 
-/** The replica that receives view links, without I/O. The caller passes it the content of each received frame, in order. */
+/** Without I/O: it gets the body of each received frame, in order. */
 export class PresentationReceiver {
   readonly #cluster: Digest;
   readonly #chain: ChainPort;
@@ -88,8 +85,8 @@ export class PresentationReceiver {
 }
 
 /**
- * Sends the chain of views to a member, or as many view links as one frame can contain. Opens a separate connection for this, and returns
- * the connection. The member does not say whether it accepted the view links. If it did, a link to the member opens later.
+ * Sends a member as many view links as fit into a frame, on a connection of their own. The member does not confirm
+ * them; a link to it opens later if it took them.
  */
 export function present(
   { host, peerPort }: PeerAddress,
@@ -99,7 +96,7 @@ export function present(
   const deadline = setTimeout(() => socket.destroy(), timeoutMs);
   const splitter = new FrameSplitter(KNOWN_BYTES_MAX);
   let answered = false;
-  /** Only one answer is accepted, because the other end may be any process and could send without end. */
+  /** Only one answer counts: the other end may be any process, and could send without end. */
   const answer = (body: Uint8Array): LinkFaultCode | null => {
     const known = answered ? null : decodeKnown(body);
     answered = true;
@@ -143,7 +140,7 @@ function decodeKnown(body: Uint8Array): number | null {
   return isRejection(known) ? null : known;
 }
 
-/** Encodes as many view links as one frame can contain, beginning with the first one. */
+/** As many as fit into a frame. */
 function encodeLinks(links: readonly Uint8Array[]): Uint8Array {
   let bytes = 4;
   const some = links.slice(0, LINKS_PER_ANSWER_MAX).filter((link) => {

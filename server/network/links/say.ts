@@ -1,13 +1,12 @@
 /**
- * Sends messages to other replicas. A message is sent only on links whose other end knows its type (vocabulary.ts), because a replica
- * closes a link when it cannot decode a message.
+ * Sends a message to those peers that know its type (vocabulary.ts), because a replica closes a link when it cannot
+ * decode a message.
  */
 import { encodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Links } from "../base/contract.ts";
 import { FIRST_VOCABULARY } from "./vocabulary.ts";
 
-/** Sends a message to each of these peers that knows its type. The message is encoded once. */
 export function say(links: Links | null, peers: readonly ReplicaId[], message: Message): void {
   if (!links) return;
   const knowing = FIRST_VOCABULARY.has(message.type) ? peers : peers.filter((peer) => links.knows(peer, message.type));

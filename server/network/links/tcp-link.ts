@@ -1,6 +1,6 @@
 /**
- * One TCP connection between two replicas, from its first byte to its end (protocol section 2): the handshake within its deadline,
- * then frames. Any fault ends this connection, is reported once, and affects nothing else.
+ * One TCP connection between two replicas (protocol section 2): the handshake within its deadline, then frames. A fault
+ * ends it, is reported once, and affects nothing else.
  */
 
 import type { Socket } from "node:net";
@@ -16,7 +16,7 @@ import type { Vocabulary } from "./vocabulary.ts";
 export interface TcpLinkEvents {
   onAuthenticated(link: TcpLink, peer: ReplicaId): void;
   onMessage(link: TcpLink, message: Uint8Array): void;
-  /** Called exactly once, for any reason. `fault` is null when the connection ended without a fault. */
+  /** Exactly once. `fault` is null for an ordinary end. */
   onClosed(link: TcpLink, fault: LinkFaultCode | null): void;
 }
 
@@ -25,32 +25,30 @@ export interface TcpLinkOptions {
   readonly context: HandshakeContext;
   readonly events: TcpLinkEvents;
   readonly handshakeMs: number;
-  /** The member that is being dialled. Null on an accepted connection. */
+  /** Null on an accepted connection. */
   readonly dials: ReplicaId | null;
-  /** Handles connections that begin with view links instead of a handshake. Null if such connections are refused. */
+  /** Null if connections that begin with view links are refused. */
   readonly chain: ChainPort | null;
 }
 
 export class TcpLink {
-  /** The authenticated member, or null before the handshake is done. */
+  /** Null until the handshake is done, which also sets `vocabulary` and `encrypted`. */
   peer: ReplicaId | null = null;
-  /** The messages that both ends know. Empty before the handshake is done. */
   vocabulary: Vocabulary = new Set();
-  /** True if nobody on the way can read the messages. False before the handshake is done. */
   encrypted = false;
-  /** The address of the other end, for diagnostics. */
+  /** For diagnostics. */
   remote = "";
-  /** Every received chunk sets this to true. tcp-links.ts sets it to false regularly, to detect silence. */
+  /** Set by every chunk, and cleared by tcp-links.ts to detect silence. */
   heard = true;
   closed = false;
-  /** The last error that the operating system reported for this connection, or "no answer". */
+  /** The last error of the operating system. */
   problem = "no answer";
   readonly #socket: Socket;
   readonly #context: HandshakeContext;
   readonly #events: TcpLinkEvents;
   readonly #splitter = new FrameSplitter(HANDSHAKE_BODY_BYTES_MAX);
   readonly #deadline: NodeJS.Timeout;
-  /** The chain of views. It is needed only until the first frame has arrived, and is null after that. */
+  /** Null after the first frame. */
   #chain: ChainPort | null;
   #handshake: Handshake | null = null;
   #presentation: PresentationReceiver | null = null;
@@ -76,7 +74,7 @@ export class TcpLink {
     } else socket.once("connect", () => this.#onConnect(dials));
   }
 
-  /** Sends all messages in as few frames as the limits allow. Works only on an authenticated link. */
+  /** Does nothing before the handshake is done. */
   send(messages: readonly Uint8Array[]): void {
     if (this.closed || this.#cipher === null) return;
     const parts = packMessages(this.#cipher, messages);
@@ -85,7 +83,7 @@ export class TcpLink {
     if (parts.length > 1) this.#socket.uncork();
   }
 
-  /** Bytes that were passed to the socket and that the kernel has not accepted yet. */
+  /** What the kernel has not accepted yet. */
   get unsentBytes(): number {
     return this.#socket.writableLength;
   }
@@ -99,7 +97,7 @@ export class TcpLink {
   }
 
   #late(): void {
-    // If TCP did not establish the connection in time, the peer is down. That is not a fault.
+    // If TCP did not even connect, the peer is down, which is no fault.
     this.close(this.#socket.connecting ? null : "LINK_TIMEOUT");
   }
 

@@ -1,9 +1,6 @@
 /**
- * Links to every other member over TCP (protocol section 2). They are authenticated and ordered, and they reconnect; messages are
- * lost only when a link reconnects. Of each pair, the replica with the lower id dials and the other one listens, so the two replicas never
- * dial each other at the same time. A newly authenticated connection replaces the earlier one, because the peer has lost the earlier
- * connection, even if this replica has not noticed that yet. Messages that are queued for a peer in one turn of the event loop leave in one
- * frame at `flush`.
+ * `Links` over TCP (protocol section 2). The lower id of a pair dials, so the two never dial each other. A newly
+ * authenticated connection replaces the earlier one, which the peer has lost even if this end has not noticed.
  */
 
 import { createServer, connect as dialTcp, type Server, type Socket } from "node:net";
@@ -23,15 +20,14 @@ import { type ChainPort, present } from "./presentation.ts";
 import { TcpLink } from "./tcp-link.ts";
 import { nonceOf, VOCABULARY } from "./vocabulary.ts";
 
-/** The limits of links. Tests may set lower values. Times are in milliseconds. */
+/** Tests may set lower values. */
 export interface LinkLimits {
   readonly handshakeMs: number;
-  /** An authenticated link that receives nothing for this long is closed, because its other end may have disappeared without closing it. */
+  /** A link that receives nothing for this long is closed: its other end may have vanished. */
   readonly silenceMs: number;
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
   readonly queueBytesMax: number;
-  /** Greatest number of accepted connections that are not authenticated. */
   readonly unauthenticatedMax: number;
 }
 
@@ -44,11 +40,11 @@ const LIMITS: LinkLimits = {
   unauthenticatedMax: 64,
 };
 
-/** The number of checks for silent links within `silenceMs`. */
+/** Checks within `silenceMs`. */
 const SILENCE_LOOKS = 4;
-/** After this many checks without a link, a member that this replica dials is reported as unreachable. */
+/** A dialled member is reported as unreachable after this many checks without a link. */
 const UNREACHED_LOOKS = 2 * SILENCE_LOOKS;
-/** After this many checks with an open link, the earlier faults of its peer are forgotten. */
+/** A peer's faults are forgotten after this many checks with an open link. */
 const FORGIVEN_LOOKS = 4 * SILENCE_LOOKS;
 
 export interface TcpLinksOptions {
@@ -56,35 +52,28 @@ export interface TcpLinksOptions {
   readonly cluster: Digest;
   readonly self: ReplicaId;
   readonly identity: Identity;
-  /** All members of the view, including this replica. */
+  /** Including the replica itself. */
   readonly members: readonly Member[];
   readonly listen: ListenAddress;
   readonly events: LinkEvents;
-  /**
-   * The chain of views. This replica sends it to members to which it has no link, and accepts view links from every sender. If `chain` is
-   * not set, this replica does neither.
-   */
+  /** Sent to members without a link, and extended by view links from any sender. Without it, neither happens. */
   readonly chain?: ChainPort;
   readonly limits?: Partial<LinkLimits>;
-  /** Creates the nonces of handshakes. A test can use it to imitate another release. */
+  /** With it, a test imitates another release. */
   readonly nonce?: () => Uint8Array;
 }
 
-/** What this replica knows about another member and the link to it. */
 interface Slot {
   readonly member: Member;
   readonly secret: PeerSecret;
   readonly dials: boolean;
   link: TcpLink | null;
-  /** The connection that is being dialled and is not authenticated yet. */
+  /** Not authenticated yet. */
   dialling: TcpLink | null;
   redial: NodeJS.Timeout | null;
-  /** The number of dials since the last authenticated link. */
+  /** Dials since the last authenticated link. */
   attempts: number;
-  /**
-   * The number of faults of the peer. Each fault doubles the pause before the next connection to the peer. After `FORGIVEN_LOOKS` checks
-   * with an open link, the number is 0 again.
-   */
+  /** Faults of the peer, until they are forgiven. Each doubles the backoff. */
   offences: number;
   refusedUntilMs: number;
   queue: Uint8Array[];
@@ -94,9 +83,9 @@ interface Slot {
   unreachedLooks: number;
   /** Why the last dial failed. */
   problem: string;
-  /** The connection that sends the chain of views to this member. */
+  /** The connection that sends the chain of views. */
   presenting: Socket | null;
-  /** How often this replica has tried to send the chain to this member. This decides which address of the member is tried next. */
+  /** Attempts to send the chain. Selects the next of the member's addresses. */
   presentations: number;
 }
 
@@ -109,7 +98,7 @@ class TcpLinks implements Links {
   readonly #slots = new Map<ReplicaId, Slot>();
   readonly #context: HandshakeContext;
   readonly #server: Server;
-  /** Accepted connections that are not authenticated, oldest first. */
+  /** Accepted and not authenticated, oldest first. */
   readonly #strangers = new Set<TcpLink>();
   #dirty: Slot[] = [];
   #mustEncrypt = false;
@@ -332,10 +321,7 @@ class TcpLinks implements Links {
     slot.redial = setTimeout(() => this.#dial(slot), this.#backoffMs(Math.max(slot.attempts, slot.offences)));
   }
 
-  /**
-   * Returns how long to wait before the next attempt: the minimum after the first failure, doubled for each further failure, up to the
-   * maximum. Up to half of this time is subtracted at random.
-   */
+  /** Exponential backoff, with a jitter of up to half. */
   #backoffMs(failures: number): number {
     const { backoffMsMin, backoffMsMax } = this.#limits;
     const whole = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(30, Math.max(0, failures - 1)));
@@ -347,8 +333,8 @@ class TcpLinks implements Links {
   }
 
   /**
-   * Sends the chain of views to a member that has no link to this replica. Perhaps all members that this member knows were replaced. If so,
-   * it refuses links with this replica until it knows the newer views.
+   * A member without a link may know only members that were replaced. Then it refuses links until it has the newer
+   * views.
    */
   #present(slot: Slot): void {
     const { chain, cluster } = this.#options;
@@ -362,7 +348,6 @@ class TcpLinks implements Links {
     });
   }
 
-  /** Checks all links. Runs `SILENCE_LOOKS` times within `silenceMs`. */
   #look(): void {
     for (const slot of this.#slots.values()) {
       const link = slot.link;
@@ -379,7 +364,7 @@ class TcpLinks implements Links {
   }
 }
 
-/** Ends all connections to a member: open ones, those being opened, and a planned redial. */
+/** Also a planned redial. */
 function endConnections({ redial, dialling, presenting, link }: Slot): void {
   if (redial) clearTimeout(redial);
   dialling?.close(null);
@@ -393,10 +378,9 @@ function isSame(one: Member, other: Member): boolean {
 }
 
 /**
- * Opens this replica's links: it listens, and it permanently dials every member with a higher id. `onMessage` gets bytes that are valid
- * only during the call. Payloads that were passed to `send` must not change any more. Events may be called during `send` (when a queue is
- * full) and during `punish`.
- * @throws QuorateError PORT_IN_USE, CONFIG_INVALID (address), KEY_FILE_INVALID (a member's public key is not safe: see `peerSecret`)
+ * Listens, and keeps dialling every member with a higher id. Payloads must not change after `send`. Events may be
+ * called during `send` (a full queue) and `punish`.
+ * @throws QuorateError PORT_IN_USE, CONFIG_INVALID (address), KEY_FILE_INVALID (see `peerSecret`)
  */
 export async function openTcpLinks(options: TcpLinksOptions): Promise<Links & { readonly port: number }> {
   const links = new TcpLinks(options);

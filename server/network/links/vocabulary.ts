@@ -1,13 +1,13 @@
 /**
- * The message types that both ends of a link know (protocol section 2, "Links"), and whether both can encrypt. Each end says this
- * in the 32-byte nonce of its HELLO: 16 random bytes, 64 bits, and 8 bytes of a hash over both. Each bit stands for one message number, but
- * the last of the 64 bits says that the sender can encrypt.
+ * The *vocabulary* of a link: the message types that both ends know (protocol section 2, "Links"). The nonce of each
+ * HELLO has 16 random bytes, 64 bits, and 8 bytes of a hash over both. A bit stands for a message number, and the last
+ * one for encryption.
  *
  * Invariants:
- * 1. The first release ignores the content of the nonces that it receives. The nonces that it sends are random. The probability that such a
- *    nonce has the right hash by chance is 2^-64.
- * 2. The MACs in the PROOF messages of the handshake cover both HELLOs, so an attacker between the two replicas cannot change the nonces.
- * 3. No message is sent on a link whose other end does not know its type, because a replica closes a link when it cannot decode a message.
+ * 1. The first release ignores the content of nonces, and sends random ones. These have the right hash with a
+ *    probability of 2^-64.
+ * 2. The PROOFs cover both HELLOs, so an attacker cannot change the nonces.
+ * 3. No message is sent on a link whose other end does not know its type, because it would close the link.
  */
 import { latin1, utf8, writeLatin1 } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -21,10 +21,10 @@ export const NONCE_BYTES = 32;
 const RANDOM_BYTES = 16;
 const NUMBERS_BYTES = 8;
 const CHECK_BYTES = 8;
-/** The highest message number that the first release knows. The nonces of this release do not contain a list of its messages. */
+/** The highest message number of the first release, whose nonces name none. */
 const FIRST_RELEASE_LAST = 22;
 
-/** The bit that says that the sender can encrypt the link. No message has this number. */
+/** No message has this number. */
 const ENCRYPTS = 63;
 
 const TYPES = Object.keys(MESSAGE_NUMBERS) as MessageType[];
@@ -34,14 +34,14 @@ assert(
   "there is a bit for each message number",
 );
 
-/** The messages that this release knows. */
+/** Of this release. */
 export const VOCABULARY: Vocabulary = new Set(TYPES);
-/** The messages that every release knows. */
+/** Of every release. */
 export const FIRST_VOCABULARY: Vocabulary = new Set(
   TYPES.filter((type) => MESSAGE_NUMBERS[type] <= FIRST_RELEASE_LAST),
 );
 
-/** Creates a new nonce that names these messages. `encrypts` is false only in tests that imitate an earlier release. */
+/** `encrypts` is false only in tests that imitate an earlier release. */
 export function nonceOf(crypto: Crypto, vocabulary: Vocabulary, { encrypts } = { encrypts: true }): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   nonce.set(crypto.random(RANDOM_BYTES));
@@ -54,18 +54,16 @@ export function nonceOf(crypto: Crypto, vocabulary: Vocabulary, { encrypts } = {
   return nonce;
 }
 
-/** Returns the message types that the senders of both nonces know. */
 export function vocabularyIn(crypto: Crypto, one: Uint8Array, other: Uint8Array): Vocabulary {
   const [ours, theirs] = [named(crypto, one), named(crypto, other)];
   return new Set(TYPES.filter((type) => ours.has(type) && theirs.has(type)));
 }
 
-/** Returns true if the senders of both nonces can encrypt. */
 export function bothEncrypt(crypto: Crypto, one: Uint8Array, other: Uint8Array): boolean {
   return [one, other].every((nonce) => isChecked(crypto, nonce) && hasBit(nonce, ENCRYPTS));
 }
 
-/** Returns false for the random nonces of the first release. */
+/** False for the random nonces of the first release. */
 function isChecked(crypto: Crypto, nonce: Uint8Array): boolean {
   return latin1(nonce.subarray(NONCE_BYTES - CHECK_BYTES)) === checkOf(crypto, nonce);
 }

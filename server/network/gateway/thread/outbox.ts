@@ -1,11 +1,10 @@
 /**
- * Collects the events of the gateway's thread, and sends them to the event loop. The event loop gets the next message only after it has
- * handled the last one. So under high load each message contains more events. If too many events wait, the whole thread waits. It then
- * reads nothing from its sockets, and TCP slows the clients down. So the memory for events is bounded.
+ * Batches the thread's events for the event loop, one message at a time, so messages grow under load. If too many
+ * events wait, the thread blocks and reads no socket. This backpressure bounds the memory.
  */
 import { type Events, LOOP, Records } from "./records.ts";
 
-/** When the waiting records reach one of these limits, the thread stops until the event loop can take them. */
+/** At these limits the thread blocks until the event loop takes the records. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 export const WAITING_RECORDS_MAX = 4_096;
 
@@ -16,7 +15,7 @@ export class Outbox {
   #counters: Int32Array[] = [];
   #faults: (readonly [string, string])[] = [];
   #full = 0;
-  /** True while a call of `#offer` is planned. */
+  /** A call of `#offer` is planned. */
   #due = false;
 
   /** `loop` is the state of the event loop (`LOOP`). */
@@ -26,8 +25,8 @@ export class Outbox {
   }
 
   /**
-   * `bytes` must not change after this call. `counter` belongs to an `opened` record. Returns true if a limit was reached, so that the
-   * records were sent during this call.
+   * `bytes` must not change afterwards. `counter` belongs to an `opened` record. True if a limit made this call send
+   * the records.
    */
   add(kind: number, connection: number, bytes?: Uint8Array, counter?: Int32Array): boolean {
     this.#records.add(kind, connection, bytes);

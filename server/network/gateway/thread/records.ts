@@ -1,6 +1,6 @@
 /**
- * The messages between the event loop and the gateway's thread. A message costs much more than a copy of a frame. So each side collects
- * *records*, one for each frame or event of a connection, and sends many of them in one buffer.
+ * The messages between the event loop and the gateway's thread. A message costs much more than a copy of a frame, so
+ * each side sends many *records* in one buffer, one for each frame or event.
  */
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import type { ErrorCode } from "../../../../protocol/base/errors.ts";
@@ -10,11 +10,11 @@ import type { CarrierLimits } from "../carrier.ts";
 import type { Pem } from "../certificate.ts";
 import type { Implementation } from "../uws.ts";
 
-/** The kinds of records that the thread sends. */
+/** Records from the thread. */
 export const EVENT = {
   /** The bytes are the client's address. */
   opened: 0,
-  /** A binary message that the thread did not decrypt, because it has no keys for this connection. */
+  /** Not decrypted, because the thread has no keys for this connection. */
   binary: 1,
   text: 2,
   decrypted: 3,
@@ -24,7 +24,7 @@ export const EVENT = {
   gone: 5,
 } as const;
 
-/** The kinds of records that the thread gets. */
+/** Records to the thread. */
 export const ORDER = {
   send: 0,
   /** The bytes are the key for sending and the key for receiving. */
@@ -49,7 +49,7 @@ export interface Events {
   readonly records: ArrayBuffer;
   /** For each `opened` record, the counter of the connection's unread bytes. Both threads change it. */
   readonly counters: readonly Int32Array[];
-  /** How many connections were refused because too many sockets were open. */
+  /** Connections that were refused because too many sockets were open. */
   readonly full: number;
   readonly faults: readonly (readonly [code: string, remote: string])[];
 }
@@ -66,24 +66,23 @@ export interface ThreadData extends ListenOptions {
   readonly implementation: Exclude<Implementation, "auto">;
   /** Null if the port does not accept TLS. */
   readonly tls: { readonly pem: Pem | null } | null;
-  /** One number that both threads change: a value of `LOOP`. */
+  /** A shared value of `LOOP`. */
   readonly loop: Int32Array;
-  /** One number, which the thread sets to 1 when it has no sockets any more. */
+  /** Set to 1 when the thread has no sockets any more. */
   readonly ended: Int32Array;
 }
 
-/** The state of the event loop. It is `busy` from the moment when the thread sends events until it has handled them. */
+/** The event loop is `busy` from the moment when the thread sends events until it has handled them. */
 export const LOOP = { ready: 0, busy: 1, exiting: 2 } as const;
 
-/** Returns a number in memory that two threads can share. It is 0 at first. */
+/** Begins at 0. */
 export function sharedNumber(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 }
 
-/** A record has its kind (u8), the number of its connection (u32) and the length of its bytes (u32), and then these bytes. */
+/** Kind (u8), connection (u32) and length (u32), before the bytes. */
 const HEADER_BYTES = 9;
 
-/** Collects the records for the next message. */
 export class Records {
   #kinds: number[] = [];
   #connections: number[] = [];
@@ -106,7 +105,7 @@ export class Records {
     this.#bytes += HEADER_BYTES + part.length;
   }
 
-  /** Removes all records, and returns them in a buffer that contains nothing else. */
+  /** Removes all records, and returns them in a buffer of their own. */
   take(): ArrayBuffer {
     const target = Buffer.allocUnsafeSlow(this.#bytes);
     let at = 0;
@@ -125,7 +124,7 @@ export class Records {
   }
 }
 
-/** Calls `handle` for each record, in order. The bytes that it gets are a part of `records`. */
+/** The bytes that `handle` gets share the memory of `records`. */
 export function eachRecord(
   records: ArrayBuffer,
   handle: (kind: number, connection: number, bytes: Uint8Array) => void,

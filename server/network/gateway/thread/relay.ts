@@ -1,6 +1,6 @@
 /**
- * The connections on the gateway's thread. The relay passes their messages to the event loop, and carries out its orders (records.ts). It
- * decides nothing about clients. When it has the keys of a connection, it encrypts and decrypts the frames.
+ * The connections on the gateway's thread. The relay passes their messages to the event loop and carries out its orders
+ * (records.ts). It decides nothing, and encrypts once it has the keys of a connection.
  */
 import { bytesOf, copyOf, keepable, latin1 } from "../../../../protocol/base/bytes.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
@@ -11,20 +11,20 @@ import type { Carrier, CarrierLimits, Receiver, Receivers } from "../carrier.ts"
 import type { Outbox } from "./outbox.ts";
 import { EVENT, eachRecord, ORDER, sharedNumber } from "./records.ts";
 
-/** The libraries do not report how much a slow client has read. So the relay asks them at this interval. */
+/** The libraries do not report the progress of a slow reader, so the relay polls. */
 const SLOW_LOOK_MS = 10;
 
 class Connection implements Receiver {
   readonly number: number;
   readonly carrier: Carrier;
-  /** The bytes that the event loop has sent, and that the system has not taken yet. */
+  /** Bytes that the event loop has sent and the system has not taken yet. */
   readonly unread = sharedNumber();
   cipher: FrameCipher | null = null;
   closed = false;
   readonly #relay: Relay;
-  /** True after a message for which the event loop will end this connection. */
+  /** The event loop will end this connection for a message that it was passed. */
   #faulty = false;
-  /** The part of `unread` that was in the queue of the library at the last call of `look`. */
+  /** The part of `unread` that was in the library's queue at the last `look`. */
   #queued = 0;
 
   constructor(relay: Relay, number: number, carrier: Carrier) {
@@ -55,14 +55,14 @@ class Connection implements Receiver {
     this.#relay.outbox.add(EVENT.gone, this.number, bytesOf(fault ?? ""));
   }
 
-  /** Sends frames of the event loop, in one write if the library can do this. */
+  /** In one write, if the library can. */
   send(frames: readonly Uint8Array[]): void {
     const { carrier } = this;
     let bytes = 0;
     const send = (): void => {
       for (const frame of frames) {
         bytes += frame.length;
-        // A library may keep a frame for a long time. Without a copy, the whole message of the event loop would stay in memory.
+        // A library may keep a frame long. Without a copy, that would keep the event loop's whole message alive.
         if (this.closed || carrier.send(this.cipher?.seal(frame) ?? keepable(frame))) continue;
         this.gone("TOO_SLOW");
         carrier.end(CLOSE_CODES.TOO_SLOW, "TOO_SLOW");
@@ -73,7 +73,7 @@ class Connection implements Receiver {
     if (this.look(bytes)) this.#relay.slow(this);
   }
 
-  /** Updates `unread`. The library got `passed` bytes since the last call. Returns true if the library still has some bytes. */
+  /** Updates `unread`. The library got `passed` bytes since the last call. True if it still has some. */
   look(passed = 0): boolean {
     if (this.closed) return false;
     const queued = this.carrier.queuedBytes;
@@ -112,7 +112,7 @@ export class Relay implements Receivers {
     this.#takeOrders = takeOrders;
     this.#crypto = crypto;
     this.outbox = outbox;
-    // The event loop applies the limit for unread bytes. It does not count what encryption and framing add, so the library needs more room.
+    // The event loop applies the limit, without what encryption and framing add, so the library needs more.
     this.limits = { ...limits, queueBytesMax: 2 * limits.queueBytesMax };
   }
 
@@ -130,9 +130,9 @@ export class Relay implements Receivers {
   }
 
   /**
-   * Passes a client's message to the event loop. A library reads all its sockets before the thread gets its next order, and with many
-   * messages this can take many turns of the event loop. So the relay takes the orders in between. Otherwise one client could delay all
-   * replies, and also the order to end its own connection.
+   * A library reads all its sockets before the thread gets its next order, which can take many turns of the event loop.
+   * So the relay takes orders in between. Otherwise one client could delay all replies, and the order to end its own
+   * connection.
    */
   pass(kind: number, connection: number, bytes?: Uint8Array): void {
     if (this.outbox.add(kind, connection, bytes)) this.#takeOrders();
@@ -150,7 +150,7 @@ export class Relay implements Receivers {
     for (const connection of this.#connections.values()) connection.end(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");
   }
 
-  /** Carries out the orders of one message. An order for a connection that has ended is ignored. */
+  /** Ignores orders for connections that have ended. */
   obey(records: ArrayBuffer): void {
     let sender: Connection | undefined;
     let frames: Uint8Array[] = [];

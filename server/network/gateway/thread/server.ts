@@ -1,14 +1,13 @@
 /**
- * A WebSocket server (carrier.ts) whose sockets are on a thread of their own (decision 077). The thread does the system calls, the
- * WebSocket framing, TLS and the encryption of frames. All rules stay on the event loop, in client-session.ts. This file is the part on the
- * event loop, and relay.ts is the part on the thread.
+ * The event loop's half of a WebSocket server (carrier.ts) on its own thread (decision 077). The thread (relay.ts) does
+ * system calls, framing, TLS and encryption. All rules stay here, in client-session.ts.
  *
  * Invariants:
  * 1. The frames and events of a connection keep their order, in both directions.
- * 2. The event loop gets at most one message with events in each of its turns. So clients cannot keep it from its other work.
+ * 2. The event loop gets at most one message with events in each turn, so clients cannot keep it from its other work.
  * 3. The event loop never waits for the thread, except when the process ends.
- * 4. A frame counts as unread from the call of `send` until the operating system has taken it. So the limits for unread bytes include the
- *    frames that the thread has not received yet.
+ * 4. A frame counts as unread from `send` until the operating system has taken it, also while it is on its way to the
+ *    thread.
  */
 import { Worker } from "node:worker_threads";
 import { bytesOf, concat, latin1 } from "../../../../protocol/base/bytes.ts";
@@ -33,20 +32,19 @@ import {
 
 export interface ThreadServerOptions extends GatewayServerOptions<ClientSession> {
   readonly implementation: ThreadData["implementation"];
-  /** With this function, the port also accepts TLS. It returns the current certificate, or null if there is none. */
+  /** Makes the port accept TLS, too. Returns the current certificate, or null. */
   readonly tls?: (() => Pem | null) | undefined;
-  /** Called if the thread has ended unexpectedly, which is a bug in our own code. */
+  /** The thread has ended unexpectedly, which is a bug. */
   readonly failed: (error: Error) => void;
 }
 
 /** A new certificate reaches the thread within this time. */
 const CERTIFICATE_MS = 500;
-/** Orders go to the thread when the current task of the event loop ends, or earlier when they have this size. */
+/** Orders leave at the end of the current task, or earlier at this size. */
 const ORDERS_BYTES = 1024 * 1024;
-/** When the process ends, it waits at most this long until the thread has closed its sockets. */
+/** How long an ending process waits for the thread to close its sockets. */
 const EXIT_MS_MAX = 5_000;
 
-/** What a carrier needs from its server. */
 interface Orders {
   readonly queueBytesMax: number;
   order(kind: number, connection: number, bytes?: Uint8Array): void;
@@ -82,7 +80,7 @@ class ThreadCarrier implements Carrier {
     return true;
   }
 
-  /** The thread puts frames that follow each other on one connection into one write. */
+  /** The thread itself joins adjacent frames of a connection into one write. */
   readonly together = (send: () => void): void => send();
 
   end(code: number, reason: string): void {
@@ -207,7 +205,7 @@ class ThreadServer implements Orders {
     Atomics.notify(this.#loop, 0);
   };
 
-  /** Node.js aborts if the process ends while a thread has open sockets of uWebSockets.js. So the thread must close them first. */
+  /** Node.js aborts if the process ends while a thread has open sockets of uWebSockets.js. */
   readonly #exit = (): void => {
     Atomics.store(this.#loop, 0, LOOP.exiting);
     Atomics.notify(this.#loop, 0);

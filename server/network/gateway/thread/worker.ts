@@ -1,4 +1,4 @@
-/** The program of the gateway's thread (thread-server.ts). It opens the port for clients, and connects it to the event loop. */
+/** The program of the gateway's thread (server.ts). */
 import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import { assert, assertNever, QuorateError } from "../../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -47,7 +47,7 @@ function obey(message: ToThread): void {
     case "certificate":
       pem = message.pem;
       return;
-    // The library may be in the middle of a read now. So the server ends in the next turn.
+    // The library may be in the middle of a read, so the server ends in the next turn.
     case "close":
       setImmediate(() => void server?.close().then(() => process.exit()));
       return;
