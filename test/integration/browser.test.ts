@@ -116,7 +116,7 @@ test("the programs of the guide run over http and through proxies over https; wi
   expect(await shown(cluster, plain, { https: false })).toBe("hello from a browser");
   expect(await shown(cluster, proxied, { https: true })).toBe("hello from a browser");
   const refused = await shown(cluster, plain, { https: true, host: HOST });
-  expect(refused).toMatch(/^CONFIG_INVALID: .*loaded over https.*docs\/browser\.md/);
+  expect(refused).toMatch(/^CONFIG_INVALID: .*loaded over https.*docs\/guides\/browser\.md/);
 });
 
 test("a page over https connects to the replicas themselves, also after their certificates were replaced", async ({
