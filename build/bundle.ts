@@ -1,8 +1,7 @@
 /**
- * `npm run build` writes everything that package.json names into `dist`. The two libraries share their modules, so a program that imports
- * both has one `QuorateError` (decision 063). Each of the programs `kv` and `kv-server` is one script (decision 038). The
- * bundles contain all packages that they use, except the native ones. contents.ts declares these packages.
- * `kv-server` begins with a shell script, which starts node with the right options (server/launch.sh).
+ * `npm run build` writes all that package.json names into `dist`. The two libraries share their modules, so a program
+ * that imports both has one `QuorateError` (decision 063). Each program is one script (decision 038). All packages but
+ * the native ones are bundled.
  */
 import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -21,19 +20,18 @@ const { version, dependencies } = JSON.parse(readFileSync(join(ROOT, "package.js
   dependencies: object;
 };
 const QUORATE_BUILD = JSON.stringify({ version, commit: commitOf(ROOT) });
-/** Packages with native code. They are not bundled, but installed as packages. */
+/** Installed, not bundled. */
 const NATIVE = ["classic-level", "sodium-native", "uWebSockets.js"];
 const PROGRAMS = ["cli/main.js", "server/main.js"];
 /**
- * The folder in `dist` for the code that several bundles share. Every bundled file that uses `import.meta.url` must be in a folder directly
- * inside `dist`, because `sources` (below) uses `..` to get from the bundle to `dist`.
+ * The folder of shared chunks. A bundle that uses `import.meta.url` must lie one folder below `dist`, because `sources`
+ * goes there by `..`.
  */
 const PARTS = "parts";
 
 /**
- * Changes the source files for a bundle. `import.meta.url` is replaced by the URL that the module would have in dist, so that the module
- * finds the files beside it. The import of zod is changed so that the bundle has only the parts that are used, because zod is large.
- * `bundleUrl` is the JavaScript expression for the URL of the bundle.
+ * Gives each module the `import.meta.url` that it would have in `dist`, so that it finds the files beside it, and
+ * imports zod so that tree shaking works. `bundleUrl` is an expression for the URL of the bundle.
  */
 const sources = (bundleUrl: string): Plugin => ({
   name: "sources",
@@ -48,10 +46,7 @@ const sources = (bundleUrl: string): Plugin => ({
   },
 });
 
-/**
- * CommonJS packages load the modules of Node and native packages with `require`, which does not exist in an ES module. This plugin replaces
- * these calls by code that works there.
- */
+/** An ES module has no `require`, with which CommonJS packages load the modules of Node and native packages. */
 const required: Plugin = {
   name: "required",
   setup(builder) {
@@ -67,13 +62,11 @@ const required: Plugin = {
   },
 };
 
-/** The files that were written, and the source files that they contain. */
 interface Bundles {
   readonly outputs: readonly string[];
   readonly inputs: readonly string[];
 }
 
-/** Writes the bundles. */
 async function bundle(entryPoints: string[], options: BuildOptions): Promise<Bundles> {
   const { metafile } = await build({
     absWorkingDir: ROOT,
@@ -99,8 +92,8 @@ const ON_NODE: BuildOptions = {
   plugins: [sources("import.meta.url"), required],
 };
 /**
- * Options for the browser library, which users bundle again. `keepNames` avoids an error in the minifier of webpack 5.114.1: this minifier
- * may lose the body of a function that is called only once. The error does not happen if functions keep their names.
+ * Users bundle this again. Without `keepNames`, the minifier of webpack 5.114.1 may lose the body of a function that is
+ * called only once.
  */
 const IN_BROWSERS: BuildOptions = {
   platform: "browser",
@@ -108,18 +101,17 @@ const IN_BROWSERS: BuildOptions = {
   keepNames: true,
   plugins: [sources("import.meta.url")],
 };
-/** Options for the page of `kv ui`. Browsers load it as it is. */
+/** The page of `kv ui`. */
 const AS_PAGE: BuildOptions = {
   platform: "browser",
   target: "es2022",
   minify: true,
   plugins: [sources("import.meta.url")],
 };
-/** The files of the page that are copied without a change. */
 const PAGE_FILES = ["index.html", "icon.svg"];
 /**
- * Options for the programs. Each program is a script in one file, because build/start-program.ts stores its compiled code. The API server
- * for etcd's clients is a script of its own: its packages are large, and only `kv etcd` needs them.
+ * A program is one script, so that start-program.ts can cache its compiled code. The server of the etcd API is a script
+ * of its own, because only `kv etcd` needs its large packages.
  */
 const AS_SCRIPT: BuildOptions = {
   platform: "node",
@@ -130,18 +122,16 @@ const AS_SCRIPT: BuildOptions = {
   minifySyntax: true,
   external: NATIVE,
   plugins: [sources("bundleUrl")],
-  // A field then gets its first value in the constructor, and not `undefined` before that. So V8 knows the type of the field.
+  // A field is then never `undefined` before its first value, so V8 knows its type.
   tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } },
   banner: { js: '"use strict";const bundleUrl = require("node:url").pathToFileURL(__filename).href;' },
-  // esbuild warns that `import.meta` is empty in a script. Only code that runs from the source files uses it, so the warning is switched
-  // off.
+  // Only code that runs from the source files uses `import.meta`.
   logOverride: { "empty-import-meta": "silent" },
 };
 
 /**
- * Writes the files that package.json names as programs. The file of the server is both a shell script and a JavaScript file. The line after
- * `#!/bin/sh` is `":" /*`. In a shell, this line does nothing, and the shell then runs the commands of server/launch.sh. For JavaScript,
- * these commands are inside a comment.
+ * The server's file is both a shell script and JavaScript. Its second line, `":" /*`, does nothing in a shell, which
+ * goes on with server/launch.sh. For JavaScript, it begins a comment around these commands.
  */
 async function writePrograms(): Promise<void> {
   const { code } = await transform(readFileSync(join(ROOT, "build/start-program.ts"), "utf8"), { loader: "ts" });
@@ -151,7 +141,7 @@ async function writePrograms(): Promise<void> {
   for (const program of PROGRAMS) chmodSync(join(DIST, program), 0o755);
 }
 
-/** Deletes files of an earlier build that are not part of this one. */
+/** Deletes what is left of an earlier build. */
 function removeOthers(written: ReadonlySet<string>): void {
   for (const file of readdirSync(DIST, { recursive: true, encoding: "utf8" })) {
     if (/\.(c?js|map|cache)$/.test(file) && !written.has(join(DIST, file))) rmSync(join(DIST, file));

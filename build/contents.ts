@@ -26,7 +26,7 @@ export function noticesIn(folder: string): string[] {
   return names.map((name) => join(folder, name));
 }
 
-/** Describes an installed package. @throws Error if it has no licence file */
+/** @throws Error if the package has no licence file */
 export function packageAt(folder: string): Part {
   const manifest = readFileSync(join(folder, "package.json"), "utf8");
   const { name, version, license } = JSON.parse(manifest) as Record<"name" | "version" | "license", string>;
@@ -35,7 +35,7 @@ export function packageAt(folder: string): Part {
   return { name, version, licence: license, purl: `pkg:npm/${name.replace("@", "%40")}@${version}`, notices };
 }
 
-/** Returns the packages to which these files belong. A folder inside a package may have a licence of its own. */
+/** A folder inside a package may have a licence of its own. */
 export function packagesOf(files: readonly string[]): Part[] {
   const folders = new Map<string, Set<string>>();
   for (const file of files) {

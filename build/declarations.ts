@@ -1,12 +1,11 @@
 /**
- * Writes the type declarations of the package to the places that package.json names. Users do not have the packages that are bundled, so
- * the declarations must not import them. A type that depends on such a package is written out in full. Declarations that only the source
- * files can use are left out.
+ * Writes the package's type declarations. Users do not have the bundled packages, so types that depend on one are
+ * written out in full. What only the source files can use is left out.
  */
 import { join, relative } from "node:path";
 import ts from "@typescript/typescript6";
 
-/** Writes the declarations that have changed since the last build. @throws Error with the messages of the compiler */
+/** Writes only those that have changed. @throws Error with the messages of the compiler */
 export function writeDeclarations(options: {
   root: string;
   entries: readonly string[];

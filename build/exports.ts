@@ -1,7 +1,4 @@
-/**
- * Finds what a file exports, and reads the comments of these exports. It follows imports and exports, and reads only the syntax of the
- * source files. So it is fast and needs no build.
- */
+/** Finds what a file exports, with its comments. It reads only syntax, so it is fast and needs no build. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "@typescript/typescript6";
@@ -32,10 +29,7 @@ export function nameOf(node: Declared | Member): string {
   return (ts.isVariableStatement(node) ? node.declarationList.declarations[0] : node)?.name?.getText() ?? "";
 }
 
-/**
- * Returns what a statement imports or exports from another file of the repository. If `names` is missing, the statement imports or exports
- * everything that the other file exports.
- */
+/** What a statement imports or exports from another file of the repository. Without `names`, it takes everything. */
 function taken(statement: ts.Statement) {
   if (!ts.isImportDeclaration(statement) && !ts.isExportDeclaration(statement)) return null;
   const from = /from "(\..*)"/.exec(statement.getText())?.[1];
@@ -46,7 +40,6 @@ function taken(statement: ts.Statement) {
   return { path: join(statement.getSourceFile().fileName, "..", from), names };
 }
 
-/** Returns the names that a file exports. */
 export function exportsOf(path: string): string[] {
   return statementsOf(path).flatMap((statement) => {
     if (isDeclared(statement)) return statement.getText().startsWith("export ") ? [nameOf(statement)] : [];
@@ -55,7 +48,7 @@ export function exportsOf(path: string): string[] {
   });
 }
 
-/** Returns the declaration of a name that a file declares, imports or exports. */
+/** The declaration of a name that a file declares, imports or exports. */
 export function find(path: string, name: string): Declared | undefined {
   for (const statement of statementsOf(path)) {
     if (isDeclared(statement) && nameOf(statement) === name) return statement;
@@ -67,10 +60,7 @@ export function find(path: string, name: string): Declared | undefined {
   return undefined;
 }
 
-/**
- * Returns the members of an interface, including those of the interfaces that it extends. For a class, returns only the public members that
- * it adds to its base types.
- */
+/** For an interface, also the inherited members. For a class, only the public ones that it adds. */
 export function membersOf(node: Declared): readonly Member[] {
   if (!ts.isInterfaceDeclaration(node) && !ts.isClassDeclaration(node)) return [];
   const bases = (node.heritageClauses ?? []).flatMap(({ types }) => [...types]);
@@ -86,7 +76,7 @@ export function membersOf(node: Declared): readonly Member[] {
   return node.members.filter((each) => isPublic(each) && !hidden.has(nameOf(each)) && !docOf(each).internal);
 }
 
-/** Returns the text of a declaration without its body or value. */
+/** A declaration without its body or value. */
 export function headOf(node: Declared | Member): string {
   const file = node.getSourceFile();
   const start = node.getStart();
@@ -104,10 +94,7 @@ function endOfHead(node: Declared | Member): number {
   return "body" in node && node.body ? node.body.getStart() : node.end;
 }
 
-/**
- * Returns the last comment before a node, or the first one if `which` is "first". At the beginning of a file, the first comment describes
- * the whole file.
- */
+/** A comment before a node. At the top of a file, the first one describes the file. */
 export function docOf(node: ts.Node, which: "first" | "last" = "last") {
   const doc = ts
     .getJSDocCommentsAndTags(node)
@@ -121,7 +108,6 @@ export function docOf(node: ts.Node, which: "first" | "last" = "last") {
   return { text, throws: tagged("throws"), examples: tagged("example"), internal: tagged("internal").length > 0 };
 }
 
-/** Returns the comment at the beginning of a file. */
 export function fileDocOf(path: string) {
   const [first] = statementsOf(path);
   if (!first) throw new Error(`${path} is empty`);

@@ -1,8 +1,8 @@
 /**
- * `npm run pack:server` makes the package for servers. It has the files of `npm pack` and also the binaries of uWebSockets.js, for each
- * version of Node.js that Quorate supports, and the binary of sodium-native. Normally the binaries are for the system on which the command
- * runs. To choose another system, name it: `npm run pack:server -- linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from the
- * makers' release in that folder, instead of the repackaging that npm installs.
+ * `npm run pack:server` makes the package for servers: the files of `npm pack`, and the binaries of sodium-native and,
+ * for each supported Node.js, of uWebSockets.js. They are for this system, or for a named one: `npm run pack:server --
+ * linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from its makers' release there, instead of the repackaging
+ * that npm installs.
  */
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
@@ -15,7 +15,7 @@ import { declareAlso, noticesIn, type Part, packageAt } from "./contents.ts";
 import { IN_SODIUM, IN_UWS, notice } from "./native-parts.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-/** The versions of the binary interface of Node.js 20, 22 and 24. */
+/** The ABI versions of Node.js 20, 22 and 24. */
 const NODE_MODULE_VERSIONS = [115, 127, 137];
 
 interface Packed {

@@ -10,8 +10,8 @@ import { type Declared, docOf, exportsOf, fileDocOf, find, headOf, type Member, 
 const ROOT = join(import.meta.dirname, "..");
 
 /**
- * The pages and their parts. For each part there is the heading, and the file whose exports the part describes. A later part describes only
- * the exports that the earlier parts do not describe.
+ * For each page, the heading of each part and the file whose exports it describes. A later part omits what an earlier
+ * one has.
  */
 export const PAGES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "docs/reference/client.md": {
@@ -29,7 +29,7 @@ const GROUPS: readonly [string, (node: Declared) => boolean][] = [
   ["Types", () => true],
 ];
 
-/** Maps a name, as it occurs in comments and types, to the heading that describes it. */
+/** From a name to the heading that describes it. */
 type Links = ReadonlyMap<string, string>;
 
 const isMethod = (member: Member): boolean => ts.isMethodDeclaration(member) || ts.isConstructorDeclaration(member);
@@ -42,7 +42,7 @@ function code(text: string, anchor: string | undefined): string {
   return anchor ? `[${shown}](${anchor})` : shown;
 }
 
-/** Returns the text of a comment, with links for the names in it and for other documents. */
+/** A comment, with links for the names and documents in it. */
 function prose(text: string, links: Links): string {
   return text
     .replace(/`(\w+)(\.\w+)?(\(\))?`/g, (all, name: string, member = "") =>
@@ -51,7 +51,7 @@ function prose(text: string, links: Links): string {
     .replace(/\bdocs\/([\w/-]+\.md)/g, "[$1](../$1)");
 }
 
-/** Returns the table row for a property, or for a method of an interface. */
+/** For a property, or a method of an interface. */
 function row(member: Member, links: Links): string {
   const { type, parameters, questionToken } = member as ts.MethodSignature;
   const given = ts.isMethodSignature(member) ? `(${parameters.map((each) => each.getText()).join(", ")})` : "";
@@ -65,7 +65,7 @@ function row(member: Member, links: Links): string {
   return `| \`${nameOf(member)}${questionToken ? "?" : ""}${given}\` | ${linked.join(" or ")} | ${meaning} |`;
 }
 
-/** Returns the text below a heading: the code, the comment, the types, the errors and the examples. */
+/** The text below a heading. */
 function described(node: Declared | Member, heads: readonly string[], links: Links): string[] {
   const { text, throws, examples } = docOf(node);
   const names = new Set(heads.join(" ").match(/\b[A-Z]\w+/g));
@@ -87,7 +87,7 @@ function section(node: Declared, page: Links): string[] {
   const others = members.filter((each) => !isMethod(each));
   const optional = others.filter((each) => "questionToken" in each && each.questionToken);
   const rows = [...others.filter((each) => !optional.includes(each)), ...optional].map((each) => row(each, links));
-  // For a type such as `z.infer<typeof schema>`, the page leaves the code out, because readers of the page do not see the schema.
+  // Readers do not see the schema behind `z.infer<typeof schema>`, so such code is left out.
   const head = ts.isInterfaceDeclaration(node) || /infer<|typeof /i.test(headOf(node)) ? [] : [headOf(node)];
   return [
     `### ${name}`,
@@ -102,7 +102,7 @@ function section(node: Declared, page: Links): string[] {
   ];
 }
 
-/** Returns the text of one page. @throws Error if an exported name has no comment */
+/** @throws Error if an exported name has no comment */
 export function reference(parts: Readonly<Record<string, string>>): string {
   const anchors = new Map<Declared, string>();
   const blocks = Object.entries(parts).flatMap(([heading, file]) => {

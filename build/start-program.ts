@@ -1,8 +1,7 @@
 /**
- * The installed programs `kv` and `kv-server` begin with this file. It runs the program in `main.cjs`, which is in the same folder. In a
- * short run, compiling the program takes a third of the time. So the compiled code is stored in `main.cache` and used in the next run. The
- * stored code is used only if it is complete and belongs to exactly this program. If the file cannot be written, every run compiles the
- * program again.
+ * The entry of `kv` and `kv-server`: runs `main.cjs` beside it with V8's code cache, because compiling takes a third of
+ * a short run. `main.cache` is used only if it is complete and belongs to exactly this program. If it cannot be
+ * written, every run compiles.
  */
 import { createHash } from "node:crypto";
 import { readFileSync, renameSync, unlinkSync, writeFileSync } from "node:fs";
@@ -14,10 +13,7 @@ import { Script } from "node:vm";
 
 interface Program {
   readonly exports: {
-    /**
-     * Returns true if this run used most of the functions that other runs need. Only then is the compiled code of this run stored, so that
-     * later runs start faster.
-     */
+    /** This run used most of the functions that others need. Only such a run writes the cache. */
     isTypical?(): boolean;
   };
 }
@@ -28,9 +24,7 @@ const file: string = fileURLToPath(new URL("./main.cjs", import.meta.url));
 const cache: string = fileURLToPath(new URL("./main.cache", import.meta.url));
 const source: Buffer = readFileSync(file);
 
-/**
- * Returns a digest of the program and its compiled code. The digest is necessary because V8 itself compares only the length of the source.
- */
+/** V8 itself compares only the length of the source. */
 function digestOf(compiled: Buffer): Buffer {
   return createHash("sha256").update(source).update(compiled).digest();
 }
@@ -60,7 +54,7 @@ function keep(compiled: Buffer): void {
 }
 
 const cachedData: Buffer | undefined = kept();
-// The text can be decoded as latin1, because esbuild writes only ASCII characters.
+// esbuild writes only ASCII.
 const script: Script = new Script(
   `(function (exports, require, module, __filename, __dirname) {${source.toString("latin1")}\n})`,
   {
@@ -73,8 +67,8 @@ const program: Program = { exports: {} };
 if (!cachedData || script.cachedDataRejected) {
   process.once("exit", () => {
     if (!program.exports.isTypical?.()) return;
-    // V8 uses stored code only if all its options are the same as in the run that stored the code. Some programs change this option while
-    // they run (server/replica/garbage-limit.ts).
+    // V8 accepts a cache only with the options of the run that wrote it, and some programs change this one
+    // (server/replica/garbage-limit.ts).
     setFlagsFromString("--heap-growing-percent=0");
     keep(script.createCachedData());
   });

@@ -1,13 +1,14 @@
 /**
- * Manages one connection to one replica (protocol section 2). It does the handshake (HELLO, AUTH, WELCOME), connects again after a
- * failure, and records faults. A connection belongs to one session at a time. It uses one *channel* after the other: a channel is one
- * WebSocket, which can break. Requests are sent only after the gateway has sent WELCOME. When a replica names a newer view, the connection
- * immediately asks the replica for the view links (section 7). The replica need not prove its identity before that, because each view link
- * contains its own proof.
+ * The connection of one session to one replica (protocol section 2): the handshake, reconnecting with backoff, and
+ * faults. It uses one *channel* (a WebSocket) after the other, and sends requests only after WELCOME. When the replica
+ * names a newer view, it asks for the view links at once, even before the handshake, because they carry their own proof
+ * (section 7).
  *
- * Invariants: 1. At most one channel is in use. 2. The connection calls `onReady` at most once per channel. 3. After `close()`, the
- * connection reports nothing. 4. The connection asks for view links at most once per `LINKS_PAUSE_MS`, unless the last answer led to a
- * newer view.
+ * Invariants:
+ * 1. At most one channel is in use.
+ * 2. `onReady` is called at most once per channel.
+ * 3. After `close()`, nothing is reported.
+ * 4. View links are asked for at most once per `LINKS_PAUSE_MS`, unless the last answer led to a newer view.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -31,12 +32,9 @@ import { newProbe, type Probe } from "./plain-gateway.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
 const BACKOFF_MS_MIN = 100;
-/**
- * The longest pause between two attempts to connect. It is short, because an attempt costs little, and a client without a quorum has to
- * wait for the next attempt.
- */
+/** Short, because an attempt costs little, and a client without a quorum has to wait for it. */
 const BACKOFF_MS_MAX = 1_000;
-/** The pause between two attempts to connect if the replica belongs to another cluster or refuses this client's identity. */
+/** If the replica belongs to another cluster, or refuses this identity. */
 const DEFINITE_BACKOFF_MS = 5_000;
 const LINKS_PAUSE_MS = 500;
 const ADDRESSES_PAUSE_MS = 5_000;
@@ -50,7 +48,6 @@ export interface ConnectionFault {
 
 const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
-/** The fault of a replica whose address leads to a replica of another cluster. */
 export const FOREIGN: ConnectionFault = mismatch("it belongs to another cluster");
 
 function mismatch(what: string): ConnectionFault {
@@ -59,22 +56,19 @@ function mismatch(what: string): ConnectionFault {
 
 export interface ConnectionEvents {
   onReady(position: number): void;
-  /** Receives a reply that is not verified yet. */
+  /** Not verified yet. */
   onReply(position: number, reply: Reply): void;
-  /** Receives replies of several members that the leader has collected. They are not verified yet. */
+  /** Not verified yet. */
   onCollected(position: number, reply: CollectedReply): void;
-  /** Called when the replica has reported who the leader is (`collectorHint`). */
+  /** The replica has sent a `collectorHint`. */
   onLeaderTold(): void;
-  /**
-   * Handles view links, which may lead to a newer view. After this call, the connection's replica may have another position in the view, or
-   * the connection may be closed.
-   */
+  /** Afterwards the replica may have another position in a newer view, or the connection may be closed. */
   onLinks(links: Links): LinksVerdict;
   onAddresses(list: Uint8Array): void;
   onFault(position: number, fault: ConnectionFault): void;
 }
 
-/** The member and the view to which a connection belongs, and the credentials with which the client authenticates itself to that member. */
+/** The member's position in a view, and the client's credentials for that view. */
 export interface Place {
   readonly position: number;
   readonly view: number;
@@ -88,17 +82,13 @@ export interface ConnectionOptions {
   readonly crypto: Crypto;
   readonly transport: Transport;
   readonly clock: Clock;
-  /**
-   * Returns the member with the address to connect to, which may differ from the address in the view. By default the address in the view is
-   * used.
-   */
+  /** The member with the address to dial; by default that of the view. */
   readonly reachedAt?: (member: Member) => Member;
   readonly events: ConnectionEvents;
 }
 
 export class Connection {
   readonly member: Member;
-  /** The member, with the address that the last attempt used. */
   dialled: Member;
   readonly #options: ConnectionOptions;
   #place: Place;
@@ -108,17 +98,13 @@ export class Connection {
   #closed = false;
   #greeted = false;
   #greetedTimeMs: number | null = null;
-  /**
-   * A request without content, which is sent only if the channel is not encrypted. The replica's answer proves that no attacker turned off
-   * the encryption. Only then is the connection ready.
-   */
+  /** Only on a plain channel, which is not ready before the probe is answered (plain-gateway.ts). */
   #probe: Probe | null = null;
   #clusterTimeMs: number | null = null;
-  /** True if another replica answers at the member's address. */
+  /** Another replica answers at the member's address. */
   #misplaced = false;
-  /** The number of the newest view that the replica has named. This number is not proven. */
+  /** The newest view that the replica has named, without proof. */
   #namedView = 0;
-  /** The replica's last message about who the leader is, or null if there is none. */
   collectorHint: CollectorHint | null = null;
   #linksAwaited = false;
   #linksAgainAt = 0;
@@ -138,30 +124,28 @@ export class Connection {
     this.dialled = options.member;
   }
 
-  /** True if the replica's gateway has accepted this client (WELCOME). Only then can `send` reach the replica. */
+  /** The gateway has accepted this client, so `send` can reach the replica. */
   get ready(): boolean {
     return this.#ready;
   }
 
-  /** True if the connection is ready, and the replica has answered in the last seconds. */
+  /** Ready, and the replica was heard in the last seconds. */
   get answers(): boolean {
     return this.#ready && !this.#heartbeat?.absent;
   }
 
-  /** True if the replica answers, and does not say that it cannot serve. */
+  /** It answers, and does not say that it cannot serve. */
   get serves(): boolean {
     return this.answers && this.#heartbeat?.serves !== false;
   }
 
-  /** True if nobody on the way can read what this connection sends and gets. */
   get encrypted(): boolean {
     return this.#ready && this.#channel?.encrypted === true;
   }
 
   /**
-   * Add this value to the time on the client's monotonic clock to get the cluster's time, as the replica reported it. The value is set when
-   * the replica accepts this client (WELCOME). Only then is it proven that the time in the HELLO comes from this replica. Null if the
-   * replica reported no time.
+   * The offset from the client's monotonic clock to the cluster's time, or null if the replica reported none. It is set
+   * at WELCOME, which proves that the HELLO came from this replica.
    */
   get clusterTimeMs(): number | null {
     return this.#clusterTimeMs;
@@ -173,12 +157,11 @@ export class Connection {
     return this.answers ? null : SILENT;
   }
 
-  /** How often this replica broke the protocol: with a malformed frame, a wrong MAC, or another cluster's id. */
+  /** How often the replica broke the protocol: with a malformed frame, a wrong MAC, or another cluster's id. */
   get faults(): number {
     return this.#faults;
   }
 
-  /** Opens the connection, or opens it again for another session. */
   open(session: number): void {
     this.#session = session;
     this.#attempts = 0;
@@ -186,10 +169,7 @@ export class Connection {
     this.#connect();
   }
 
-  /**
-   * Sends a frame. Returns false if the connection cannot accept the frame, for example because too many bytes wait to be sent. The client
-   * then sends the request again later.
-   */
+  /** False if the connection is not ready, or too many bytes are queued. The request is then sent again later. */
   send(frame: Uint8Array): boolean {
     const channel = this.#channel;
     if (!this.#ready || channel === null || channel.queuedBytes > CONNECTION_QUEUE_BYTES_MAX) return false;
@@ -205,16 +185,15 @@ export class Connection {
     this.#fail(SILENT);
   }
 
-  /** Returns true if this connection's replica created the reply. Another replica may have forwarded the reply. */
+  /** The reply is this replica's, whoever forwarded it. */
   hasMade(reply: Reply): boolean {
     const { position, credentials } = this.#place;
     return reply.replica === this.member.id && credentials.verify(position, reply);
   }
 
   /**
-   * Returns true if it is proven that this connection's replica made the reply, which came through this connection. In this case, the pause
-   * before the next attempt to connect is short again. Otherwise the connection is closed. On an encrypted connection only this replica can
-   * send, so the MAC of the reply need not be checked.
+   * Authenticates a reply that came on this connection; on an encrypted one, the MAC need not be checked. Success
+   * resets the backoff, and failure closes the channel.
    */
   vouchesFor(reply: Reply): boolean {
     const proven = this.encrypted ? reply.replica === this.member.id : this.hasMade(reply);
@@ -226,25 +205,22 @@ export class Connection {
     return true;
   }
 
-  /** Call this when the replica broke the protocol. This method counts the fault, closes the connection and opens it again later. */
   #punish(message: string): void {
     this.#faults++;
     this.#fail({ code: "REFUSED", message, definite: false });
   }
 
-  /** Uses the connection for the same member in another view. */
+  /** For the same member in another view. */
   move(place: Place): void {
     this.#place = place;
     this.#fetchLinks();
   }
 
-  /** Records which view the replica names. If the client does not know this view yet, asks the replica for the view links. */
   onNamedView(view: number): void {
     this.#namedView = view;
     this.#fetchLinks();
   }
 
-  /** Asks for the newest list of addresses that the replica knows. */
   askForAddresses(): void {
     const now = this.#options.clock.monotonicMs();
     if (!this.#ready || this.#channel === null || now < this.#addressesAgainAt) return;
@@ -253,7 +229,6 @@ export class Connection {
     this.#channel.send(encodeSignal("ASK_ADDRESSES"));
   }
 
-  /** If the replica names a newer view than this client knows, asks the replica for the view links that lead to it. */
   #fetchLinks(): void {
     const now = this.#options.clock.monotonicMs();
     const { view } = this.#place;
@@ -263,7 +238,7 @@ export class Connection {
     this.#channel.send(encodeFetchLinks(view));
   }
 
-  /** Closes the connection permanently. Resolves when the channel is gone. */
+  /** For good. Resolves when the channel is gone. */
   close(): Promise<void> {
     this.#closed = true;
     const channel = this.#channel;
@@ -277,8 +252,8 @@ export class Connection {
 
   #connect(): void {
     const { transport, clock, member, reachedAt } = this.#options;
-    // The first attempt uses the address in the list of addresses, the second one the address in the view, and so on, because the list may
-    // be wrong or outdated. A wrong address does no harm, because the replica that answers must prove its identity.
+    // Attempts alternate between the list of addresses, which may be outdated, and the view. A wrong address does no
+    // harm, because the replica must prove its identity.
     this.dialled = this.#attempts % 2 === 0 && reachedAt ? reachedAt(member) : member;
     this.#greeted = false;
     this.#misplaced = false;
@@ -301,7 +276,7 @@ export class Connection {
     );
   }
 
-  /** Drops the channel, and ignores everything that this channel still reports. */
+  /** Whatever the channel still reports is ignored. */
   #drop(): void {
     const channel = this.#channel;
     this.#channel = null;

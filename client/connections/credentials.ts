@@ -1,7 +1,6 @@
 /**
- * Does everything that needs the client's secret keys (protocol section 2): this module authenticates connections and requests for
- * every member, and checks replies. The client shares secret keys with each member. These keys never change, so the client derives them
- * only once per member.
+ * All that needs the client's secret keys (protocol section 2): it authenticates connections and requests, and verifies
+ * replies. The keys that it shares with a member never change, so they are derived once.
  */
 import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto, MacKey, Signer } from "../../protocol/crypto/contract.ts";
@@ -16,7 +15,7 @@ interface MemberKeys {
   readonly connect: MacKey;
 }
 
-/** How one request is authenticated: with a MAC per member and, in signed mode, also with a signature. */
+/** A MAC for each member and, in signed mode, a signature. */
 export interface RequestProof {
   readonly macs: string;
   readonly signature: Uint8Array | null;
@@ -31,17 +30,15 @@ export class Credentials {
   readonly #signSeed: Uint8Array;
   #signer: Signer | null = null;
   /**
-   * True if the identity belongs to an administrator, or could belong to an administrator of a view that the client does not know yet. The
-   * client then also signs the AUTH frame of each connection. A replica that knows the administrator's key accepts such a connection even
-   * if nobody granted rights to this client.
+   * The identity is an administrator's, or may be one in a later view. With a signed AUTH, it can connect without being
+   * a client.
    */
   readonly #signsConnections: boolean;
   readonly #ids: { readonly cluster: Digest; readonly client: Digest };
 
   /**
-   * `administers` is true if the identity could belong to an administrator of a view that is later than the view in `cluster`.
-   * @throws QuorateError KEY_FILE_INVALID when a member's public key is of small order: anybody could compute the secret keys that the
-   *   client shares with this member.
+   * `administers`: the identity may be an administrator of a later view.
+   * @throws QuorateError KEY_FILE_INVALID for a member's key of small order, whose shared secret anybody can compute
    */
   constructor(crypto: Crypto, cluster: Cluster, identity: Identity, options: { administers?: boolean } = {}) {
     const own = latin1(identity.signKey);
@@ -55,7 +52,7 @@ export class Credentials {
     this.#signSeed = identity.signSeed;
     this.#keys = cluster.view.members.map((theirs) => {
       const shared = { cluster: cluster.id, mine: identity, theirs };
-      // Compute the shared secret only once for all three keys, because this costs more than everything else here.
+      // One key agreement for all three keys: it costs more than everything else here.
       const secret = crypto.agree(identity.boxSecret, theirs.boxKey);
       const agreed = { ...crypto, agree: () => secret };
       return {
@@ -66,13 +63,12 @@ export class Credentials {
     });
   }
 
-  /** The signer is created at the first signature, because most clients never sign. */
+  /** Lazy, because most clients never sign. */
   #sign(data: Uint8Array): Uint8Array {
     this.#signer ??= this.#crypto.signer(this.#signSeed);
     return this.#signer(data);
   }
 
-  /** Returns the AUTH frame that answers a gateway's nonce. */
   auth(
     position: number,
     options: { replica: number; nonce: Uint8Array; session: number; encrypted?: boolean },
@@ -98,7 +94,7 @@ export class Credentials {
     return { macs, signature: signed ? this.#sign(statement) : null };
   }
 
-  /** Returns true if the reply's header has a valid MAC of the member at `position`. */
+  /** Checks the MAC of the header. */
   verify(position: number, reply: Reply): boolean {
     return verifyReply(this.#crypto, (this.#keys[position] as MemberKeys).reply, this.#ids, reply);
   }

@@ -1,15 +1,16 @@
 /**
- * Finds out whether a channel is dead (protocol section 2, "Pings"). A quiet channel gets a ping. Without an answer, the replica may
- * only be busy, so a second channel is opened as a test. The first one is dead if it stays silent although the second one gets an answer.
+ * Detects a dead channel (protocol section 2, "Pings"). A quiet channel gets a ping. Without an answer the replica may
+ * only be busy, so a second channel is opened as a test. The first one is dead if it stays silent although the second
+ * one is answered.
  *
- * Time is counted in looks, not by a clock. So the time in which this program was blocked does not count.
+ * Time is counted in *looks*, the calls of `look`, so that the time in which this program was blocked does not count.
  */
 
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX } from "../../protocol/base/limits.ts";
 import { encodeSignal, SLOW_BYTES } from "../../protocol/gateway/capabilities.ts";
 import type { Channel, ChannelEvents } from "../base/ports.ts";
 
-/** A channel that is not quiet gets a ping this often, so that the gateway hears of a client that only receives. */
+/** Even a busy channel gets a ping this often, so that the gateway hears of a client that only receives. */
 const PING_MS_MAX = IDLE_CONNECTION_MS_MAX / 6;
 /** After this silence the replica counts as absent, and a test channel without an answer is replaced. */
 const ABSENT_MS = 3_000;
@@ -20,7 +21,7 @@ const BYTES_PER_MS_MIN = 4;
 const PINGS_MAX = 64;
 
 export class Heartbeat {
-  /** What the replica said in its last answer to a ping. Null if it is of a release that says nothing. */
+  /** From the last PONG. Null for a release that does not say. */
   serves: boolean | null = null;
   readonly #channel: Channel;
   readonly #dial: (events: ChannelEvents) => Channel;

@@ -1,8 +1,7 @@
 /**
- * If a gateway seems unable to encrypt, an attacker on the way may have changed its HELLO, in order to read the client's requests. So the
- * client first sends a request without content, and waits for a reply with a valid MAC (protocol section 2, "Encryption"). A
- * replica answers requests only on connections that this client authenticated, and the AUTH covers the HELLO. So the reply proves that the
- * HELLO was real.
+ * Guards against a downgrade: a gateway may seem unable to encrypt because an attacker changed its HELLO (protocol
+ * section 2, "Encryption"). So the client first sends a *probe*, a request without content. A replica answers only
+ * after an AUTH that covers its HELLO, so a reply with a valid MAC proves that the HELLO was real.
  */
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import { Reader } from "../../protocol/base/layout.ts";
@@ -13,11 +12,11 @@ import type { Credentials } from "./credentials.ts";
 
 export interface Probe {
   readonly frame: Uint8Array;
-  /** Returns true if this is the reply to the request in `frame`. The caller must check the MAC of the reply. */
+  /** The caller must check the MAC of the reply. */
   isAnsweredBy(reply: Reply): boolean;
 }
 
-/** Returns a request that was never sent before, so a recorded reply does not answer it. */
+/** Each probe is unique, so that no recorded reply answers it. */
 export function newProbe(
   crypto: Crypto,
   options: {

@@ -1,6 +1,6 @@
 /**
- * Keeps all connections of one session, and chooses the replica that sends the full result. The connected replicas take turns. A replica
- * that recently failed to send a full result is skipped (protocol section 3).
+ * All connections of one session. The connected replicas take turns at sending large results in full (protocol section
+ * 3).
  */
 
 import { sameBytes } from "../../protocol/base/bytes.ts";
@@ -57,7 +57,7 @@ export interface ReplicasEvents {
   onLeaderTold(): void;
   onLinks(links: Links): LinksVerdict;
   onAddresses(list: Uint8Array): void;
-  /** Called when the client cannot use a replica for a while. */
+  /** The client cannot use the replica for a while. */
   onFault(position: number): void;
 }
 
@@ -71,9 +71,7 @@ export class Replicas {
   readonly #reachedAt: (member: Member) => Member;
   #view: View;
   #connections: readonly Connection[] = [];
-  /**
-   * Connections that are being closed, because their replicas are not members any more. Each promise resolves when the channel is closed.
-   */
+  /** Connections to former members that are still closing. */
   readonly #leaving = new Set<Promise<void>>();
   #suspectUntil: number[] = [];
   #next = 0;
@@ -87,10 +85,7 @@ export class Replicas {
     credentials: Credentials;
     transport: Transport;
     clock: Clock;
-    /**
-     * Returns the member with the address to connect to, which may differ from the address in the view. By default the address in the view
-     * is used.
-     */
+    /** The member with the address to dial; by default that of the view. */
     reachedAt?(member: Member): Member;
     crypto: Crypto;
     events: ReplicasEvents;
@@ -116,17 +111,16 @@ export class Replicas {
     this.#place(options.credentials);
   }
 
-  /** The newest view of the cluster that this client knows. */
   get view(): View {
     return this.#view;
   }
 
-  /** The connections, by the members' positions in the view. */
+  /** By the members' positions in the view. */
   get connections(): readonly Connection[] {
     return this.#connections;
   }
 
-  /** Opens every connection for this session. Connections that are open already are closed and opened again. */
+  /** Connections that are open already are opened again. */
   open(session: number): void {
     this.#session = session;
     for (const connection of this.#connections) connection.open(session);
@@ -160,8 +154,7 @@ export class Replicas {
   }
 
   /**
-   * Call this when the client uses another view. Connections to unchanged members stay open, and the client connects to new members. A
-   * connection is closed if its member was removed, or if the member's keys or address changed.
+   * Keeps the connections to members whose keys and address are unchanged, closes the others, and dials new members.
    */
   adopt(view: View, credentials: Credentials): void {
     const before = new Set(this.#connections);
@@ -177,7 +170,6 @@ export class Replicas {
     this.#changed();
   }
 
-  /** Makes sure that there is one connection for each member of the view. */
   #place(credentials: Credentials): void {
     const { id: view, cluster, members, n } = this.#view;
     const known = this.#connections;
@@ -242,7 +234,7 @@ export class Replicas {
     }));
   }
 
-  /** Chooses the replica that sends the next large result in full, and returns its position. It is none of `spared`. */
+  /** The position of the replica that sends the next large result in full. It is none of `spared`. */
   nextReplier(spared: readonly number[] = []): number {
     const n = this.connections.length;
     const now = this.#clock.monotonicMs();
@@ -261,34 +253,30 @@ export class Replicas {
     return fallback;
   }
 
-  /** Returns how many connected replicas have no reply in `votes` yet. */
+  /** How many connected replicas have no reply in `votes` yet. */
   unanswered(votes: { has(position: number): boolean }): number {
     let count = 0;
     for (let at = 0; at < this.#connections.length; at++) if (this.#connections[at]?.ready && !votes.has(at)) count++;
     return count;
   }
 
-  /**
-   * Call this when a replica did not send the full result that the client asked it for. For `SUSPECT_MS`, the client asks other replicas
-   * for full results.
-   */
+  /** The replica did not send a full result, and is skipped for `SUSPECT_MS`. */
   suspect(position: number): void {
     this.#suspectUntil[position] = this.#clock.monotonicMs() + SUSPECT_MS;
   }
 
   /**
-   * True if a quorum is connected. Without a quorum, the client sends no new requests except local reads. So if a caller issues a write in
-   * this state and the write times out, the client certainly has not sent it.
+   * Without a quorum, no new requests are sent but local reads. So a write that is issued and times out in this state
+   * was certainly not sent.
    */
   get quorumReady(): boolean {
     return this.readyCount >= this.#view.quorum;
   }
 
   /**
-   * Resolves when enough replicas have accepted the connection of this client (WELCOME). `need` says how many replicas are enough. By
-   * default a quorum of the current view is enough.
-   * @throws QuorateError QUORUM_UNAVAILABLE after `timeoutMs`; CLUSTER_MISMATCH or REFUSED as soon as it is clear that too few replicas
-   *   will accept this client; ABORTED, CLOSED
+   * Resolves when `need` replicas, by default a quorum, have accepted this client.
+   * @throws QuorateError QUORUM_UNAVAILABLE after `timeoutMs`; CLUSTER_MISMATCH or REFUSED as soon as it is clear that
+   * too few will; ABORTED, CLOSED
    */
   whenQuorumReady(options: { timeoutMs: number; signal?: AbortSignal | undefined; need?: number }): Promise<void> {
     const { timeoutMs, signal } = options;
@@ -318,7 +306,7 @@ export class Replicas {
     });
   }
 
-  /** Closes all connections. Resolves when all channels are closed. */
+  /** Resolves when all channels are closed. */
   close(): Promise<unknown> {
     this.#closed ??= Promise.all([...this.#connections.map((connection) => connection.close()), ...this.#leaving]);
     this.#nextLook?.cancel();
@@ -326,7 +314,7 @@ export class Replicas {
     return this.#closed;
   }
 
-  /** If no quorum is connected, asks every connected replica for the addresses of the other members. */
+  /** Only while no quorum is connected. */
   #askForAddresses(): void {
     if (!this.quorumReady) for (const connection of this.#connections) connection.askForAddresses();
   }
@@ -335,22 +323,25 @@ export class Replicas {
     for (const check of [...this.#waiters]) check();
   }
 
-  /** Returns an error code if `need` replicas can never be connected, however long the client waits. Otherwise returns null. */
+  /** Why `need` replicas can never be connected, or null. */
   #hopeless(need: number): ErrorCode | null {
     const definite = this.connections.flatMap(({ fault }) => (fault?.definite ? [fault] : []));
     if (this.#view.n - definite.length >= need) return null;
     return definite.some(({ code }) => code === "CLUSTER_MISMATCH") ? "CLUSTER_MISMATCH" : "REFUSED";
   }
 
-  /** Returns an error if so many replicas refuse this identity, or belong to another cluster, that `need` can never be connected. */
+  /**
+   * The error if so many replicas refuse this identity, or belong to another cluster, that `need` can never be
+   * connected.
+   */
   refusal(need: number = this.#view.quorum): QuorateError | null {
     const left = this.connections.filter((connection) => !refuses(connection)).length;
     return left < need ? this.#unavailable("REFUSED", need) : this.#replaced(need);
   }
 
   /**
-   * Returns the error that ends everything that waits. This needs more than `refusal`: a correct replica that is late may refuse a client
-   * that has rights by now, and must not end a watch together with one liar.
+   * The error that ends everything that waits. It needs more than `refusal`: a correct replica that lags may refuse a
+   * client that has rights by now, and must not end a watch together with one liar.
    */
   get ending(): QuorateError | null {
     const { quorum } = this.#view;
@@ -370,12 +361,11 @@ export class Replicas {
   }
 }
 
-/** Returns true if the replica refuses this identity as a client. */
 function refuses({ fault }: Connection): boolean {
   return fault?.definite === true && fault.code === "REFUSED";
 }
 
-/** Returns true if both members are the same replica with the same keys and the same address. */
+/** Also compares keys and address. */
 function sameMember(a: Member, b: Member): boolean {
   const same = a.id === b.id && a.host === b.host && a.clientPort === b.clientPort;
   return same && sameBytes(a.signKey, b.signKey) && sameBytes(a.boxKey, b.boxKey);

@@ -1,11 +1,9 @@
 /**
  * Follows the views of the cluster (protocol section 7). Invariants:
- * 1. The client adopts a view only if a view link proves this view. The number of a view without a view link is only a hint, even if many
- *    replicas name this number.
+ * 1. A view is adopted only with its view link. Its number alone is a hint, however many replicas name it.
  * 2. The client never returns to an older view.
- * 3. If a replica sends view links without a valid proof, the client closes the connection to it. The client stops verifying such an answer
- *    at the first wrong signature.
- * 4. A list of addresses changes only the addresses at which members are reached. An older list never replaces a newer one.
+ * 3. A replica that sends links without a valid proof is disconnected. Verification stops at the first wrong signature.
+ * 4. A list of addresses changes only where members are reached. An older list never replaces a newer one.
  */
 
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -39,16 +37,10 @@ export interface ViewStore {
   saveAddresses?(bytes: Uint8Array): void | Promise<void>;
 }
 
-/**
- * What a replica's answer changed. `advanced`: the client has adopted a newer view. `nothing`: the answer contains nothing new, or came too
- * late. `invalid`: the replica lied.
- */
+/** `nothing`: the answer has nothing new, or came too late. `invalid`: the replica lied. */
 export type LinksVerdict = "advanced" | "nothing" | "invalid";
 
-/**
- * Returns the views and the list of addresses from the store. If the store has nothing for this cluster, returns only the first view and no
- * list.
- */
+/** Only the first view and no list, if the store has nothing for this cluster. */
 export async function storedViews(crypto: Crypto, genesis: View, store: ViewStore | null): Promise<KnownAddresses> {
   const start: KnownAddresses = { chain: ViewChain.of(genesis), list: null };
   const bytes = await loaded(() => store?.load());
@@ -91,7 +83,6 @@ export class ViewFollower {
     this.#onAdopted = options.onAdopted;
   }
 
-  /** All views up to the newest known one, and their proofs. */
   get chain(): ViewChain {
     return this.#chain;
   }
@@ -100,12 +91,11 @@ export class ViewFollower {
     return this.#chain.newest;
   }
 
-  /** The known views, and the newest addresses of the members that this client knows. */
   get known(): KnownAddresses {
     return { chain: this.#chain, list: this.#list };
   }
 
-  /** Resolves when the adopted views and addresses are saved, or when saving has failed. */
+  /** Resolves when all that was adopted is saved, or saving has failed. */
   get saved(): Promise<void> {
     return this.#saved;
   }
@@ -120,10 +110,7 @@ export class ViewFollower {
     return "advanced";
   }
 
-  /**
-   * Handles a list of addresses from a replica. An old list, or one that this client cannot verify yet, does not mean that the replica
-   * lies.
-   */
+  /** An old list, or one that the client cannot verify yet, is no lie. */
   takeAddresses(bytes: Uint8Array): void {
     const list = takenList(this.#crypto, this.known, bytes);
     if (list === null || !replaces(list, this.#list)) return;

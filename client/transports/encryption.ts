@@ -1,7 +1,7 @@
 /**
- * The client's end of the encryption of a connection (protocol section 2, "Encryption"). It is a layer between a `Connection` and a
- * WebSocket: if the gateway can encrypt, the client's AUTH begins a handshake, and everything after it is encrypted. Guarantee: from then
- * on only the gateway can read what the client sends, and the client gets only what the gateway sent, in order.
+ * The client's end of the encryption, a layer between a `Connection` and a WebSocket (protocol section 2,
+ * "Encryption"). If the gateway can encrypt, AUTH begins a handshake. From then on only the gateway can read what the
+ * client sends, and the client gets only what the gateway sent, in order.
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -23,7 +23,6 @@ import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 /** Stands for a frame that was changed on the way. It is malformed, so the connection counts a fault and closes the channel. */
 const BROKEN = EMPTY;
 
-/** Returns a transport that encrypts its channels if the gateways can. */
 export function encrypting(transport: Transport, crypto: Crypto): Transport {
   return { open: (member, events) => new EncryptedChannel({ transport, crypto, member, events }) };
 }
@@ -32,7 +31,7 @@ class EncryptedChannel implements Channel {
   readonly #crypto: Crypto;
   readonly #member: Member;
   readonly #channel: Channel;
-  /** The bytes that both ends must have seen for the handshake to succeed (its *prologue*). Null if the gateway cannot encrypt. */
+  /** Null if the gateway cannot encrypt. */
   #prologue: Uint8Array | null = null;
   #handshake: NoiseHandshake | null = null;
   #cipher: FrameCipher | null = null;
@@ -79,7 +78,6 @@ class EncryptedChannel implements Channel {
     this.#channel.close();
   }
 
-  /** Returns the frame that the gateway sent, without its encryption. Returns `BROKEN` if somebody changed the frame on the way. */
   #received(bytes: Uint8Array): Uint8Array {
     if (this.#cipher) return payloadOf(this.#cipher.open(bytes)) ?? BROKEN;
     if (this.#handshake) {

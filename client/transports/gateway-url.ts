@@ -1,4 +1,4 @@
-/** Returns the URL of a replica's gateway, for the transports of Node and of browsers. */
+/** The URL of a replica's gateway. */
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 

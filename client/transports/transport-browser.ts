@@ -7,7 +7,7 @@ import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 import { encrypting } from "./encryption.ts";
 import { gatewayUrl } from "./gateway-url.ts";
 
-/** The part of the global `WebSocket` that this module uses. The project is compiled without the types of browsers. */
+/** The project is compiled without the types of browsers. */
 interface BrowserSocket {
   binaryType: string;
   readonly readyState: number;

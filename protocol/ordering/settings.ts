@@ -16,13 +16,13 @@ export function decodeClientLimit(body: Uint8Array): number {
   return maxClients;
 }
 
-/** How much history the store keeps. It drops the oldest changes when one of the three limits is exceeded. */
+/**
+ * How much history the store keeps: the age, number and total size of changes. Beyond any of these, the oldest are
+ * dropped.
+ */
 export interface Retention {
-  /** The largest age of a change. */
   readonly seconds: number;
-  /** The largest number of changes. */
   readonly changes: number;
-  /** The largest total size of the entries of all changes. */
   readonly bytes: number;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The commands and results of the key-value service, and the encoding of all results of one request. Revisions are integers from 1. For
- * each key, `createRevision` is the revision that created it, `modRevision` is the revision of its last write, and `version` is the number
- * of its writes since its creation. In a condition, revision 0 means that the key must not exist.
+ * The commands and results of the key-value service at levels 0 and 1; store-commands.ts has the later ones. Revisions
+ * count from 1. A key's `createRevision` created it, `modRevision` is that of its last write, and `version` counts its
+ * writes. In a condition, revision 0 means that the key must not exist.
  */
 import {
   bool,
@@ -27,30 +27,28 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 
-// These limits are higher than the limits of the service. So if a key or value is too large, the service answers with an error code, and
-// the connection stays open.
+// Above the limits of the service, so that a key or value that is too large gets an error code, and the connection
+// stays open.
 export const key = bytes({ max: 2 * KEY_BYTES_MAX });
 export const value = bytes({ max: VALUE_BYTES_MAX + 64 * 1024 });
 export const condition = nullable(u53);
 
-/** The commands that exist at level 0 and 1. Commands of later levels are in store-commands.ts. */
 export const COMMANDS = {
   put: [1, { key, value, ifRevision: condition }],
   get: [2, { key }],
   delete: [3, { key, ifRevision: condition }],
-  /** Reads the entries with from <= key < to. `to` null: the range has no end. `limit` 0: the page is as large as allowed. */
+  /** from <= key < to. `to` null: no end. `limit` 0: the largest page. */
   range: [4, { from: key, to: nullable(key), limit: u32, reverse: bool, keysOnly: bool }],
-  /** Compare-and-swap: writes only if the key's modRevision is `expect`. `expect` 0: only if the key does not exist. */
+  /** Writes only if the key's modRevision is `expect`. */
   cas: [5, { key, expect: u53, value }],
   /** For benchmarks: changes nothing, and returns `replyBytes` zero bytes. */
   noop: [6, { payload: value, replyBytes: u32 }],
-  /** Returns the level in force (protocol/base/levels.ts). */
   level: [7, {}],
 } as const;
 export const commandSchema = union(COMMANDS);
 export type Command = Infer<typeof commandSchema>;
 
-/** The result for a command that the replicas cannot decode, or that does not exist at the level in force. */
+/** For a command that cannot be decoded, or does not exist at the level in force. */
 export const NO_COMMAND = {
   type: "refused",
   code: "INVALID_ARGUMENT",
@@ -60,20 +58,19 @@ export const NO_COMMAND = {
 const entry = record({ key, value: nullable(value), createRevision: u53, modRevision: u53, version: u53 });
 export type WireEntry = Infer<typeof entry>;
 
-/** The results that exist at level 0 and 1. */
 export const RESULTS = {
-  /** A put or cas has written the entry. The fields are the new revisions and the new version of the entry. */
+  /** The entry after a put or cas. */
   written: [1, { createRevision: u53, modRevision: u53, version: u53 }],
   found: [2, { value, createRevision: u53, modRevision: u53, version: u53 }],
-  /** The key of a get or delete does not exist. `revision` is the revision of the store at that time. */
+  /** The key of a get or delete does not exist at the store's `revision`. */
   absent: [3, { revision: u53 }],
   deleted: [4, { revision: u53 }],
-  /** A condition failed, and nothing was written. `modRevision` is the current modRevision of the key, or 0 if the key does not exist. */
+  /** A condition failed, and nothing was written. `modRevision` is the key's current one, or 0. */
   conflict: [5, { modRevision: u53 }],
-  /** Entries of a range, all read at the same revision. `more` is true if the range has further entries. */
+  /** All entries are read at one revision. */
   page: [6, { revision: u53, more: bool, entries: list(entry, { max: RANGE_ENTRIES_MAX }) }],
   noop: [7, { payload: bytes({ max: REQUEST_BYTES_MAX }) }],
-  /** The command was not executed. `code` is an ErrorCode. */
+  /** Not executed. `code` is an ErrorCode. */
   refused: [8, { code: text({ max: 64 }), message: text({ max: 512 }) }],
   level: [9, { level: u32 }],
 } as const;
@@ -87,15 +84,12 @@ export type ResultOf<T extends Result["type"]> = Extract<Result, { type: T }>;
 
 export const encodeCommand = (command: Command): Uint8Array => encode(commandSchema, command);
 export const encodeResult = (result: Result): Uint8Array => encode(resultSchema, result);
-/** Decodes a result of level 0 or 1. @throws Malformed */
+/** For levels 0 and 1. @throws Malformed */
 export const decodeResult = (input: Uint8Array): Result => decode(resultSchema, input);
 
 const writer = new Writer(4096);
 
-/**
- * Encodes the results of all commands of a request, in the order of the commands: a u32 count, then for each result a u32 length and the
- * bytes.
- */
+/** The results of one request, in the order of its commands: a u32 count, then each with a u32 length. */
 export function encodeResults(results: readonly Uint8Array[]): Uint8Array {
   let bytes = 4;
   for (const result of results) bytes += 4 + result.length;
@@ -104,7 +98,7 @@ export function encodeResults(results: readonly Uint8Array[]): Uint8Array {
   return writer.finish();
 }
 
-/** Decodes the results of all commands of a request. @throws Malformed */
+/** @throws Malformed */
 export function decodeResults(input: Uint8Array): Uint8Array[] {
   const reader = new Reader(input);
   const count = reader.u32();
@@ -115,18 +109,18 @@ export function decodeResults(input: Uint8Array): Uint8Array[] {
   return results;
 }
 
-/** The answer to a `resolve` request, which asks what happened to an earlier request. */
+/** The answer to a `resolve`: what became of an earlier request. */
 export const resolutionSchema = union({
-  /** The earlier request was executed. `results` has the results of its commands. */
+  /** Executed, with these results. */
   replied: [1, { status: u32, results: bytes({ max: REQUEST_BYTES_MAX }) }],
-  /** The earlier request was executed, but its results are not kept any more. */
+  /** Executed, but the results are not kept any more. */
   executed: [2, {}],
-  /** The earlier request was not executed, and it never will be. */
+  /** Not executed, and it never will be. */
   cancelled: [3, {}],
-  /** The session of the earlier request does not exist any more, so nobody knows whether the request was executed. */
+  /** Its session is gone, so nobody knows. */
   unknown: [4, {}],
 });
 export type Resolution = Infer<typeof resolutionSchema>;
 export const encodeResolution = (resolution: Resolution): Uint8Array => encode(resolutionSchema, resolution);
-/** Decodes the answer to a `resolve` request. @throws Malformed */
+/** @throws Malformed */
 export const decodeResolution = (input: Uint8Array): Resolution => decode(resolutionSchema, input);

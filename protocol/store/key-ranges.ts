@@ -1,6 +1,6 @@
 /**
- * Ranges of keys, and a test whether all keys of a range begin with certain prefixes (protocol section 2, "Rights"). Keys are
- * latin1 strings with one character per byte, sorted by bytes.
+ * Ranges of keys, and whether prefixes cover them (protocol section 2, "Rights"). Keys are latin1 strings, sorted
+ * bytewise.
  */
 import { prefixEnd } from "../base/bytes.ts";
 
@@ -18,7 +18,7 @@ export function rangeOfKey(key: string): KeyRange {
   return { from: key, to: `${key}\0` };
 }
 
-/** Sorts the prefixes, and removes each one that begins with another prefix. So each set of prefixes has only one canonical form. */
+/** Sorted, and without those that begin with another one. */
 export function canonicalPrefixes(prefixes: readonly string[]): string[] {
   const canonical: string[] = [];
   for (const prefix of [...prefixes].sort()) {
@@ -34,9 +34,8 @@ export function areCanonical(prefixes: readonly string[]): boolean {
 }
 
 /**
- * Returns true if every key of the range begins with one of `prefixes`, which must have the form that `canonicalPrefixes` returns.
- * Different keys may begin with different prefixes: the result is true for the prefixes "a" and "b" and the range from "a" up to, but not
- * including, "c". The result is always true for an empty range.
+ * Every key of the range begins with one of the canonical `prefixes`. They may share the work: "a" and "b" cover ["a",
+ * "c"). An empty range is always covered.
  */
 export function covers(prefixes: readonly string[], { from, to }: KeyRange): boolean {
   let at = from;

@@ -18,12 +18,12 @@ export function reservedId(cluster: Digest, index: number): string {
   return reservedAt((placeOf(bytesOf(cluster)) + index) % RESERVED_IDS);
 }
 
-/** Makes a reserved id of at least six random bytes. */
+/** Needs at least six random bytes. */
 export function randomReservedId(random: Uint8Array): string {
   return reservedAt(placeOf(random));
 }
 
-/** Returns true for the first `count` ids that replicas choose below level 6. */
+/** The id is among the first `count` that replicas choose below level 6. */
 export function isCounted(id: string, count = Number.MAX_SAFE_INTEGER): boolean {
   return Number.parseInt(hex(id), 16) <= count;
 }

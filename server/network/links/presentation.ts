@@ -1,8 +1,6 @@
 /**
- * Sends view links to a replica that perhaps knows no current member (protocol section 7, decision 036). This happens when all
- * members that it knew were replaced while it was away. If a replica cannot open its link to another replica, it sends its chain of views
- * to that replica. Every sender may do this, because view links contain their own proof. The sender uses one short connection to the peer
- * port:
+ * *Presents* the chain of views to a replica that perhaps knows no current member, because all were replaced while it was away
+ * (protocol section 7, decision 036). Anybody may, because view links carry their own proof. It takes one short connection to the peer port:
  *
  *   -> PRESENT {magic, version, cluster, newest view}   <- KNOWN {newest view}   -> LINKS from there on
  */
