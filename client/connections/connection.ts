@@ -195,7 +195,7 @@ export class Connection {
    * Authenticates a reply that came on this connection; on an encrypted one, the MAC need not be checked. Success
    * resets the backoff, and failure closes the channel.
    */
-  vouchesFor(reply: Reply): boolean {
+  authenticates(reply: Reply): boolean {
     const proven = this.encrypted ? reply.replica === this.member.id : this.hasMade(reply);
     if (!proven) {
       this.#punish("its reply carries a wrong MAC");
@@ -320,7 +320,7 @@ export class Connection {
     switch (frame.type) {
       case "REPLY":
         if (this.#ready) this.#options.events.onReply(this.#place.position, frame);
-        else if (this.#probe?.isAnsweredBy(frame) && this.vouchesFor(frame)) this.#welcomed(channel);
+        else if (this.#probe?.isAnsweredBy(frame) && this.authenticates(frame)) this.#welcomed(channel);
         return;
       case "COLLECTED_REPLY":
         if (this.#ready) this.#options.events.onCollected(this.#place.position, frame);

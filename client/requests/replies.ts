@@ -37,11 +37,11 @@ export class Replies {
     if (connection === undefined) return;
     if (isExpiryReport(reply)) {
       const ours = reply.session === this.#options.opening.number && reply.view === view.id;
-      if (ours && connection.vouchesFor(reply)) this.#requests.unexecuted.reported(reply.replica, reply.position);
+      if (ours && connection.authenticates(reply)) this.#requests.unexecuted.reported(reply.replica, reply.position);
       return;
     }
     const entry = this.#requests.answeredBy(reply);
-    if (entry === undefined || !connection.vouchesFor(reply)) return;
+    if (entry === undefined || !connection.authenticates(reply)) return;
     if (reply.status === "SESSION_EXPIRED") this.#requests.unexecuted.giveUp(reply.replica);
     if (reply.view > view.id) connection.onNamedView(reply.view);
     if (reply.view !== view.id) return;
@@ -66,7 +66,7 @@ export class Replies {
   receiveCollected(position: number, { own, others }: CollectedReply): void {
     const { view, connections } = this.#options.replicas;
     const entry = this.#requests.answeredBy(own);
-    if (entry === undefined || own.view !== view.id || !connections[position]?.vouchesFor(own)) return;
+    if (entry === undefined || own.view !== view.id || !connections[position]?.authenticates(own)) return;
     entry.votes.add(position, own);
     for (const reply of others) {
       if (entry.votes.count(own.status, own.resultDigest) >= view.quorum) break;

@@ -190,7 +190,7 @@ export class Watches implements Post {
     if (stream === undefined) return false;
     const { view, connections } = this.#options.replicas;
     const connection = connections[position];
-    if (!connection?.vouchesFor(reply)) return true;
+    if (!connection?.authenticates(reply)) return true;
     if (reply.view > view.id) connection.onNamedView(reply.view);
     if (reply.view === view.id) stream.receive(position, reply);
     return true;

@@ -24,7 +24,7 @@ const SHORT_MAX = 23;
 /** Messages with more list elements go to the general codec, which limits the number of items. */
 const ELEMENTS_MAX = 8_192;
 
-export class FlatInput {
+class FlatInput {
   readonly bytes: ByteBuffer;
   at: number;
   ended = false;

@@ -76,7 +76,7 @@ export const ENCRYPTION_BUGS: readonly Mutation[] = [
     name: "proof-not-checked",
     rule: "2: the reply that proves the AUTH has a valid MAC",
     changes: [
-      { file: CONNECTION, find: "isAnsweredBy(frame) && this.vouchesFor(frame)", replace: "isAnsweredBy(frame)" },
+      { file: CONNECTION, find: "isAnsweredBy(frame) && this.authenticates(frame)", replace: "isAnsweredBy(frame)" },
     ],
     suite: "unit",
     tests: CLIENT_TESTS,
