@@ -150,17 +150,23 @@ export async function httpBytes(
       const { status } = response;
       return { problem: status === FORBIDDEN ? "answers only with a key (--identity)" : `HTTP ${status}`, status };
     }
-    const chunks: Uint8Array[] = [];
-    let length = 0;
-    for await (const chunk of response.body) {
-      length += chunk.length;
-      if (length > bytesMax) return { problem: "answers too much" };
-      chunks.push(chunk);
-    }
-    return { bytes: Buffer.concat(chunks), problem: null };
+    const bytes = await bodyOf(response, bytesMax);
+    return bytes ? { bytes, problem: null } : { problem: "answers too much" };
   } catch (error) {
     return { problem: problemOf(error) };
   }
+}
+
+/** Null as soon as the body exceeds `bytesMax`: a faulty replica may never end it. */
+export async function bodyOf({ body }: Response, bytesMax: number): Promise<Buffer | null> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of body ?? []) {
+    length += chunk.length;
+    if (length > bytesMax) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
 }
 
 function problemOf(error: unknown): string {

@@ -15,7 +15,7 @@ import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { printable, tableText } from "../terminal/text.ts";
+import { printable, tableText, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { signedTo } from "../view/sign-only.ts";
 import { encryptionCommand } from "./client-encryption.ts";
@@ -120,7 +120,10 @@ function grantCommand(io: Io): Command {
       if (format === "simple") await writeOut(io, `granted ${id}\n`);
       else {
         const shown = { id, keys: hex(keys), read: read.map(prefixJson), write: write.map(prefixJson) };
-        await writeOut(io, `${JSON.stringify({ ...shown, expires: timeText(expiresMs ?? null) })}\n`);
+        await writeOut(
+          io,
+          `${JSON.stringify({ ...shown, expires: expiresMs == null ? null : timeText(expiresMs) })}\n`,
+        );
       }
     });
 }
@@ -266,13 +269,6 @@ function prefixJson(prefix: Uint8Array): { text?: string; hex: string } {
   return { ...(text === null ? {} : { text }), hex: hex(prefix) };
 }
 
-function timeText(ms: number | null): string | null {
-  if (ms === null) return null;
-  const date = new Date(ms);
-  // The time may be too large for a `Date`.
-  return Number.isNaN(date.getTime()) ? `${ms}` : date.toISOString();
-}
-
 function listJson({ open, clients }: ClientList): object {
   return {
     open,
@@ -282,7 +278,7 @@ function listJson({ open, clients }: ClientList): object {
       keys: keys && hex(keys),
       read: read.map(prefixJson),
       write: write.map(prefixJson),
-      expires: timeText(expiresMs),
+      expires: expiresMs === null ? null : timeText(expiresMs),
     })),
   };
 }
@@ -295,7 +291,7 @@ function listTable({ clients }: ClientList): string {
     state,
     shown(read),
     shown(write),
-    timeText(expiresMs) ?? "never",
+    expiresMs === null ? "never" : timeText(expiresMs),
   ]);
   return tableText(["ID", "STATE", "READ", "WRITE", "EXPIRES"], rows);
 }

@@ -30,7 +30,7 @@ import {
   requireFormat,
 } from "../input/globals.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { printable } from "../terminal/text.ts";
+import { printable, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 import { administrationOf, ask, handedOnText } from "../view/change.ts";
 import { readOrderFile, writeOrderFile } from "../view/order-file.ts";
@@ -142,7 +142,7 @@ function textOf(known: KnownAddresses, { type, body }: SignedStatement, path: st
       if (isRejection(grant)) throw unreadable;
       const shown = (prefixes: readonly string[]): string =>
         prefixes.map((prefix) => (prefix === "" ? "every key" : printable(bytesOf(prefix)))).join(", ") || "nothing";
-      const until = grant.expiresMs === 0 ? "forever" : `until ${new Date(grant.expiresMs).toISOString()}`;
+      const until = grant.expiresMs === 0 ? "forever" : `until ${timeText(grant.expiresMs)}`;
       const id = hex(clientIdOf(nodeCrypto, publicKeysFrom(grant.keys)));
       return `grant ${id}, ${until}\nread: ${shown(grant.read)}\nwrite: ${shown(grant.write)}\n`;
     }

@@ -50,7 +50,12 @@ export class Watcher {
     this.#store = store;
     this.#options = options;
     this.#position = options.after;
-    this.#subscription = options.place.watch(options.wanted, options.after);
+    try {
+      this.#subscription = options.place.watch(options.wanted, options.after);
+    } catch (error) {
+      options.place.release();
+      throw error;
+    }
   }
 
   get position(): number {

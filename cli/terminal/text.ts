@@ -75,3 +75,9 @@ export function formatBytes(bytes: number): string {
   for (; value >= 1023.95 && unit < UNITS.length - 1; unit++) value /= 1024;
   return `${value.toFixed(1)} ${UNITS[unit]}`;
 }
+
+/** ISO 8601, or the number itself if it is too large for a `Date`. */
+export function timeText(ms: number): string {
+  const date = new Date(ms);
+  return Number.isNaN(date.getTime()) ? `${ms}` : date.toISOString();
+}

@@ -12,7 +12,7 @@ import { hostPort } from "../../protocol/config/host-name.ts";
 import { parseReady, type ReadyAnswer } from "../../protocol/config/member-file.ts";
 import type { Ready } from "../../protocol/membership/reconfiguration.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
-import { adminGet, adminUrl } from "../cluster/admin-port.ts";
+import { adminGet, adminUrl, bodyOf } from "../cluster/admin-port.ts";
 import { parseStatus, type ReplicaStatus } from "../cluster/replica-status.ts";
 import { recoveryText } from "../cluster/status-text.ts";
 import type { Network } from "../terminal/io.ts";
@@ -119,8 +119,8 @@ async function textAt(
   try {
     const signal = AbortSignal.timeout(REQUEST_MS_MAX);
     const response = await fetch(adminUrl(member, path), { signal, redirect: "error" });
-    const text = await response.text();
-    return { status: response.status, text: text.length > ANSWER_BYTES_MAX ? "" : text };
+    const body = await bodyOf(response, ANSWER_BYTES_MAX);
+    return { status: response.status, text: body?.toString("utf8") ?? "" };
   } catch {
     return null;
   }

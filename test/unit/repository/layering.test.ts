@@ -146,9 +146,9 @@ describe("layering", () => {
       'import a from "./a.ts";\nimport type {\n  B,\n} from "../b.ts";\nexport { c } from "./c.ts";\nconst d = await import("./d.ts");\nimport "./e.ts";';
     expect(imports(text)).toEqual(["./a.ts", "../b.ts", "./c.ts", "./d.ts", "./e.ts"]);
     expect(violations('import { x } from "../../storage/base/contract.ts";', "client/kv/kv.ts")).toHaveLength(1);
-    expect(violations('import { x } from "../../ports/clock.ts";', "server/consensus/ordering/ordering.ts")).toHaveLength(
-      1,
-    );
+    expect(
+      violations('import { x } from "../../ports/clock.ts";', "server/consensus/ordering/ordering.ts"),
+    ).toHaveLength(1);
     expect(violations('import { x } from "../process/host.ts";', "server/replica/driver.ts")).toHaveLength(1);
     expect(violations('import { x } from "../replica/driver.ts";', "server/process/host.ts")).toEqual([]);
   });

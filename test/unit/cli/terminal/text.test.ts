@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { endingOf } from "../../../../cli/terminal/exit.ts";
 import { writeOut } from "../../../../cli/terminal/io.ts";
 import { deletedText, entryJson, entryTable, swappedText, writtenText } from "../../../../cli/terminal/result-text.ts";
-import { printable, printableText, tableText } from "../../../../cli/terminal/text.ts";
+import { printable, printableText, tableText, timeText } from "../../../../cli/terminal/text.ts";
 import { bytesField, utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { testIo } from "../streams.ts";
@@ -123,4 +123,8 @@ describe("stable json forms", () => {
     expect(deletedText("simple", { key, deleted: false, revision: 7n })).toBe("");
     expect(deletedText("raw", { key, deleted: true, revision: 8n })).toBe("8");
   });
+});
+
+test("a time that is too large for a date is shown as its number", () => {
+  expect([timeText(0), timeText(2 ** 53 - 1)]).toEqual(["1970-01-01T00:00:00.000Z", "9007199254740991"]);
 });

@@ -1,0 +1,9 @@
+import { expect, test } from "vitest";
+import { bodyOf } from "../../../../cli/cluster/admin-port.ts";
+
+test("reading a body that never ends stops at the limit", async () => {
+  const endless = new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1024)) });
+  expect(await bodyOf(new Response(endless), 4096)).toBeNull();
+  expect(await bodyOf(new Response("four"), 4)).toEqual(Buffer.from("four"));
+  expect(await bodyOf(new Response(null), 4)).toHaveLength(0);
+});
