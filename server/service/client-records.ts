@@ -1,6 +1,6 @@
 /**
  * The records that the client table keeps per client, session and executed sequence, and their stored form (protocol section 3 and
- * section 6, "Under the state root"). Each client, session and sequence has its own key, so only changed records are written again. This
+ * section 6, "The state root"). Each client, session and sequence has its own key, so only changed records are written again. This
  * module only defines the records. The rules are in `client-table.ts`, which also explains *base* and *watermark*.
  *
  *   c client                    -> watermark u53, lastMs u53 and, from level 1 on, sinceMs u53 and u8 regular (absent: 0)

@@ -1,6 +1,6 @@
 /**
  * The interfaces between the library and a replicated service (docs/guides/own-service.md). A service must be deterministic: its results and its
- * changes of the state may depend only on the state, the commands and the context (protocol section 6, "Under the state root").
+ * changes of the state may depend only on the state, the commands and the context (protocol section 6, "The state root").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";

@@ -1,6 +1,6 @@
 /**
  * Remembers *former clients*: clients that lost their place in the client table to other clients. They exist from level 1 on
- * (protocol section 3, "Clients that give way"). This list is equal on every replica.
+ * (protocol section 3, "Eviction of clients"). This list is equal on every replica.
  *
  * Invariants:
  * 1. While a former client is remembered, its old sessions cannot be opened again. The only exception is its newest session, which the

@@ -1,4 +1,4 @@
-/** More clients than a cluster remembers, on real processes (protocol section 3, "Clients that give way"). */
+/** More clients than a cluster remembers, on real processes (protocol section 3, "Eviction of clients"). */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { Kv } from "../../client/index.ts";

@@ -1,5 +1,5 @@
 /**
- * Cautious mode (protocol section 4, "Cautious leaders"). After *partly authenticated* requests, which only some
+ * Cautious mode (protocol section 4, "Cautious mode"). After *partly authenticated* requests, which only some
  * replicas can check, have done harm, a leader proposes only requests that 2f other members have (HAVE or FORWARD).
  * Refusing single clients would not help, because identities are free.
  *

@@ -1,5 +1,5 @@
 /**
- * *Unseen* requests: those that too few other members have, in cautious mode (protocol section 4, "Cautious leaders").
+ * *Unseen* requests: those that too few other members have, in cautious mode (protocol section 4, "Cautious mode").
  *
  * Invariant: they never crowd out other requests. They have their own limits, beyond which the oldest is evicted, and
  * do not count for a client's share.

@@ -1,6 +1,6 @@
 /**
  * Random request streams against the slow model, with restarts and groups cut anywhere (protocol section 3; section
- * 6, "Under the state root"). Limits are small, so that evictions, full windows, dropped clients and dropped replies abound.
+ * 6, "The state root"). Limits are small, so that evictions, full windows, dropped clients and dropped replies abound.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";

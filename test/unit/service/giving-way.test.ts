@@ -1,4 +1,4 @@
-/** Clients that give way to others from level 1 on (protocol section 3, "Clients that give way"). */
+/** Clients that give way to others from level 1 on (protocol section 3, "Eviction of clients"). */
 import { describe, expect, test } from "vitest";
 import { type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";

@@ -1,4 +1,4 @@
-/** When a replica asks before it proposes (protocol section 4, "Cautious leaders"). */
+/** When a replica asks before it proposes (protocol section 4, "Cautious mode"). */
 import { expect, it } from "vitest";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
 import { Caution } from "../../../../server/consensus/forwarding/caution.ts";

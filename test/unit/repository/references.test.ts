@@ -1,0 +1,40 @@
+/** The docs and the code refer only to what exists. */
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { brokenReferences, filesIn } from "./references.ts";
+
+const root = join(import.meta.dirname, "../../..");
+
+test("links, anchors, paths, decisions, protocol sections and npm scripts exist", () => {
+  const files = new Map(filesIn(root));
+  expect([...files.keys()]).toEqual(expect.arrayContaining(["README.md", "docs/start.md", "cli/main.ts"]));
+  // The references of the tests below are made up.
+  files.set("test/unit/repository/references.test.ts", "");
+  expect(brokenReferences(files)).toEqual([]);
+});
+
+const SMALL = {
+  "package.json": '{"scripts":{"bench":"","test:long":""}}',
+  "docs/a.md": "# The `kv` tool, again\n## Twice\n## Twice\n```sh\n# Comment\n```\n",
+  "docs/internals/decisions/001-one.md": "",
+  "docs/internals/protocol/README.md": "[4. Normal](4-normal.md)",
+  "docs/internals/protocol/4-normal.md": "# 4. Normal\n1. **Timer.** One\n## Agreed time\n",
+  "server/ports/clock.ts": "",
+};
+
+test.each([
+  ["docs/b.md", "[a](a.md#the-kv-tool-again) [a](a.md#twice-1) [a](../server/) [a](https://x) `[a](b)`", []],
+  ["docs/b.md", "[a](c.md) [a](a.md#comment) [a](#twice) ![a](a.png)", ["c.md", "a.md#comment", "#twice", "a.png"]],
+  ["docs/b.md", "`server/ports/` `ports/clock.ts` `clock.ts` `test/**/*.ts` `users/alice`", []],
+  ["docs/b.md", "`server/clock.ts` `watch.ts` `cli/`", ["server/clock.ts", "watch.ts", "cli/"]],
+  ["cli/b.ts", '// docs/a.md, "Twice". docs/c.md; docs/a.md, "Once"', ["docs/c.md", 'docs/a.md, "Once"']],
+  ["cli/b.ts", "// Decision 002, decisions 001 and 003", ["decision 002", "decision 003"]],
+  ["cli/b.ts", '/** protocol section 4.1, "Timer" and "Agreed\n * time" */', []],
+  ["cli/b.ts", "// protocol sections 4.2 and 5", ["protocol section 4.2", "protocol section 5"]],
+  ["cli/b.ts", '// protocol\n// section 4, "Pings"', ['protocol section 4, "Pings"']],
+  ["docs/b.md", "npm run test:long, npm run bench -- reads, npm run bench -- NAME, npm run bench -- --clients 1", []],
+  ["docs/b.md", "npm run bench:reads, npm run bench -- writes", ["npm run bench:reads", "npm run bench -- writes"]],
+])("in %s, %j has these broken references: %j", (file, text, broken) => {
+  const files = new Map(Object.entries({ ...SMALL, [file]: text }));
+  expect(brokenReferences(files)).toEqual(broken.map((reference) => `${file}: ${reference}`));
+});
