@@ -1,15 +1,15 @@
 /**
- * Executes the statements of administrators (protocol sections 2 and 7). Before that, it checks three things: the administrators'
- * signatures, whether the statement is still valid at the agreed time of the batch, and whether it was executed before. The results are
- * equal on every replica, because every replica checks the signatures with the same implementation and for the same administrators.
+ * Executes administrators' statements (protocol sections 2 and 7), after checking their signatures, their validity at
+ * agreed time, and that they are new. Every replica checks with the same implementation and the same administrators, so
+ * the results are equal.
  *
  * Invariants:
- * 1. A statement is executed at most once, because each executed statement must have a higher number than the one before it.
+ * 1. A statement is executed at most once, because the numbers of executed statements rise.
  * 2. No statement is executed after one with a higher number.
- * 3. If the newest executed statement is sent again, it gets the same answer. So a client can ask for a lost reply.
+ * 3. The newest executed statement gets the same answer again, so a client can ask for a lost reply.
  *
- * The client table is not used for statements. Any client may send a statement: the signatures show that it is genuine, and its number
- * shows whether it is new.
+ * Statements bypass the client table. Any client may send one: the signatures show that it is genuine, and its number
+ * that it is new.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -37,16 +37,12 @@ import { META_SPACE, type ReplicatedState } from "./state.ts";
 
 export const ADMINISTRATION_KEY = `${META_SPACE}administration`;
 
-/**
- * Carries out a statement. The caller has already checked that the administrators signed the statement, that it is still valid, and that it
- * is new. If this function refuses the statement, the number of the statement still counts as used.
- */
+/** Gets a statement that has passed all checks. Its number is used up even if it is refused here. */
 export type CarryOut = (statement: Statement, place: BatchPlace) => AdministrationResult;
 
-/** The newest statement that was executed, and its result. LIST statements are not remembered here, because they change nothing. */
+/** The newest executed statement. A LIST does not count, because it changes nothing. */
 interface Judged {
   readonly number: number;
-  /** Digest of the signed statement. */
   readonly digest: Digest;
   readonly result: Uint8Array;
 }
@@ -54,10 +50,8 @@ interface Judged {
 export interface AdministrationOptions {
   readonly crypto: Crypto;
   readonly cluster: Digest;
-  /** The administrators in force at the instance that is being executed. */
   readonly administrators: () => Administrators;
   readonly carryOut: CarryOut;
-  /** The level in force (protocol/base/levels.ts). */
   readonly level: () => number;
 }
 
@@ -70,24 +64,21 @@ export class Administration {
     this.#options = options;
   }
 
-  /** The number of the newest executed statement, or 0 if there was none. */
+  /** Of the newest executed statement, or 0. */
   get number(): number {
     return this.#newest?.number ?? 0;
   }
 
-  /**
-   * Returns the statement in a request. Returns null if there is none, or if its type exists only at a higher level than the one in force.
-   */
+  /** Null if the request has no statement of the level in force. */
   statementIn(request: Request): SignedStatement | null {
     const signed = statementOf(request);
     return signed && this.#options.level() < levelOfStatement(signed.type) ? null : signed;
   }
 
-  /** Checks the statement of an `administer` request and, if it is valid and new, carries it out. Returns the bytes of its result. */
   execute(request: Request, place: BatchPlace): Uint8Array {
     const signed = this.statementIn(request);
-    // An UPGRADE is valid only in a batch that is marked as an upgrade, because a replica checks this mark before it executes the batch. In
-    // any other batch, an UPGRADE is refused like bytes that are not a statement. This is so at level 0, too.
+    // Replicas check a batch's upgrade mark before they execute it, so an UPGRADE without the mark is no statement,
+    // also at level 0.
     if (signed === null || (signed.type === "upgrade" && !place.upgrades)) {
       return answer(administrationRefused("INVALID_ARGUMENT", "the bytes are no statement"));
     }
@@ -107,8 +98,8 @@ export class Administration {
   }
 
   /**
-   * Returns true if enough administrators signed the statement. The check is synchronous, because statements are rare. Its result is the
-   * same at every level and on every version of Node.js (decision 045).
+   * Whether enough administrators signed. Synchronous, because statements are rare. The result is the same at every
+   * level and on every version of Node.js (decision 045).
    */
   proven(signed: SignedStatement): boolean {
     const { crypto, cluster, administrators } = this.#options;
@@ -116,16 +107,15 @@ export class Administration {
   }
 
   /**
-   * Returns the answer to a statement that was executed before, or whose number is not above that of the newest executed statement. Returns
-   * null if the statement must be ordered. A later call gives the same answer, with one exception: when a newer statement has been
-   * executed, the answer to this statement becomes `overtaken`. Changes nothing.
+   * The answer to a statement whose number is not above the newest executed one; null if it must be ordered. The answer
+   * changes only to `overtaken`, when a newer statement is executed. Changes nothing.
    */
   lookup(request: Request): Uint8Array | null {
     const signed = this.statementIn(request);
     return signed && this.#settled(signed);
   }
 
-  /** Loads the stored entry with the newest statement. @throws Malformed if its bytes are invalid */
+  /** @throws Malformed */
   load(value: Uint8Array): void {
     const reader = new Reader(value);
     const number = reader.u53();
@@ -135,7 +125,6 @@ export class Administration {
     this.#newest = { number, digest, result };
   }
 
-  /** Writes all changes since the last call into the state. */
   writeChanges(state: ReplicatedState): void {
     if (!this.#dirty || this.#newest === null) return;
     const { number, digest, result } = this.#newest;
@@ -147,10 +136,6 @@ export class Administration {
     return this.#options.crypto.sha256(statementBytes(this.#options.cluster, statement));
   }
 
-  /**
-   * Returns the answer to a statement that must not be executed: either it was the last statement that was executed, or its number is not
-   * above the number of that statement. Returns null for any other statement.
-   */
   #settled(signed: SignedStatement): Uint8Array | null {
     const newest = this.#newest;
     if (newest === null || signed.type === "list" || signed.number > newest.number) return null;
@@ -174,7 +159,6 @@ const answer = (result: AdministrationResult): Uint8Array => new Uint8Array(enco
 
 const OVERTAKEN = answer({ type: "overtaken" });
 
-/** Returns the statement in an `administer` request, or null if there is none. */
 export function statementOf(request: Request): SignedStatement | null {
   const [command] = request.commands;
   if (request.kind !== "administer" || command === undefined) return null;

@@ -1,7 +1,6 @@
 /**
- * The records that the client table keeps per client, session and executed sequence, and their stored form (protocol section 3 and
- * section 6, "The state root"). Each client, session and sequence has its own key, so only changed records are written again. This
- * module only defines the records. The rules are in `client-table.ts`, which also explains *base* and *watermark*.
+ * The records of the client table and their stored form (protocol sections 3 and 6; the rules are in client-table.ts). Each client,
+ * session and sequence has its own entry, so only changed records are written.
  *
  *   c client                    -> watermark u53, lastMs u53 and, from level 1 on, sinceMs u53 and u8 regular (absent: 0)
  *   c client session            -> base u53, lastInstance u53
@@ -13,53 +12,49 @@ import { type Digest, EMPTY, latin1Part } from "../../protocol/base/bytes.ts";
 import { Malformed } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
-import { CLIENT_SPACE, SEQUENCE_SPACE } from "./state.ts";
+import { CLIENT_SPACE, numberName, SEQUENCE_SPACE } from "./state.ts";
 
-/** The answer to a request. `result` is null if the request was executed, but its result is not stored any more. */
+/** `result` is null if the request was executed but its result is no longer kept. */
 export interface Answer {
   readonly status: ReplyStatus;
   /**
-   * The instance in which the request was first executed. If the request was not executed, this is the instance in which the table judged
-   * it. In an answer from `ClientTable.lookup`, it can also be the last executed instance.
+   * Where the request was first executed, or else judged. From `ClientTable.lookup` it can also be the last executed
+   * instance.
    */
   readonly instance: number;
   readonly resultDigest: Digest;
   readonly result: Uint8Array | null;
 }
 
-/** The place of a request in the decided batches, and the properties of its batch. */
 export interface BatchPlace {
   readonly instance: number;
   readonly timestampMs: number;
-  /** The position of the request in its batch. Of two records with the same instance, the record with the lower position is older. */
+  /** The position of the request in its batch. It orders the records of one instance by age. */
   readonly index: number;
-  /** True if the batch is marked as an upgrade. Such a batch contains only an UPGRADE. */
+  /** The batch is marked as an upgrade, and contains only an UPGRADE. */
   readonly upgrades: boolean;
 }
 
-/** Says whether a record of the client table must still be written to disk. */
+/** Whether a record must be written to disk, or deleted there. */
 export interface Tracked {
-  /** True if the record has changed since the last group. The changes of a group are written to disk together. */
+  /** Changed since the last group. */
   dirty: boolean;
-  /**
-   * True if the record's key is perhaps on disk, because an earlier group contains the key. If so, the key must be deleted from the disk
-   * when the record is removed.
-   */
+  /** An earlier group had the key, so removing the record must delete it. */
   stored: boolean;
-  /** True while the record is in the table. */
+  /** Still in the table. */
   live: boolean;
 }
 
-/** The record of a sequence that was executed, or cancelled permanently. It is also the `Answer` to a repeated request. */
+/** An executed or cancelled sequence. It is also the `Answer` to a duplicate. */
 export interface Executed extends Tracked, Answer {
   readonly session: Session;
   readonly sequence: number;
   readonly status: "OK" | "CANCELLED";
-  /** Digest of the request; 32 zero bytes for a cancelled sequence. */
+  /** Of the request; 32 zero bytes for a cancelled sequence. */
   readonly digest: Digest;
   readonly index: number;
   result: Uint8Array | null;
-  /** The next older reply and the next newer reply in the client's list of cached replies. */
+  /** The neighbours in the client's list of cached replies. */
   older: Executed | null;
   newer: Executed | null;
 }
@@ -70,37 +65,31 @@ export const ENDED = 0;
 export interface Session extends Tracked {
   readonly client: Client;
   readonly number: number;
-  /** The client's id and the session's number, in the form that keys contain. */
+  /** Client id and session number, as keys contain them. */
   readonly name: string;
-  /**
-   * The highest `ackedBelow` of all judged requests of this session, at least 1. The client does not need the replies to lower sequences
-   * any more.
-   */
+  /** The highest `ackedBelow` of the session's judged requests, at least 1. */
   base: number;
-  /** The last instance in which the session was opened, or in which one of its sequences was executed or cancelled. Or `ENDED`. */
+  /** Where the session was opened or last had a sequence executed or cancelled. Or `ENDED`. */
   lastInstance: number;
   readonly executed: Map<number, Executed>;
 }
 
 export interface Client extends Tracked {
   readonly id: Digest;
-  /** The highest number of all sessions that were removed from this client. */
+  /** The highest number of a removed session. */
   watermark: number;
-  /** The agreed time of the batch with the client's last request in a session that is in the table. */
+  /** The agreed time of the last use. */
   lastMs: number;
-  /** The agreed time of the batch in which the client entered the table, or 0 if this time is not known. At level 0, it is never known. */
+  /** The agreed time at which the client entered the table, or 0 if unknown, as always at level 0. */
   sinceMs: number;
-  /**
-   * True if this is a *regular* client, which has used the cluster for a long time. A regular client is remembered for longer after it has
-   * lost its place in the table to another client (former-clients.ts).
-   */
+  /** See former-clients.ts. */
   regular: boolean;
   readonly sessions: Map<number, Session>;
   /** How many of these sessions have ended. If all have, the client is *finished*. */
   ended: number;
-  /** The number of executed and cancelled sequences in all sessions of the client. */
+  /** Executed and cancelled sequences in all sessions. */
   sequences: number;
-  /** The total size of the client's cached replies. These replies form a linked list from `oldest` to `newest`. */
+  /** The cached replies form a linked list from `oldest` to `newest`. */
   cachedBytes: number;
   oldest: Executed | null;
   newest: Executed | null;
@@ -125,7 +114,7 @@ export function newClient(id: Digest, life: Tracked = FRESH): Client {
 }
 
 export function newSession(client: Client, number: number, life: Tracked = FRESH): Session {
-  const name = client.id + numberKey(number);
+  const name = client.id + numberName(number);
   const { dirty, stored, live } = life;
   return { client, number, name, base: 1, lastInstance: 0, executed: new Map(), dirty, stored, live };
 }
@@ -154,22 +143,6 @@ export function newExecuted(
   };
 }
 
-/** Returns the number as eight bytes, big-endian, in a latin1 string. Keys contain numbers in this form. */
-export function numberKey(value: number): string {
-  const high = Math.floor(value / 0x1_0000_0000);
-  const low = value >>> 0;
-  return String.fromCharCode(
-    (high >>> 24) & 255,
-    (high >>> 16) & 255,
-    (high >>> 8) & 255,
-    high & 255,
-    (low >>> 24) & 255,
-    (low >>> 16) & 255,
-    (low >>> 8) & 255,
-    low & 255,
-  );
-}
-
 function numberAt(key: string, at: number): number {
   let value = 0;
   for (let index = at; index < at + NUMBER_CHARACTERS; index++) value = value * 256 + key.charCodeAt(index);
@@ -185,23 +158,17 @@ export function sessionKey(session: Session): string {
 }
 
 export function executedKey(executed: Executed): string {
-  return SEQUENCE_SPACE + executed.session.name + numberKey(executed.sequence);
+  return SEQUENCE_SPACE + executed.session.name + numberName(executed.sequence);
 }
 
-/**
- * The first byte in the stored record of a sequence has one of these values. REPLIED: executed, and the result is cached. REPLY_GONE:
- * executed, but the result is not cached. CANCELLED: cancelled.
- */
+/** The first byte of a stored sequence. REPLY_GONE: executed, but the result is not cached. */
 const REPLIED = 1;
 const REPLY_GONE = 2;
 const CANCELLED = 3;
 
 const writer = new Writer(1024);
 
-/**
- * Encodes the record of a client. All functions that encode records share one buffer, so the returned bytes are valid
- * only until the next call of any of these functions.
- */
+/** All encoders here share one buffer: their bytes are valid only until the next call of any of them. */
 export function clientBytes(client: Client): Uint8Array {
   const { watermark, lastMs, sinceMs, regular } = client;
   writer.reset().u53(watermark).u53(lastMs);
@@ -220,9 +187,7 @@ export function executedBytes(executed: Executed): Uint8Array {
   return writer.raw(result ?? EMPTY).view();
 }
 
-/**
- * Reads the client's id from a key of the client name space and, if the key belongs to a session, the session's number. @throws Malformed
- */
+/** `session` is null for the key of a client. @throws Malformed */
 export function parseClientKey(key: string): { client: Digest; session: number | null } {
   const ofClient = key.length === 1 + CLIENT_CHARACTERS;
   if (!ofClient && key.length !== 1 + CLIENT_CHARACTERS + NUMBER_CHARACTERS) throw new Malformed("STORED_KEY");
@@ -230,7 +195,7 @@ export function parseClientKey(key: string): { client: Digest; session: number |
   return { client, session: ofClient ? null : numberAt(key, 1 + CLIENT_CHARACTERS) };
 }
 
-/** Reads client, session and sequence from the key of a sequence's record. @throws Malformed if the key is invalid */
+/** @throws Malformed */
 export function parseSequenceKey(key: string): { client: Digest; session: number; sequence: number } {
   if (key.length !== 1 + CLIENT_CHARACTERS + 2 * NUMBER_CHARACTERS) throw new Malformed("STORED_KEY");
   const client = latin1Part(key, 1, 1 + CLIENT_CHARACTERS) as Digest;
@@ -238,7 +203,7 @@ export function parseSequenceKey(key: string): { client: Digest; session: number
   return { client, session: numberAt(key, at), sequence: numberAt(key, at + NUMBER_CHARACTERS) };
 }
 
-/** Decodes the stored record of a client. @throws Malformed if its bytes are invalid */
+/** @throws Malformed */
 export function readClient(id: Digest, value: Uint8Array): Client {
   const reader = new Reader(value);
   const client = newClient(id, FROM_DISK);
@@ -252,7 +217,7 @@ export function readClient(id: Digest, value: Uint8Array): Client {
   return client;
 }
 
-/** Decodes the stored record of a session. @throws Malformed if its bytes are invalid */
+/** @throws Malformed */
 export function readSession(client: Client, number: number, value: Uint8Array): Session {
   const reader = new Reader(value);
   const session = newSession(client, number, FROM_DISK);
@@ -262,7 +227,7 @@ export function readSession(client: Client, number: number, value: Uint8Array): 
   return session;
 }
 
-/** Decodes the stored record of a sequence. @throws Malformed if its bytes are invalid */
+/** @throws Malformed */
 export function readExecuted(session: Session, sequence: number, value: Uint8Array): Executed {
   const reader = new Reader(value);
   const form = reader.u8();

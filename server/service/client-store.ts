@@ -1,8 +1,7 @@
 /**
- * The records of the client table (protocol section 3 and section 6). All records are in memory, and they are loaded from the disk
- * at each start. Only changed records are written to disk. The client table encodes a record when it writes a group of changes, and not for
- * each request. So a record that changed a thousand times since the last group is written only once. A record that was added and removed
- * since the last group is not written at all. client-table.ts explains *base*, *watermark* and *floor*.
+ * The records of the client table (protocol sections 3 and 6), all in memory. A changed record is encoded only when a
+ * group is taken, so it is written once however often it changed, and not at all if it is gone again. client-table.ts
+ * defines *base*, *watermark* and *floor*.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../protocol/base/errors.ts";
@@ -18,7 +17,6 @@ import {
   executedKey,
   newClient,
   newSession,
-  numberKey,
   parseClientKey,
   parseSequenceKey,
   readClient,
@@ -32,15 +30,15 @@ import {
 import { FORMER_BYTES, type Former, type FormerClientLimits, FormerClients } from "./former-clients.ts";
 import { Ranking } from "./ranking.ts";
 import { newTree } from "./sorted-tree.ts";
-import { CLIENT_SPACE, META_SPACE, type ReplicatedState, SEQUENCE_SPACE } from "./state.ts";
+import { CLIENT_SPACE, META_SPACE, numberName, type ReplicatedState, SEQUENCE_SPACE } from "./state.ts";
 
 const FLOOR_KEY = `${META_SPACE}floor`;
 
-/** Limits that must be the same on every replica. */
+/** They must be the same on every replica. */
 export interface ClientStoreLimits extends FormerClientLimits {
   /**
-   * A client is *light* if it has at most this many sessions and executed sequences together, and at most this many bytes of cached
-   * replies. If all clients together have too many records or bytes, only clients that are not light lose their place in the table.
+   * A *light* client has at most this many records and bytes of cached replies; any other is *heavy*. If all clients
+   * together have too much, only heavy ones are evicted.
    */
   readonly lightRecordsMax: number;
   readonly lightRepliesBytesMax: number;
@@ -48,35 +46,27 @@ export interface ClientStoreLimits extends FormerClientLimits {
 
 export class ClientStore {
   readonly #limits: ClientStoreLimits;
-  /** All clients, sorted by last use. The client that was idle for the longest time is the first. */
+  /** Least recently used first. */
   #clients = new Map<Digest, Client>();
   #floor = 0;
   #floorDirty = false;
-  /**
-   * A client can have been idle for too long only after this agreed time. So the store does not search for idle clients before this time.
-   */
+  /** No client can be idle for too long before this agreed time, so no search is needed. */
   #idleNotBefore = 0;
   #changedClients: Client[] = [];
   #changedSessions: Session[] = [];
   #changedExecuted: Executed[] = [];
   #deletedKeys: string[] = [];
-  /** True while the table has loaded records that `#finishLoading` has not sorted yet. */
+  /** Loaded records wait for `#finishLoading`. */
   #loading = false;
-  /**
-   * All clients, sorted by last use and then by id. The store builds this list when, for the first time, a client must lose its place to
-   * another one. The map `#clients` is not enough, because it does not sort clients with the same time by id.
-   */
+  /** By last use and then by id, which `#clients` lacks for equal times. Built at the first eviction. */
   #byUse: Ranking<Client> | null = null;
-  /**
-   * The clients that are not light, sorted by last use. The store builds this list when, for the first time, all clients together have too
-   * many records or bytes. Some clients in the list have perhaps become light in the meantime.
-   */
+  /** The heavy clients, some of which may have become light. Built when it is first needed. */
   #heavyByUse: Ranking<Client> | null = null;
-  /** The clients whose sessions have all ended, sorted by last use, and the sessions that have ended, sorted by number. */
+  /** The clients whose sessions have all ended, by last use, and the ended sessions, by number. */
   readonly #finished = new Ranking<Client>();
   readonly #ended = newTree<Session>();
   readonly #former: FormerClients;
-  /** How many sessions and executed sequences all clients have together, and how many bytes their cached replies have. */
+  /** Totals of all clients. */
   #records = 0;
   #cachedBytes = 0;
 
@@ -89,7 +79,6 @@ export class ClientStore {
     return this.#clients;
   }
 
-  /** The highest session number of all clients that the table has forgotten. */
   get floor(): number {
     return this.#floor;
   }
@@ -102,12 +91,10 @@ export class ClientStore {
     return this.#cachedBytes;
   }
 
-  /** True if there is no room for another former client. */
   get formersFull(): boolean {
     return this.#former.isFull;
   }
 
-  /** Returns the record of a former client: a client that lost its place in the table to another client. */
   former(id: Digest): Former | undefined {
     return this.#former.get(id);
   }
@@ -116,7 +103,7 @@ export class ClientStore {
     return this.#clients.get(client)?.sessions.get(number);
   }
 
-  /** Adds a session to the table. If its client is not in the table, adds the client, too. */
+  /** Adds the client too, if it is not in the table. */
   open(session: Session, place: BatchPlace): void {
     const { client } = session;
     if (!this.#clients.has(client.id)) {
@@ -148,7 +135,7 @@ export class ClientStore {
     this.#clientChanged(client);
   }
 
-  /** Records the time at which the client entered the table, if it is not recorded yet. Used from level 1 on. */
+  /** Records when the client entered the table, if that is not known. From level 1 on. */
   dated(client: Client, timestampMs: number): void {
     if (client.sinceMs > 0) return;
     client.sinceMs = client.lastMs || timestampMs;
@@ -162,36 +149,30 @@ export class ClientStore {
     this.#sessionChanged(session);
   }
 
-  /** Evicts the ended session with the lowest number. Returns false if there is none. */
+  /** Evicts the ended session with the lowest number; false if there is none. */
   evictEnded(): boolean {
     const key = this.#ended.minKey();
     const session = key === undefined ? undefined : this.#ended.get(key);
-    if (session) this.evict(session);
+    if (session) this.evictSession(session);
     return session !== undefined;
   }
 
-  /**
-   * Moves a client from the table to the former clients: a finished one if there is any, and of these the one that was unused for the
-   * longest time. If several clients were last used at the same time, moves the one with the lowest id.
-   */
-  giveWay(nowMs: number): void {
+  /** Evicts the least recently used client, a finished one if there is any. The lowest id breaks a tie. */
+  evictClient(nowMs: number): void {
     this.#byUse ??= rankedByUse(this.#clients.values());
     const first = this.#finished.first ?? this.#byUse.first;
     if (first) this.retire(first, nowMs, true);
   }
 
-  /** Like `giveWay`, but chooses only among the clients that are not light (see `ClientStoreLimits`). */
-  heavyGivesWay(nowMs: number): void {
+  /** Evicts the least recently used heavy client. */
+  evictHeavyClient(nowMs: number): void {
     this.#heavyByUse ??= rankedByUse([...this.#clients.values()].filter((client) => this.#isHeavy(client)));
     const ranking = this.#heavyByUse;
     while (ranking.first && !this.#isHeavy(ranking.first)) ranking.delete(ranking.first.lastMs, ranking.first);
     if (ranking.first) this.retire(ranking.first, nowMs, true);
   }
 
-  /**
-   * Removes a client from the table and remembers it as a former client. If `goesOn` is true, the client can continue its newest session
-   * when it comes back.
-   */
+  /** Makes a client a former client. With `goesOn`, it may later continue its newest session. */
   retire(client: Client, nowMs: number, goesOn: boolean): void {
     const { id, lastMs, sinceMs, regular } = client;
     const watermark = Math.max(client.watermark, ...client.sessions.keys());
@@ -202,16 +183,15 @@ export class ClientStore {
     this.#former.add({ id, watermark, lastMs, sinceMs, next, regular }, nowMs);
   }
 
-  /** Ends the newest session of a former client, so the client cannot continue it. */
+  /** The former client can no longer continue its newest session. */
   endFormer(id: Digest, nowMs: number): void {
     const former = this.#former.take(id);
     if (former) this.#former.add({ ...former, next: 0 }, nowMs);
   }
 
   /**
-   * Removes a client from the former clients, because it comes back to the client table. Returns its session `number`, which the caller
-   * must add to the table with `open`. If the client may not continue this session, the returned session is a new one. Returns null if this
-   * is not a former client.
+   * Takes a client out of the former clients, and returns its session `number` for `open`: the one that it may
+   * continue, or a new one. Null if it is no former client.
    */
   returning(id: Digest, number: number): Session | null {
     const former = this.#former.take(id);
@@ -228,7 +208,6 @@ export class ClientStore {
     return session;
   }
 
-  /** Removes the records of all sequences below `ackedBelow`, because the client does not need them any more. */
   raiseBase(session: Session, ackedBelow: number): void {
     const { base, executed } = session;
     if (ackedBelow <= base) return;
@@ -244,7 +223,6 @@ export class ClientStore {
     }
   }
 
-  /** Adds an executed or cancelled sequence. */
   add(executed: Executed): void {
     const { session } = executed;
     session.executed.set(executed.sequence, executed);
@@ -263,7 +241,7 @@ export class ClientStore {
     this.#grown(session.client);
   }
 
-  /** Removes the cached results of the client, the oldest first, until the remaining results have at most `bytesMax` bytes together. */
+  /** Drops the client's oldest cached results until they fit into `bytesMax`. */
   dropReplies(client: Client, bytesMax: number): void {
     while (client.cachedBytes > bytesMax) {
       const { oldest } = client;
@@ -274,15 +252,13 @@ export class ClientStore {
     }
   }
 
-  /** Removes a session with all its records. The client's watermark rises to the session's number. */
-  evict(session: Session): void {
+  evictSession(session: Session): void {
     const { client } = session;
     client.watermark = Math.max(client.watermark, session.number);
     this.#clientChanged(client);
     this.#removeSession(session);
   }
 
-  /** Removes every client that was unused for more than `idleMsMax`. The floor rises to the highest session number of these clients. */
   dropIdle(nowMs: number, idleMsMax: number): void {
     if (this.#loading) this.#finishLoading();
     if (nowMs <= this.#idleNotBefore) return;
@@ -296,10 +272,6 @@ export class ClientStore {
     }
   }
 
-  /**
-   * Forgets every former client that was unused for too long. Former clients have lost their place in the table to
-   * others.
-   */
   dropIdleFormer(nowMs: number): void {
     this.#former.dropIdle(nowMs);
   }
@@ -318,7 +290,7 @@ export class ClientStore {
     this.#changedExecuted = [];
   }
 
-  /** Loads one stored entry. @throws Malformed if `writeChanges` never wrote such a key or value */
+  /** @throws Malformed if `writeChanges` never wrote such an entry */
   load(key: string, value: Uint8Array): void {
     this.#loading = true;
     if (key === FLOOR_KEY) {
@@ -338,8 +310,8 @@ export class ClientStore {
   }
 
   /**
-   * Returns true if a stored entry belongs to a removed session, or to a sequence below the base. Such an entry was deleted earlier and has
-   * reappeared on the disk. Call this function before you load the entry.
+   * An entry of a removed session, or of a sequence below the base, was deleted and has reappeared on the disk. Must be
+   * asked before the entry is loaded.
    */
   isStray(key: string): boolean {
     if (key.startsWith(SEQUENCE_SPACE)) {
@@ -369,7 +341,7 @@ export class ClientStore {
     client.sessions.set(number, readSession(client, number, value));
   }
 
-  /** Sorts the loaded records: clients by last use, and cached replies by age. The stored entries have another order. */
+  /** Entries come in key order, but clients are needed by last use, and cached replies by age. */
   #finishLoading(): void {
     this.#loading = false;
     const clients = [...this.#clients.values()].sort((a, b) => a.lastMs - b.lastMs);
@@ -388,10 +360,6 @@ export class ClientStore {
     }
   }
 
-  /**
-   * Removes a client with all its records. If the floor is lower than the client's highest session number, it rises to
-   * this number.
-   */
   drop(client: Client): void {
     let highest = client.watermark;
     for (const session of client.sessions.values()) {
@@ -457,10 +425,7 @@ export class ClientStore {
     executed.session.executed.delete(executed.sequence);
   }
 
-  /**
-   * Appends a reply to its client's list of cached replies, as the newest one. The list contains only replies with a cached result that is
-   * not empty.
-   */
+  /** Appends a reply to its client's list, which has only replies with a cached result that is not empty. */
   #link(executed: Executed): void {
     if (executed.result === null || executed.result.length === 0) return;
     const { client } = executed.session;
@@ -472,7 +437,6 @@ export class ClientStore {
     this.#cachedBytes += executed.result.length;
   }
 
-  /** Removes a reply from its client's list of cached replies, if it is in the list. */
   #unlink(executed: Executed): void {
     if (executed.result === null || executed.result.length === 0) return;
     const { client } = executed.session;
@@ -511,7 +475,7 @@ function isFinished({ ended, sessions }: Client): boolean {
 }
 
 function endedKey({ number, client }: Session): string {
-  return numberKey(number) + client.id;
+  return numberName(number) + client.id;
 }
 
 function rankedByUse(clients: Iterable<Client>): Ranking<Client> {
@@ -520,7 +484,7 @@ function rankedByUse(clients: Iterable<Client>): Ranking<Client> {
   return ranking;
 }
 
-/** Yields the changed records that still exist, and marks them as written to the state. */
+/** The changed records that still exist, marked as written. */
 function* taken<T extends Tracked>(changed: readonly T[]): Generator<T> {
   for (const record of changed) {
     record.dirty = false;

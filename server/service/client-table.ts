@@ -1,32 +1,25 @@
 /**
- * The replicated client table. It records which sequences were executed or cancelled, and which ones the client does not need any more, so
- * that every request is executed exactly once (protocol section 3, "Clients, sessions, exactly once"). Before an ordered request is
- * executed, the table *judges* it: the table decides whether the request must be executed, or which answer it gets. The table is
- * deterministic: it depends only on the decided batches.
+ * The replicated client table, by which each request is executed exactly once (protocol section 3). It *judges* each
+ * ordered request: either the request is executed, or the table has its answer. It depends only on the decided batches.
  *
  * Invariants:
- * 1. An executed or cancelled sequence is remembered until its session is removed, or until the session's *base* is higher than the
+ * 1. An executed or cancelled sequence is remembered until its session is removed or its *base* has passed the
  *    sequence. The base is the lowest sequence whose reply the client still needs.
- * 2. A removed session never opens again, because the number of a new session must be higher than two bounds, the watermark and the floor.
- *    The *watermark* of a client is at least the highest number of its removed sessions. The *floor* is at least the highest session number
- *    of all clients that the table has forgotten.
- * 3. `ClientTableLimits` limits how many records and how many bytes are kept for each client.
- * 4. From level 1 on, no client is refused because the table is full. Instead, the client that was unused for the longest time *gives way*:
- *    it loses its place in the table (former-clients.ts).
- * 5. From level 6 on, a client can *end* a session. Wherever the table needs room, what has ended goes before anything else. The end itself
- *    removes no session: that would raise the watermark above living sessions that have not written yet.
+ * 2. A removed session never opens again, because a new session's number must be above two bounds: the client's
+ *    *watermark*, at least the highest of its removed sessions, and the *floor*, at least the highest session of all
+ *    forgotten clients.
+ * 3. `ClientTableLimits` bounds the records and bytes of each client.
+ * 4. From level 1 on, a full table refuses no client. It evicts the least recently used one (former-clients.ts).
+ * 5. From level 6 on, a client can *end* a session, and what has ended is evicted first. The end itself removes no
+ *    session: that would raise the watermark above living sessions that have not written yet.
  *
  * Details that the protocol's text leaves open:
- * - **In a session that is in the table, the `ackedBelow` of a request raises the base before the request is judged**, even if the request
- *   is then refused. Otherwise a client whose 1,024 sequences are all executed could never raise the base, because the request with the new
- *   ackedBelow would be WINDOW_FULL. This is safe, because only the client can send `ackedBelow`, and a correct client has all replies
- *   below this value. The base in this table can be lower than the client's own base, because the client tells the table its base only with
- *   its next request. The difference is at most one window.
- * - A new session stays open even if its first request ends with WINDOW_FULL or DEADLINE.
- * - The *last execution* of a session is the last instance in which the session was opened, or in which one of its sequences was executed
- *   or cancelled.
- * - A client counts as *used* each time one of its requests is judged in a session that is in the table, even if the request is a
- *   duplicate.
+ * - In a known session, `ackedBelow` raises the base before the request is judged, even if it is then refused.
+ *   Otherwise a client with a full window could never raise its base: that request would be WINDOW_FULL. This is safe,
+ *   because only the client can send `ackedBelow`. The base here lags behind the client's own until its next request,
+ *   by at most one window.
+ * - A new session stays open even if its first request gets WINDOW_FULL or DEADLINE.
+ * - A client counts as *used* whenever one of its requests is judged in a known session, also a duplicate.
  */
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../protocol/base/errors.ts";
@@ -62,47 +55,33 @@ import {
   newClient,
   newExecuted,
   newSession,
-  numberKey,
   type Session,
 } from "./client-records.ts";
 import { ClientStore, type ClientStoreLimits } from "./client-store.ts";
-import type { ReplicatedState } from "./state.ts";
+import { numberName, type ReplicatedState } from "./state.ts";
 
-/** The limits of the client table. They must be the same on every replica of a cluster. */
+/** They must be the same on every replica. */
 export interface ClientTableLimits extends ClientStoreLimits {
-  /**
-   * The greatest number of clients in the table. At level 0, a new client is REFUSED when the table is full. From level 1 on, another
-   * client loses its place instead.
-   */
+  /** At level 0 a full table refuses a new client. From level 1 on it evicts another. */
   readonly maxClients: number;
-  /** The greatest number of sessions that one client may have in the table. */
+  /** Per client. */
   readonly sessionsMax: number;
-  /** A sequence can be executed only if it is lower than the base of its session plus this number. */
+  /** Only sequences below base + `sessionWindow` are executed. */
   readonly sessionWindow: number;
-  /** How far the number of a new session may be ahead of agreed time, in milliseconds. Session numbers are times in microseconds. */
+  /** How far a new session's number, a time in microseconds, may be ahead of agreed time. */
   readonly sessionAheadMsMax: number;
-  /**
-   * From level 1 on, this limit replaces `sessionAheadMsMax` while the table is full. The limit is smaller, because a session whose number
-   * is ahead of agreed time must be remembered until agreed time has reached this number.
-   */
+  /** From level 1 on, the lower limit while the table is full (`#newestAllowed`). */
   readonly sessionAheadFullMsMax: number;
-  /** A client is removed when it was unused for more than this many milliseconds of agreed time. */
+  /** In agreed time. An idle client is removed after it. */
   readonly clientIdleMsMax: number;
-  /** A result with more bytes than this is not cached. */
+  /** A larger result is not cached. */
   readonly cachedReplyBytesMax: number;
-  /** Greatest number of bytes of cached results per client. */
+  /** Per client, at level 0. */
   readonly cachedRepliesBytesMax: number;
-  /**
-   * From level 1 on, `clientRepliesBytesMax` limits the bytes of each client's cached results. `clientRecordsMax` limits each client's
-   * sessions and executed sequences, counted together.
-   */
+  /** Per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed sequences). */
   readonly clientRepliesBytesMax: number;
   readonly clientRecordsMax: number;
-  /**
-   * From level 1 on, `repliesBytesMax` limits the bytes of cached results of all clients together. `recordsMax` limits the number of their
-   * sessions and executed sequences. For each client that the table may contain, the limits of a light client (`ClientStoreLimits`) are
-   * added to these two limits.
-   */
+  /** The same for all clients together. The limits of a light client are added for each place in the table. */
   readonly repliesBytesMax: number;
   readonly recordsMax: number;
 }
@@ -127,13 +106,10 @@ export const CLIENT_TABLE_LIMITS: Omit<ClientTableLimits, "maxClients"> = {
   regularIdleMsMax: REGULAR_IDLE_MS_MAX,
 };
 
-/**
- * At the start of a batch, at most this many clients lose their place in the table. This happens if there are too many clients, or if all
- * clients together have too many records or cached bytes.
- */
-const GIVING_WAY_MAX = 1_000;
+/** The most clients that are evicted at the start of one batch. */
+const EVICTED_MAX = 1_000;
 
-/** The reasons for a REFUSED answer. The result of the answer contains the reason. */
+/** The result of a REFUSED answer. */
 export type RefusalReason =
   | "SESSION_AHEAD"
   | "CLIENTS_FULL"
@@ -141,25 +117,20 @@ export type RefusalReason =
   | "INVALID_ARGUMENT"
   | "NOT_PERMITTED";
 
-/**
- * The decision of the client table about a request. Either the request already has an answer, or it must be executed in the given session.
- */
 export type Judgement =
   | { readonly execute: true; readonly session: Session }
   | { readonly execute: false; readonly answer: Answer };
 
 type Opened = { readonly session: Session } | { readonly answer: Answer };
 
-/** The number that stands for the status OK in the encoded answer to a RESOLVE. */
+/** The status OK in the answer to a RESOLVE. */
 const OK = REPLY_STATUSES.indexOf("OK");
 const NO_REQUEST = "\0".repeat(32) as Digest;
 
 export interface ClientTableOptions {
   readonly crypto: Crypto;
   readonly limits: Omit<ClientTableLimits, "maxClients">;
-  /** The greatest number of clients. Administrators may change it (settings.ts). */
   readonly maxClients: () => number;
-  /** The level in force (protocol/base/levels.ts). */
   readonly level: () => number;
 }
 
@@ -180,44 +151,39 @@ export class ClientTable {
     this.#store = new ClientStore(limits);
   }
 
-  /** Number of clients in the table. */
   get size(): number {
     return this.#store.clients.size;
   }
 
-  /** Loads one stored entry. The caller must load all entries, in key order, before it calls anything else. @throws Malformed */
+  /** All entries must be loaded, in key order, before any other call. @throws Malformed */
   load(key: string, value: Uint8Array): void {
     this.#store.load(key, value);
   }
 
-  /** Returns true if this stored entry was deleted before and must not be loaded: see `ClientStore.isStray`. @throws Malformed */
+  /** See `ClientStore.isStray`. @throws Malformed */
   isStray(key: string): boolean {
     return this.#store.isStray(key);
   }
 
-  /** Writes all changes since the last call into the state. So they become part of the next group that is written to disk. */
   writeChanges(state: ReplicatedState): void {
     this.#store.writeChanges(state);
   }
 
-  /** Removes idle clients at the start of a batch, before any request of the batch is judged. */
+  /** Removes idle clients, and evicts clients while a limit is exceeded. */
   beginBatch(timestampMs: number): void {
     this.#store.dropIdle(timestampMs, this.#limits.clientIdleMsMax);
-    if (!this.#givesWay) return;
+    if (!this.#evictsClients) return;
     this.#store.dropIdleFormer(timestampMs);
     const most = this.#maxClients();
     while (this.#hasTooManyRecords(most) && this.#store.evictEnded());
-    for (let count = 0; count < GIVING_WAY_MAX; count++) {
-      if (this.size > most) this.#store.giveWay(timestampMs);
-      else if (this.#hasTooMuch(most)) this.#store.heavyGivesWay(timestampMs);
+    for (let count = 0; count < EVICTED_MAX; count++) {
+      if (this.size > most) this.#store.evictClient(timestampMs);
+      else if (this.#hasTooMuch(most)) this.#store.evictHeavyClient(timestampMs);
       else return;
     }
   }
 
-  /**
-   * Returns true if all clients together have too many records or cached bytes. `most` is the greatest number of clients in the table. The
-   * limits leave enough room for so many light clients (`ClientStoreLimits`), so a light client never loses its place for this reason.
-   */
+  /** The limits leave room for `most` light clients, so a light client is never evicted for this reason. */
   #hasTooMuch(most: number): boolean {
     const { repliesBytesMax, lightRepliesBytesMax } = this.#limits;
     return this.#hasTooManyRecords(most) || this.#store.cachedBytes > repliesBytesMax + lightRepliesBytesMax * most;
@@ -227,15 +193,11 @@ export class ClientTable {
     return this.#store.records > this.#limits.recordsMax + this.#limits.lightRecordsMax * most;
   }
 
-  /** True from level 1 on: if the table is full, a new client gets the place of another client. At level 0, the new client is refused. */
-  get #givesWay(): boolean {
+  get #evictsClients(): boolean {
     return this.#level() >= REPAIRS_LEVEL;
   }
 
-  /**
-   * Decides whether an ordered request must be executed, or which answer it gets. If it must be executed, the caller executes it and then
-   * calls `record`.
-   */
+  /** If the request is to be executed, the caller must then pass its result to `record`. */
   judge(request: Request, place: BatchPlace): Judgement {
     const opened = this.#sessionFor(request.client, request.session, place);
     if ("answer" in opened) return { execute: false, answer: opened.answer };
@@ -251,10 +213,6 @@ export class ClientTable {
     return { execute: true, session };
   }
 
-  /**
-   * Records the result of a request after its execution, and returns the answer. Call this only if `judge` said that the request must be
-   * executed.
-   */
   record(session: Session, request: Request, place: BatchPlace, result: Uint8Array): Answer {
     const { sequence, digest } = request;
     const { instance, index } = place;
@@ -264,39 +222,33 @@ export class ClientTable {
     const fields = { sequence, status, digest, resultDigest, result: cached, instance, index } as const;
     this.#store.add(newExecuted(session, fields));
     const { cachedRepliesBytesMax, clientRepliesBytesMax } = this.#limits;
-    this.#store.dropReplies(session.client, this.#givesWay ? clientRepliesBytesMax : cachedRepliesBytesMax);
+    this.#store.dropReplies(session.client, this.#evictsClients ? clientRepliesBytesMax : cachedRepliesBytesMax);
     this.#shrink(session);
     return { status, instance, resultDigest, result };
   }
 
-  /**
-   * From level 1 on: if a client has too many sessions and sequences, removes the sessions that the client used least recently. Never
-   * removes the session `used`.
-   */
+  /** Evicts the least recently used sessions of a client with too many records, but never `used`. */
   #shrink(used: Session): void {
     const { client } = used;
-    if (!this.#givesWay) return;
+    if (!this.#evictsClients) return;
     while (client.sessions.size > 1 && client.sessions.size + client.sequences > this.#limits.clientRecordsMax) {
-      this.#store.evict(longestUnused(client, used));
+      this.#store.evictSession(longestUnused(client, used));
     }
   }
 
   /**
-   * Executes a RESOLVE. A client sends a RESOLVE to ask what happened to an earlier request, the `target`. If the target was not executed,
-   * it is cancelled permanently. The session and sequence of the RESOLVE itself only identify its reply: no session is opened and no
-   * sequence is used for it. Executing the RESOLVE again changes nothing. If the session of the RESOLVE is in the table, the `ackedBelow`
-   * of the RESOLVE raises the base of this session.
+   * Executes a RESOLVE, which asks what happened to an earlier request (the target), and cancels it for good if it was
+   * not executed. It is idempotent, opens no session of its own and uses no sequence. Its `ackedBelow` counts if its
+   * session is known.
    *
-   * - If the target was executed or cancelled before, the answer says so. If the target's sequence is below the base, the answer is
-   *   `unknown`, because the client has said that it does not need this sequence any more.
-   * - If the target was not executed and is less than two windows above the base, it is cancelled. Only sequences in the first window can
-   *   be executed, but the base in this table may be up to one window below the client's own base. So two windows cover every sequence that
-   *   a correct client can have sent. If the target is higher, the answer is `unknown`: to remember any number of cancelled sequences would
-   *   need unlimited memory.
-   * - If the target's session was never seen, the session is opened to record the cancellation. So the target stays cancelled, even if it
-   *   arrives later. The session must fulfil the same rules as any new session. If the session was removed or has expired, the answer is
-   *   `unknown`.
-   * - The target `SESSION_END` ends the session of the RESOLVE, if it is in the table. The answer is `unknown`.
+   * - A target that was executed or cancelled is reported so. Below the base it is `unknown`, because the client has
+   *   acknowledged it.
+   * - Any other target is cancelled if it is less than two windows above the base. The base may lag by one window, so
+   *   this covers all that a correct client can have sent. A higher one is `unknown`, to bound the memory for
+   *   cancellations.
+   * - A session that was never seen is opened, by the usual rules, so that a target that arrives later stays cancelled.
+   *   For a removed or expired session the answer is `unknown`.
+   * - The target `SESSION_END` ends the session of the RESOLVE, if it is known. The answer is `unknown`.
    */
   resolve(request: Request, place: BatchPlace): Answer {
     const target = readTarget(request);
@@ -324,10 +276,8 @@ export class ClientTable {
   }
 
   /**
-   * Returns the answer to an ordered request that can no longer be executed: it was executed or cancelled before, its sequence is below the
-   * base, or its session has expired. Returns null if the request must be ordered. Once this function has returned an answer to a request,
-   * each later call returns an answer, too. But that answer sometimes contains less, for example because the cached result was removed.
-   * Changes nothing.
+   * The answer to a request that can no longer be executed, or null if it must be ordered. Once there is an answer,
+   * there always is one, though it may lose its cached result. Changes nothing.
    */
   lookup(request: Request, instance: number): Answer | null {
     const client = this.#store.clients.get(request.client);
@@ -343,15 +293,14 @@ export class ClientTable {
     return earlier ? this.#again(earlier, request, instance) : null;
   }
 
-  /** Removes a client whose rights were revoked. The client's old sessions can never be opened again. */
+  /** Removes a revoked client. Its sessions never open again. */
   forget(id: Digest, { timestampMs }: BatchPlace): void {
     const client = this.#store.clients.get(id);
-    if (client && this.#givesWay) this.#store.retire(client, timestampMs, false);
+    if (client && this.#evictsClients) this.#store.retire(client, timestampMs, false);
     else if (client) this.#store.drop(client);
     else this.#store.endFormer(id, timestampMs);
   }
 
-  /** Returns an answer with these bytes as its result. Used for requests that the client table does not judge. */
   answerOf(result: Uint8Array, instance: number): Answer {
     return this.#answer("OK", instance, result);
   }
@@ -375,11 +324,11 @@ export class ClientTable {
   }
 
   #used(client: Client, { timestampMs }: BatchPlace): void {
-    if (this.#givesWay) this.#store.dated(client, timestampMs);
+    if (this.#evictsClients) this.#store.dated(client, timestampMs);
     this.#store.used(client, timestampMs);
   }
 
-  /** Returns the session with this number, and opens it if it does not exist. If it may not be opened, returns an answer that says why. */
+  /** Finds or opens the session, or answers why it may not be opened. */
   #sessionFor(id: Digest, number: number, place: BatchPlace): Opened {
     const known = this.#store.clients.get(id);
     const live = known?.sessions.get(number);
@@ -394,47 +343,38 @@ export class ClientTable {
       }
     }
     const full = !known && this.size >= this.#maxClients();
-    if (full && !this.#givesWay) return { answer: this.refusal("CLIENTS_FULL", instance) };
-    // First take the returning client out of the list of former clients, and then let another client become a former client. Otherwise the
-    // returning client could be forgotten to make room for the other one.
+    if (full && !this.#evictsClients) return { answer: this.refusal("CLIENTS_FULL", instance) };
+    // The returning client leaves the former clients first. Otherwise the eviction could push it out of that list.
     const session = this.#store.returning(id, number) ?? newSession(known ?? newClient(id), number);
-    if (full) this.#store.giveWay(timestampMs);
+    if (full) this.#store.evictClient(timestampMs);
     this.#store.open(session, place);
     const { sessionsMax } = this.#limits;
-    if (session.client.sessions.size > sessionsMax) this.#store.evict(longestUnused(session.client, session));
+    if (session.client.sessions.size > sessionsMax) this.#store.evictSession(longestUnused(session.client, session));
     return { session };
   }
 
   /**
-   * Returns the highest session number that may be opened now. Session numbers are times. While the table of clients or the list of former
-   * clients is full, a session number may be only slightly ahead of agreed time, or of the client's earlier sessions. The reason: a client
-   * that loses its place must be remembered until agreed time has reached the number of its newest session.
+   * The highest session number that may be opened now. An evicted client must be remembered until agreed time reaches
+   * its newest session. So while the table or the list of former clients is full, a number may be only slightly ahead
+   * of agreed time or of the client's earlier sessions.
    */
   #newestAllowed(timestampMs: number, watermark: number): number {
     const { sessionAheadMsMax, sessionAheadFullMsMax } = this.#limits;
     const most = (timestampMs + sessionAheadMsMax) * 1000;
-    if (!this.#givesWay || (this.size < this.#maxClients() && !this.#store.formersFull)) return most;
+    if (!this.#evictsClients || (this.size < this.#maxClients() && !this.#store.formersFull)) return most;
     return Math.min(most, Math.max(timestampMs * 1000, watermark) + sessionAheadFullMsMax * 1000);
   }
 
-  /**
-   * If the client has lost its place in the table and may continue this session, returns the next sequence that the client may use.
-   * Otherwise returns null.
-   */
+  /** The next sequence with which an evicted client may continue this session, or null if it may not. */
   #nextOfFormer(id: Digest, session: number): number | null {
     const former = this.#store.former(id);
     return former && former.next > 0 && former.watermark === session ? former.next : null;
   }
 
-  /** Returns the highest session number that this client cannot open any more. The client can open only sessions with higher numbers. */
   #expiredBelow(client: { readonly watermark: number } | undefined): number {
     return Math.max(client?.watermark ?? 0, this.#store.floor);
   }
 
-  /**
-   * Returns the answer to a request whose sequence was already executed or cancelled. If the sequence was executed with another request,
-   * the answer is SEQUENCE_CONFLICT.
-   */
   #again(earlier: Executed, request: Request, instance: number): Answer {
     if (earlier.status === "CANCELLED" || earlier.digest === request.digest) return earlier;
     return this.#answer("SEQUENCE_CONFLICT", instance, EMPTY);
@@ -445,7 +385,7 @@ export class ClientTable {
   }
 
   #sessionExpired(watermark: number, instance: number): Answer {
-    return this.#answer("SESSION_EXPIRED", instance, bytesOf(numberKey(watermark)));
+    return this.#answer("SESSION_EXPIRED", instance, bytesOf(numberName(watermark)));
   }
 
   #resolution(resolution: Resolution, place: BatchPlace): Answer {
@@ -462,10 +402,7 @@ function pastDeadline(request: Request, place: BatchPlace): boolean {
   return request.deadlineMs !== 0 && place.timestampMs > request.deadlineMs;
 }
 
-/**
- * Returns the session that the client has not used for the longest time, but never the session `opened`. If two sessions were last used in
- * the same instance, returns the session with the lower number.
- */
+/** The least recently used session other than `opened`. The lower number breaks a tie. */
 function longestUnused(client: Client, opened: Session): Session {
   let oldest: Session | null = null;
   for (const session of client.sessions.values()) {
@@ -480,7 +417,6 @@ function longestUnused(client: Client, opened: Session): Session {
   return oldest;
 }
 
-/** Returns the target of a RESOLVE, or null if the request contains no valid target. */
 function readTarget(request: Request): ResolveTarget | null {
   const command = request.commands[0];
   if (command === undefined) return null;

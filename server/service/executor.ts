@@ -1,7 +1,7 @@
 /**
- * Executes decided batches deterministically (protocol section 3 and section 4 step 5). For each request of a batch, the client
- * table decides whether it must be executed. The service executes it at most once. Every request gets an answer. The same history gives the
- * same state, byte for byte, on every replica and after every restart, no matter how the instances were divided into groups.
+ * Executes decided batches (protocol section 3 and section 4 step 5). Every request gets an answer, and is executed at
+ * most once, as the client table decides. The same history gives the same state, byte for byte, on every replica and
+ * after every restart, however the instances were divided into groups.
  */
 
 import { type Digest, latin1Part } from "../../protocol/base/bytes.ts";
@@ -47,19 +47,13 @@ import type { StoreHistory } from "./store/contract.ts";
 
 const MIB = 1024 * 1024;
 /**
- * When the results of one request have this many bytes together, the service must refuse further commands with large results. So the reply
- * exceeds this size by at most one large result, and fits into one frame.
+ * From this size on, the service refuses large results. So a reply exceeds it by at most one result, and fits into one
+ * frame.
  */
 const REQUEST_RESULTS_BYTES_MAX = 4 * MIB;
-/**
- * When the results of one batch have this many bytes together, the service must refuse further commands with large results. The reason: the
- * replica computes and hashes all results of a batch in one turn of the event loop, and does nothing else during that time.
- */
+/** The same for a batch, because all its results are computed and hashed in one turn of the event loop. */
 export const BATCH_RESULTS_BYTES_MAX = 32 * MIB;
-/**
- * If the first commands of an unordered request have caused work of this cost and more commands follow, the whole request must be ordered.
- * So one request cannot keep the event loop busy for long.
- */
+/** An unordered request that has commands left at this cost must be ordered, so that it cannot block the event loop. */
 const QUERY_COST_MAX = REQUEST_RESULTS_BYTES_MAX / BYTES_PER_COST;
 
 /** The size of a result that is given although the reply is full, and of the fields of a reply around its results. */
@@ -70,17 +64,16 @@ function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
   return FRAME_BYTES_MAX - REPLY_FIELDS_BYTES - usedBytes - SMALL_RESULT_BYTES * commandsLeft;
 }
 
-/** The answer to one ordered request. */
 export interface OrderedReply extends Answer {
   readonly request: Request;
 }
 
-/** The part of the cluster file that execution needs. It describes the cluster at its founding. */
+/** What execution needs of the cluster file. */
 export interface Founding {
   readonly cluster: Digest;
-  /** The ids of the clients with all rights, or "open" if every client has all rights. */
+  /** The clients with all rights; "open" means every client. */
   readonly clients: "open" | ReadonlySet<Digest>;
-  /** The first view, with the first administrators. The view in force is often a later view, which is part of the replicated state. */
+  /** The first view. A later one is in the replicated state. */
   readonly view: View;
   readonly maxClients: number;
 }
@@ -92,21 +85,18 @@ export function foundingOf({ id, clients, view, maxClients }: Cluster): Founding
 export interface ExecutorOptions extends Founding {
   readonly crypto: Crypto;
   readonly stored: StoredState;
-  /** The last instance whose changes the stored state contains, with its digest and time. */
+  /** The last instance that the stored state contains. */
   readonly applied: Position;
   readonly service: ServiceFactory;
-  /** The greatest size of the cache of values. A cache inside the service is allowed to have the same size. */
+  /** For the cache of values, and once more for a cache inside the service. */
   readonly cacheBytesMax?: number | undefined;
-  /** Limits that must be the same on every replica. The defaults are those of the protocol. Only tests set other values. */
+  /** Only for tests. They must be the same on every replica. */
   readonly limits?: Partial<Omit<ClientTableLimits, "maxClients">> | undefined;
-  /** The newest level that this replica can execute. The default is the newest level of this release. Only tests set another level. */
+  /** Only for tests: the newest level that can be executed. */
   readonly levelNewest?: number;
 }
 
-/**
- * The changes of one or more whole instances, which are written to disk together in one atomic, synced write. `applied` contains the last
- * of these instances, with its history digest and its time.
- */
+/** The changes of whole instances up to `applied`, for one atomic, synced write. */
 export interface Group {
   readonly changes: Changes;
   readonly applied: Position;
@@ -116,10 +106,7 @@ interface MutablePlace extends BatchPlace {
   index: number;
 }
 
-/**
- * The data that the service gets with each command. All commands of a batch can share one object, because a service must not keep this
- * object after the call.
- */
+/** All commands of a batch share one object, so a service must not keep it. */
 interface Context {
   readonly instance: number;
   readonly timestampMs: number;
@@ -150,7 +137,6 @@ export class Executor {
     readonly history: Setting<Retention>;
     readonly encryption: Setting<boolean>;
   };
-  /** By the name of their entry. */
   readonly #singles: ReadonlyMap<string, Single>;
   #applied: Position;
   /** The last instance whose changes `takeGroup` has returned. */
@@ -158,7 +144,7 @@ export class Executor {
   #work: Map<Digest, number> | null = null;
   #queryCost = 0;
 
-  /** @throws QuorateError LEVEL_UNKNOWN if a later release wrote the state, with a level that this release does not know */
+  /** @throws QuorateError LEVEL_UNKNOWN if the state has a level of a later release */
   constructor(options: ExecutorOptions) {
     this.#cluster = options.cluster;
     this.#state = new ReplicatedState(options.stored, options.cacheBytesMax);
@@ -181,7 +167,7 @@ export class Executor {
       carryOut: (statement, place) => this.#carryOut(statement, place),
       level,
     });
-    this.#grants = new Grants({ crypto, clients: options.clients, maxClients, level });
+    this.#grants = new Grants({ crypto, clients: options.clients, maxClients });
     this.#service = options.service(new ServiceSpace(this.#state), level);
     this.#service.followLevel?.(level);
     this.#singles = new Map<string, Single>([
@@ -197,7 +183,7 @@ export class Executor {
   }
 
   /**
-   * Loads one stored entry. The caller must load all entries, in key order, before it calls anything else.
+   * All entries must be loaded, in key order, before any other call.
    * @throws QuorateError STORAGE_DAMAGED when no group ever contained such an entry
    */
   load(key: string, value: Uint8Array): void {
@@ -227,8 +213,8 @@ export class Executor {
   }
 
   /**
-   * Returns true if this stored entry was deleted earlier and has reappeared on the disk (decision 050). The caller must not load
-   * such an entry. This function compares the entry with the entries that were loaded before it.
+   * Whether the entries loaded so far show that this one was deleted and has reappeared (decision 050). It must not be
+   * loaded.
    */
   isStray(key: string): boolean {
     if (key.startsWith(SERVICE_SPACE) || isStoreEntry(key)) return false;
@@ -236,12 +222,11 @@ export class Executor {
     return stray === true;
   }
 
-  /** The last executed instance, its history digest, and the time of its batch. */
   get applied(): Position {
     return this.#applied;
   }
 
-  /** For each client, the cost of the work that its commands in the last batch caused beyond the cost of its requests. Null if there was none. */
+  /** By client, what its commands in the last batch cost beyond the cost of its requests. Null if nothing. */
   get work(): ReadonlyMap<Digest, number> | null {
     return this.#work;
   }
@@ -250,7 +235,6 @@ export class Executor {
     return this.#service.revision ?? this.#applied.instance;
   }
 
-  /** The view in force after the last executed instance. */
   get view(): View {
     return this.#membership.view;
   }
@@ -260,52 +244,40 @@ export class Executor {
     return this.#level.inForce;
   }
 
-  /** The newest level that this replica can execute. */
   get levelNewest(): number {
     return this.#level.newest;
   }
 
-  /** Number of clients in the replicated client table. */
   get clients(): number {
     return this.#clients.size;
   }
 
-  /** The greatest allowed number of clients. */
   get maxClients(): number {
     return this.#settings.limit.value;
   }
 
-  /** True if administrators have decided that clients must encrypt their connections. */
   get clientsMustEncrypt(): boolean {
     return this.#settings.encryption.value;
   }
 
-  /** The clients and their rights after the last executed instance. */
   get grants(): Grants {
     return this.#grants;
   }
 
-  /**
-   * Returns true if this client has any rights. Rights can expire, so they are checked at the time `atMs`, or at agreed time if that is
-   * later. *Agreed time* is the time of the last executed batch.
-   */
+  /** Whether the client has any rights at `atMs`, or at the time of the last batch if that is later. */
   permits(client: Digest, atMs = 0): boolean {
     return this.#grants.rightsOf(client, Math.max(atMs, this.#applied.timestampMs)) !== null;
   }
 
-  /**
-   * Returns true if this client may read the whole state. Rights can expire, so they are checked at the time `atMs`, or at agreed time if
-   * that is later.
-   */
+  /** Like `permits`, for the right to read the whole state. */
   permitsAll(client: Digest, atMs: number): boolean {
     const rights = this.#grants.rightsOf(client, Math.max(atMs, this.#applied.timestampMs));
     return rights !== null && mayReadAll(rights);
   }
 
   /**
-   * Executes the next decided batch. Returns one answer per request, in order. `digest` is h(instance).
-   * @throws QuorateError LEVEL_UNKNOWN if the batch raises the level to one that this release does not know. In this case, nothing of the
-   * batch is executed.
+   * Executes the next batch, and returns one answer per request, in order. `digest` is h(instance).
+   * @throws QuorateError LEVEL_UNKNOWN, before anything is executed, if the batch raises the level to an unknown one
    */
   execute(batch: Batch, digest: Digest): OrderedReply[] {
     const { instance, timestampMs, requests, upgrade } = batch;
@@ -344,9 +316,8 @@ export class Executor {
   }
 
   /**
-   * Returns the answer to a request that does not need to be ordered: it was executed or cancelled before, its client does not need the
-   * reply any more, its session has expired, or its sequence was used for another request. Returns null if the request must be ordered.
-   * Changes nothing. The intake calls this function.
+   * The answer to a request that need not be ordered: it was executed, cancelled or acknowledged, its session has
+   * expired, or another request has used its sequence. Otherwise null. Changes nothing.
    */
   lookup(request: Request): OrderedReply | null {
     if (request.cluster !== this.#cluster) return null;
@@ -356,10 +327,7 @@ export class Executor {
     return { request, status, instance, resultDigest, result };
   }
 
-  /**
-   * Returns true if the request does not need to be ordered any more. If so, the replica does not suspect a leader that leaves this request
-   * out.
-   */
+  /** A settled request need not be ordered, so a leader that leaves it out is not suspected. */
   settled(request: Request): boolean {
     return this.lookup(request) !== null || (request.kind !== "administer" && !this.permits(request.client));
   }
@@ -372,21 +340,19 @@ export class Executor {
     return result && this.#clients.answerOf(result, instance);
   }
 
-  /** Returns the rights of a client at agreed time, or null if the client may not use the service at all. */
+  /** At agreed time. Null if the client may not use the service at all. */
   rightsOf(client: Digest): Rights | null {
     const rights = this.#grants.rightsOf(client, this.#applied.timestampMs);
     return rights !== null && this.#maySpeak(rights) ? rights : null;
   }
 
-  /** The changes that clients may watch, or null when there are none. */
   get history(): StoreHistory | null {
     return this.#service.history ?? null;
   }
 
   /**
-   * Answers all commands of an unordered request from the last executed state. Returns null if the client may not use the service. Also
-   * returns null if the request must be ordered instead, because a command is not a query, the results do not fit into one reply, or the
-   * commands cause too much work.
+   * Answers an unordered request from the last executed state. Null if the client may not use the service, or if the
+   * request must be ordered: a command is no query, the results do not fit into one reply, or the work is too much.
    */
   query(request: Request): { readonly result: Uint8Array; readonly revision: number } | null {
     this.#queryCost = COMMAND_COST * uncountedCommands(request.commands);
@@ -413,38 +379,36 @@ export class Executor {
     return { result: encodeResults(results), revision: this.revision };
   }
 
-  /** The cost of the work of the last `query`, also if it gave no answer, in the unit of `REQUEST_COST`. */
+  /** Of the last `query`, also if it gave no answer, in the unit of `REQUEST_COST`. */
   get queryCost(): number {
     return this.#queryCost;
   }
 
-  /** Returns true if the administrators in force have signed the statement in this `administer` request. */
+  /** Whether the administrators in force have signed the statement in this request. */
   proven(request: Request): boolean {
     const signed = this.#administration.statementIn(request);
     return signed !== null && this.#administration.proven(signed);
   }
 
   /**
-   * Like `proven`, but stricter: it also refuses weak signatures that only some versions of Node.js accept (protocol/crypto/ed25519.ts).
-   * This check is for a statement that comes directly from the administrators who signed it.
+   * Like `proven`, for a statement that comes directly from its signers. It also refuses weak signatures, which only
+   * some versions of Node.js accept (protocol/crypto/ed25519.ts).
    */
   takes(request: Request): boolean {
     const signatures = this.#administration.statementIn(request)?.signatures ?? [];
     return signatures.every(({ key, signature }) => isAcceptable(key, signature)) && this.proven(request);
   }
 
-  /** Returns true if at least one command of this request would use more of the resource. */
   grows(request: Request, resource: Resource = "disk"): boolean {
     if (request.kind !== "ordered") return false;
     return request.commands.some((command) => this.#service.grows?.(command, resource) ?? true);
   }
 
-  /** The agreed time at which the service wants the next batch, or null. */
   get wakeMs(): number | null {
     return this.#service.wakeMs ?? null;
   }
 
-  /** About how many bytes the service keeps in the heap, or 0 if the service does not report this. */
+  /** 0 if the service does not report it. */
   get heldBytes(): number {
     return this.#service.heldBytes ?? 0;
   }
@@ -453,7 +417,7 @@ export class Executor {
     return this.#service.space ?? null;
   }
 
-  /** Returns all changes since the previous call, as one group, or null if nothing was executed since then. `changes` may be empty. */
+  /** Null if nothing was executed since the last call. `changes` may be empty. */
   takeGroup(): Group | null {
     if (this.#takenInstance === this.#applied.instance) return null;
     this.#takenInstance = this.#applied.instance;
@@ -463,12 +427,12 @@ export class Executor {
     return { changes: this.#state.takeGroup(), applied: this.#applied };
   }
 
-  /** Call this each time a group has been written to disk. The groups must be written in the order in which they were taken. */
+  /** One call for each group that is synced. Groups must be written in the order in which they were taken. */
   groupDurable(): void {
     this.#state.groupDurable();
   }
 
-  /** Passes the batch to the service, but leaves out the requests that the service does not execute: RESOLVEs and statements. */
+  /** The service sees neither RESOLVEs nor statements. */
   #beginBatch({ instance, timestampMs, elapsedMs, requests }: Batch): void {
     if (!this.#service.beginBatch) return;
     const ordered = requests.filter(({ kind }) => kind === "ordered");
@@ -476,8 +440,8 @@ export class Executor {
   }
 
   #answer(request: Request, place: BatchPlace, context: Context, roomBytes: number): Answer {
-    // Correct replicas vote for no batch that contains a request for another cluster or an unordered request. If such a request is decided
-    // nevertheless, it gets an answer, because bytes from a client must never make an assertion fail.
+    // Correct replicas vote for no batch with such a request. It still gets an answer, because a client's bytes must
+    // never fail an assertion.
     if (request.cluster !== this.#cluster) return this.#clients.refusal("CLUSTER_MISMATCH", place.instance);
     if (request.kind === "unordered") return this.#clients.refusal("INVALID_ARGUMENT", place.instance);
     if (request.kind === "administer") {
@@ -496,23 +460,18 @@ export class Executor {
   }
 
   /**
-   * Returns the answer to a request whose sender has no rights. No session is opened and no sequence is used for it. If the request was
-   * executed while the sender still had rights, the answer is the result of that execution.
+   * A sender without rights opens no session and uses no sequence. It still gets the result of a request that was
+   * executed before.
    */
   #strangersAnswer(request: Request, instance: number): Answer {
     const known = request.kind === "ordered" ? this.#clients.lookup(request, instance) : null;
     return known ?? this.#clients.refusal("NOT_PERMITTED", instance);
   }
 
-  /**
-   * Returns true if a client with these rights may use the service. If the service does not say which keys a command reads and writes, only
-   * clients with all rights may use it.
-   */
   #maySpeak(rights: Rights): boolean {
     return this.#service.accessRules !== undefined || mayDoAll(rights);
   }
 
-  /** Returns the result "not permitted" if the client has no right to execute this command, otherwise null. */
   #refusalFor(rights: Rights, command: Uint8Array): Uint8Array | null {
     const rules = this.#service.accessRules;
     if (rights === ALL_RIGHTS || rules === undefined) return null;

@@ -1,14 +1,11 @@
 /**
- * Remembers *former clients*: clients that lost their place in the client table to other clients. They exist from level 1 on
- * (protocol section 3, "Eviction of clients"). This list is equal on every replica.
+ * *Former clients*, which were evicted from the client table, from level 1 on (protocol section 3, "Eviction of clients"). One that has
+ * used the cluster for long can become *regular*: regular clients have a list of their own, so short-lived ones cannot push them out.
  *
  * Invariants:
- * 1. While a former client is remembered, its old sessions cannot be opened again. The only exception is its newest session, which the
- *    client may continue. In this session, no sequence below `next` is executed.
- * 2. Before a client is forgotten, `forget` is called with the number of its newest session. The floor of the client table then rises to
- *    this number, so none of the client's old sessions can be opened again.
- * 3. No client is forgotten while the number of its newest session is ahead of agreed time (the time of the last batch). So the floor is
- *    never ahead of agreed time.
+ * 1. A remembered client can open none of its old sessions, except that it may continue the newest from the sequence `next` on.
+ * 2. Before a client is forgotten, `forget` raises the floor of the client table to its newest session, so these stay closed.
+ * 3. No client is forgotten while its newest session is ahead of agreed time. So the floor is never ahead of agreed time.
  *
  *   c client -> watermark u53, lastMs u53, sinceMs u53, next u53 (0: it cannot continue its session), u8 regular
  */
@@ -18,17 +15,15 @@ import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { Ranking } from "./ranking.ts";
 import { CLIENT_SPACE, type ReplicatedState } from "./state.ts";
 
-/** Limits that must be the same on every replica. */
+/** They must be the same on every replica. */
 export interface FormerClientLimits {
-  /** Greatest number of former clients that are remembered, not counting the regular ones. */
+  /** Without the regular ones. */
   readonly formerClientsMax: number;
-  /** Greatest number of regular clients. A regular client is remembered even if very many other clients use the cluster after it. */
   readonly regularClientsMax: number;
-  /** A client can become a regular one if at least this much time lies between its first and its last use. */
+  /** A client can become regular if this much time lies between its first and its last use. */
   readonly regularAfterMs: number;
-  /** If a regular client is unused for longer than this, another client may take its place among the regular clients. */
+  /** After this idle time, another client may take a regular client's place. */
   readonly regularIdleMsMax: number;
-  /** The replica forgets a former client that is unused for longer than this. */
   readonly clientIdleMsMax: number;
 }
 
@@ -38,39 +33,28 @@ export interface Former {
   readonly watermark: number;
   readonly lastMs: number;
   readonly sinceMs: number;
-  /** The next sequence that the client may use in its newest session, or 0 if it must open a new session. */
+  /** With this sequence it may continue its newest session; 0 if it must open a new one. */
   readonly next: number;
-  /** True if the client counts as a regular one. It stays a regular client when it returns to the client table. */
+  /** It stays regular when it returns to the client table. */
   readonly regular: boolean;
 }
 
 type Remembered = { -readonly [Field in keyof Former]: Former[Field] };
 
-/**
- * The length of the stored record of a former client. The record of a client in the client table has another length, so the length shows
- * which kind of record it is.
- */
+/** The length tells this record from that of a client in the table, which has the same key. */
 export const FORMER_BYTES = 33;
 
 export class FormerClients {
   readonly #limits: FormerClientLimits;
-  /**
-   * Called before a client is forgotten, with the number of its newest session. The client table then refuses sessions up to this number.
-   */
+  /** Invariant 2. */
   readonly #forget: (session: number) => void;
   readonly #clients = new Map<Digest, Remembered>();
-  /**
-   * The *regular* former clients, sorted by last use. A client can become regular if it is used over a long time (`regularAfterMs`).
-   * Regular clients are in a separate list, so that short-lived clients cannot take their places.
-   */
+  /** By last use. */
   readonly #regular = new Ranking<Remembered>();
-  /**
-   * The former clients that are not regular, sorted by the number of their newest session. The one with the lowest number is forgotten
-   * first, so that the floor rises as little as possible.
-   */
+  /** By newest session. The lowest is forgotten first, so that the floor rises as little as possible. */
   readonly #others = new Ranking<Remembered>();
   readonly #changed = new Set<Digest>();
-  /** The number of all regular clients, including those that are in the client table. */
+  /** All regular clients, also those in the client table. */
   #places = 0;
 
   constructor(limits: FormerClientLimits, forget: (session: number) => void) {
@@ -78,10 +62,6 @@ export class FormerClients {
     this.#forget = forget;
   }
 
-  /**
-   * True if there is no room for another former client that is not regular. If one more is added, the former client with the lowest session
-   * number is forgotten.
-   */
   get isFull(): boolean {
     return this.#others.size >= this.#limits.formerClientsMax;
   }
@@ -98,24 +78,23 @@ export class FormerClients {
     this.#shrink(nowMs);
   }
 
-  /** Removes and returns a former client, because it returns to the client table. If it is a regular client, it stays one. */
+  /** For a client that returns to the table. A regular one keeps its place. */
   take(id: Digest): Former | undefined {
     const former = this.#clients.get(id);
     if (former) this.#remove(former);
     return former;
   }
 
-  /** Counts one more regular client. Called when a regular client of the client table is loaded. */
+  /** A regular client of the table was loaded. */
   occupy(): void {
     this.#places++;
   }
 
-  /** Counts one regular client less. Called when a regular client is removed from the client table. */
+  /** A regular client was removed from the table. */
   release(): void {
     this.#places--;
   }
 
-  /** Forgets former clients that were unused for too long. */
   dropIdle(nowMs: number): void {
     const { clientIdleMsMax } = this.#limits;
     for (
@@ -131,8 +110,8 @@ export class FormerClients {
   }
 
   /**
-   * Writes all changes since the last call into the state. `isClient` returns true if a client is in the client table again. The key of
-   * such a client must not be deleted, because the client's record in the table has the same key.
+   * `isClient` says who is in the table again. Such a client's key must stay, because its record there has the same
+   * key.
    */
   writeChanges(state: ReplicatedState, isClient: (id: Digest) => boolean): void {
     for (const id of this.#changed) {
@@ -143,7 +122,7 @@ export class FormerClients {
     this.#changed.clear();
   }
 
-  /** Loads the stored record of a former client. @throws Malformed if its bytes are invalid */
+  /** @throws Malformed */
   load(id: Digest, value: Uint8Array): void {
     const reader = new Reader(value);
     const times = { watermark: reader.u53(), lastMs: reader.u53(), sinceMs: reader.u53() };
@@ -155,10 +134,7 @@ export class FormerClients {
     if (regular === 1) this.#places++;
   }
 
-  /**
-   * Returns true if this former client becomes a regular one. If there are already too many regular clients, it takes the place of a
-   * regular client that was unused for too long.
-   */
+  /** Whether the client becomes regular. If all places are taken, it may get that of one that was idle for too long. */
   #placeFor({ sinceMs, lastMs }: Former, nowMs: number): boolean {
     const { regularAfterMs, regularClientsMax, regularIdleMsMax } = this.#limits;
     if (sinceMs === 0 || lastMs - sinceMs < regularAfterMs) return false;
@@ -205,7 +181,7 @@ export class FormerClients {
 
 const writer = new Writer(FORMER_BYTES);
 
-/** Encodes the record of a former client. The returned bytes are valid until the next call. */
+/** The bytes are valid until the next call. */
 function bytesOfFormer({ watermark, lastMs, sinceMs, next, regular }: Remembered): Uint8Array {
   return writer
     .reset()

@@ -1,6 +1,5 @@
 /**
- * The replicated table of clients and their rights (protocol section 2, "Rights"). The table is deterministic: it depends only on
- * the executed statements and on agreed time (the time of the batch that is being executed).
+ * The replicated rights of clients (protocol section 2, "Rights"). They depend only on the executed statements and on agreed time.
  *
  * Invariants:
  * 1. In an open cluster every client has all rights, and nothing is granted.
@@ -36,12 +35,12 @@ import { GRANT_SPACE, type ReplicatedState } from "./state.ts";
 const GRANTED = 1;
 const REVOKED = 2;
 /**
- * For how many revoked clients the public keys stay in memory. The replica needs such a key to check a request that the client sent before
- * the revocation, if this request arrives in a later proposal.
+ * The keys of this many revoked clients stay in memory, to check a request that was sent before the revocation and
+ * proposed after it.
  */
 const FORMER_KEYS_MAX = 1_024;
 
-/** The record of a client. Null means: the cluster file names this client, but its rights were revoked. */
+/** Null is the record of a revoked founding client. */
 type Held = Grant | null;
 
 const EXECUTED: AdministrationResult = { type: "executed" };
@@ -50,8 +49,6 @@ export interface GrantsOptions {
   readonly crypto: Crypto;
   readonly clients: "open" | ReadonlySet<Digest>;
   readonly maxClients: () => number;
-  /** The level in force (protocol/base/levels.ts). */
-  readonly level: () => number;
 }
 
 export class Grants {
@@ -60,7 +57,7 @@ export class Grants {
   readonly #maxClients: () => number;
   readonly #records = new Map<Digest, Held>();
   readonly #changed = new Set<Digest>();
-  /** How many clients count towards `maxClients`. */
+  /** The clients that count towards `maxClients`. */
   #counted: number;
   readonly #formerKeys = new Map<Digest, Uint8Array>();
 
@@ -71,7 +68,6 @@ export class Grants {
     this.#counted = options.clients === "open" ? 0 : options.clients.size;
   }
 
-  /** Returns the rights of a client at the agreed time `nowMs`, or null if the client has none. */
   rightsOf(client: Digest, nowMs: number): Rights | null {
     if (this.#founding === "open") return ALL_RIGHTS;
     const held = this.#records.get(client);
@@ -80,25 +76,24 @@ export class Grants {
     return held;
   }
 
-  /** Returns the public keys of a client that has or had a grant, or null. A founding client without a grant sends its keys itself. */
+  /** The public keys of a client that has or had a grant. A founding client without one sends its keys itself. */
   keysOf(client: Digest): Uint8Array | null {
     return this.#records.get(client)?.keys ?? this.#formerKeys.get(client) ?? null;
   }
 
   /**
-   * Returns true if this replica may take the client's public keys from the client's own messages. This is also true for a founding client
-   * whose rights were revoked, because `keysOf` does not always know the keys of such a client.
+   * Whether the client's public keys may be taken from its own messages. This includes a revoked founding client, whose
+   * keys `keysOf` may lack.
    */
   knows(client: Digest): boolean {
     return this.#founding === "open" || this.#founding.has(client) || this.keysOf(client) !== null;
   }
 
-  /** The number of records in this table. GRANT and REVOKE statements create these records. */
   get size(): number {
     return this.#records.size;
   }
 
-  /** Carries out a GRANT statement. The new rights replace all rights that the client had before. */
+  /** The new rights replace all earlier ones. */
   grant(body: Uint8Array, nowMs: number): AdministrationResult {
     const grant = decoded(() => decodeGrant(body));
     if (isRejection(grant)) return administrationRefused("INVALID_ARGUMENT", `the bytes are no grant (${grant.code})`);
@@ -118,7 +113,7 @@ export class Grants {
     return EXECUTED;
   }
 
-  /** Carries out a REVOKE statement. In the returned object, `client` is the revoked client, or null if nothing was revoked. */
+  /** `client` is null if nothing was revoked. */
   revoke(body: Uint8Array): { readonly result: AdministrationResult; readonly client: Digest | null } {
     const client = decoded(() => decodeRevocation(body));
     const refused = (message: string) => ({ result: administrationRefused("INVALID_ARGUMENT", message), client: null });
@@ -133,7 +128,7 @@ export class Grants {
     return { result: EXECUTED, client };
   }
 
-  /** Answers a LIST statement with one page of clients, sorted by id. `number` is the number of the newest executed statement. */
+  /** One page of clients, by id. `number` is that of the newest executed statement. */
   list(body: Uint8Array, now: { nowMs: number; number: number }): AdministrationResult {
     const after = decoded(() => decodeListing(body));
     if (isRejection(after)) return administrationRefused("INVALID_ARGUMENT", "the bytes are no client id");
@@ -157,7 +152,7 @@ export class Grants {
     return { type: "listed", page: new Uint8Array(page) };
   }
 
-  /** Loads one stored entry. @throws Malformed if its key or value is invalid */
+  /** @throws Malformed */
   load(key: string, value: Uint8Array): void {
     const id = latin1Part(key, GRANT_SPACE.length) as Digest;
     const form = value[0];
@@ -166,7 +161,6 @@ export class Grants {
     this.#put(id, form === REVOKED ? null : decodeGrant(new Uint8Array(value.subarray(1))));
   }
 
-  /** Writes the changes since the last call into the state. */
   writeChanges(state: ReplicatedState): void {
     for (const id of this.#changed) {
       const held = this.#records.get(id);
@@ -177,20 +171,13 @@ export class Grants {
     this.#changed.clear();
   }
 
-  /**
-   * Returns true if the client counts towards `maxClients`. All clients with a record and all founding clients count, except revoked
-   * founding clients.
-   */
   #isCounted(id: Digest): boolean {
     const held = this.#records.get(id);
     if (held === undefined) return this.#founding !== "open" && this.#founding.has(id);
     return held !== null;
   }
 
-  /**
-   * Removes expired grants to make room for new ones. The expired record of a founding client is replaced with a record without rights.
-   * Without any record, the client would have all rights again.
-   */
+  /** A founding client keeps a record without rights, because without any it would have all rights again. */
   #dropExpired(nowMs: number): void {
     for (const [id, held] of this.#records) {
       if (held === null || !expired(held, nowMs)) continue;
@@ -241,7 +228,7 @@ function expired({ expiresMs }: Grant, nowMs: number): boolean {
   return expiresMs !== 0 && nowMs >= expiresMs;
 }
 
-/** Returns true if the client may read every key. Only such a client may copy the whole state. */
+/** Only such a client may copy the whole state. */
 export function mayReadAll({ read }: Rights): boolean {
   return covers(read, EVERY_KEY);
 }
@@ -250,7 +237,6 @@ export function mayDoAll(rights: Rights): boolean {
   return mayReadAll(rights) && covers(rights.write, EVERY_KEY);
 }
 
-/** Returns true if these rights allow all reads and writes. The rights must contain every range completely. */
 export function permits(rights: Rights, { reads, writes }: Access): boolean {
   return reads.every((range) => covers(rights.read, range)) && writes.every((range) => covers(rights.write, range));
 }

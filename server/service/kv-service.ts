@@ -1,6 +1,4 @@
-/**
- * The key-value service: joins the parts in store/, and passes each command to its row in the table of commands (store/commands.ts).
- */
+/** The key-value service: joins the parts in store/, and passes each command to its row in store/commands.ts. */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { STORE_LEVEL } from "../../protocol/base/levels.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
@@ -53,11 +51,11 @@ function encoded(outcome: Outcome): Uint8Array {
 }
 
 /**
- * The key-value service. `kvService` creates it. If another service contains this service, the outer service must pass on every call, also
- * `beginBatch` and `endBatch`.
+ * The key-value service, which `kvService` creates. A service that wraps it must pass on every call, also `beginBatch`
+ * and `endBatch`.
  */
 export class KvService implements Service {
-  /** Where the level comes from; null means level 0. */
+  /** Null means level 0. */
   #levelSource: (() => number) | null;
   readonly #level = (): number => this.#levelSource?.() ?? 0;
   readonly #store: KvStore;
@@ -65,9 +63,8 @@ export class KvService implements Service {
   readonly #meter: WorkMeter;
   readonly #parts: Parts;
   #leasesIndexed = false;
-  /** The batch that is being executed. */
   #batch: Pick<OrderedBatch, "instance" | "timestampMs"> = { instance: 0, timestampMs: 0 };
-  /** The command whose rights were checked last. Usually it is executed next, so it is kept to decode it only once. */
+  /** The command whose rights were checked last. It is usually executed next, and need not be decoded again. */
   #checked: { readonly bytes: Uint8Array; readonly level: number; readonly command: StoreCommand | null } | null = null;
 
   /**
@@ -125,7 +122,7 @@ export class KvService implements Service {
     this.#store.load(key, value);
   }
 
-  /** Loads one entry from a name space that exists only from level 2 on. @throws Malformed if its bytes are invalid */
+  /** Loads an entry of the name spaces that level 2 adds. @throws Malformed */
   loadNamed(name: string, value: Uint8Array): void {
     this.#store.loadNamed(name, value);
     if (Leases.owns(name)) this.#leases.load(name, value);
@@ -135,7 +132,7 @@ export class KvService implements Service {
     this.#store.retain(retention);
   }
 
-  /** The history of changes, which clients can watch. It is undefined below level 2. */
+  /** The changes that clients can watch; undefined below level 2. */
   get history(): StoreHistory | undefined {
     return this.#level() < STORE_LEVEL ? undefined : this.#store;
   }
@@ -202,7 +199,6 @@ export class KvService implements Service {
     return this.#store.heldBytes + this.#leases.heldBytes;
   }
 
-  /** Returns the command, or null if the bytes are not a command of the level in force. */
   #decode(bytes: Uint8Array): StoreCommand | null {
     const checked = this.#checked;
     const level = this.#level();

@@ -1,13 +1,10 @@
 /**
- * The level in force, which is part of the replicated state (protocol section 9). Other parts of execution get it from a function
- * `level()`.
+ * The level in force (protocol section 9). Above level 0 it is stored in the entry `mlevel` (u32).
  *
  * Invariants:
- * 1. The level is read when an executor is created, before any entry is loaded, because the meaning of the other entries depends on it.
+ * 1. The level is read before any entry is loaded, because the meaning of the other entries depends on it.
  * 2. An UPGRADE raises the level by one, from the next instance on.
  * 3. The level never falls.
- *
- * The state contains the level in the entry `mlevel` (u32). This entry exists only if the level is above 0.
  */
 
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
@@ -18,16 +15,13 @@ import type { StoredState } from "./contract.ts";
 import type { ReplicatedState } from "./state.ts";
 
 export class Level {
-  /** The highest level that this replica can execute. */
+  /** The highest level that this release can execute. */
   readonly newest: number;
   #inForce: number;
-  /** The level that applies from the next instance on. */
   #next: number;
   #dirty = false;
 
-  /**
-   * @throws QuorateError LEVEL_UNKNOWN if this replica cannot execute the stored level; STORAGE_DAMAGED if the stored bytes are not a level
-   */
+  /** @throws QuorateError LEVEL_UNKNOWN, STORAGE_DAMAGED */
   constructor(stored: StoredState, newest: number) {
     this.newest = newest;
     this.#inForce = storedLevel(stored);
@@ -35,23 +29,16 @@ export class Level {
     if (this.#inForce > newest) throw levelUnknown(this.#inForce, newest);
   }
 
-  /**
-   * The level in force. During the execution of an instance, this is the level of that instance. Between two instances, it is the level of
-   * the next instance.
-   */
+  /** The level of the instance that is being executed, or between instances of the next one. */
   get inForce(): number {
     return this.#inForce;
   }
 
-  /**
-   * Checks the new level of an UPGRADE before its batch is executed.
-   * @throws QuorateError LEVEL_UNKNOWN if this replica cannot execute the new level. In this case, nothing of the batch may be executed.
-   */
+  /** Must come before anything of the UPGRADE's batch is executed. @throws QuorateError LEVEL_UNKNOWN */
   requireKnown(upgrade: number): void {
     if (upgrade > this.newest) throw levelUnknown(upgrade, this.newest);
   }
 
-  /** Carries out an UPGRADE statement. The new level applies from the next instance on. */
   raise(level: number): AdministrationResult {
     if (level !== this.#inForce + 1) {
       return administrationRefused("REFUSED", `level ${this.#inForce} is in force, and an UPGRADE raises it by one`);
@@ -61,18 +48,11 @@ export class Level {
     return { type: "executed" };
   }
 
-  /**
-   * Call this after all requests of an instance were executed. If an UPGRADE in this instance raised the level, the new level applies after
-   * this call.
-   */
   endBatch(): void {
     this.#inForce = this.#next;
   }
 
-  /**
-   * Called when the stored level is loaded, together with all other entries. Checks that it is the level that the constructor has read.
-   * @throws Malformed if the two levels differ
-   */
+  /** @throws Malformed if this is not the level that the constructor has read */
   load(value: Uint8Array): void {
     if (decodeLevel(value) !== this.#inForce) throw new Malformed("STORED_LEVEL");
   }
@@ -84,7 +64,7 @@ export class Level {
   }
 }
 
-/** Returns the level of a stored state. @throws QuorateError STORAGE_DAMAGED if the stored bytes are not a level */
+/** @throws QuorateError STORAGE_DAMAGED if the stored bytes are no level */
 export function storedLevel(stored: StoredState): number {
   const value = stored.get(LEVEL_ENTRY);
   if (value === undefined) return FOUNDING_LEVEL;
@@ -97,7 +77,7 @@ export function storedLevel(stored: StoredState): number {
   }
 }
 
-/** Decodes the stored level. @throws Malformed if the bytes are not a level above 0 */
+/** @throws Malformed */
 function decodeLevel(value: Uint8Array): number {
   const reader = new Reader(value);
   const level = reader.u32();

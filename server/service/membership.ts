@@ -1,10 +1,9 @@
 /**
- * The view in force, which is part of the replicated state (protocol section 7). A RECONFIGURE is the only request of its batch,
- * and the new view applies after this batch. `nextView` computes the new view only from the old view and the batch. So a client or replica
- * that knows only the chain of views computes the same view.
+ * The view in force (protocol section 7). A RECONFIGURE is alone in its batch, and the new view applies after it. That
+ * view follows from the old one and the batch alone, so whoever knows only the chain of views computes the same.
  *
- * The state contains the view in the entry `mview`. This entry exists only after the first change of the view. It contains three fields:
- * the view (`bytes`); the digest of the statement that made this view (32 bytes); the result of this statement (`bytes`).
+ * After the first change, the entry `mview` has the view (`bytes`), the digest of the statement that made it (32
+ * bytes), and the result of that statement (`bytes`).
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -29,10 +28,7 @@ const VIEW_BYTES_MAX = 64 * 1024;
 export class Membership {
   readonly #crypto: Crypto;
   #view: View;
-  /**
-   * The statement that made the view in force, and its result. They are kept so that a client can ask for the result again if the reply was
-   * lost.
-   */
+  /** The statement that made the view, and its result, for a client whose reply was lost. */
   #made: { readonly statement: Digest; readonly result: Uint8Array } | null = null;
   #dirty = false;
 
@@ -45,7 +41,7 @@ export class Membership {
     return this.#view;
   }
 
-  /** Loads the stored entry with the view in force. @throws Malformed if its bytes are invalid */
+  /** @throws Malformed */
   load(value: Uint8Array): void {
     const reader = new Reader(value);
     this.#view = decodeView(this.#crypto, this.#view.cluster, reader.bytes(VIEW_BYTES_MAX));
@@ -55,7 +51,6 @@ export class Membership {
     this.#made = { statement, result };
   }
 
-  /** Executes the RECONFIGURE in this batch. Returns its encoded result. */
   execute(batch: Batch, request: Request): Uint8Array {
     const known = this.lookup(request);
     if (known) return known;
@@ -69,7 +64,6 @@ export class Membership {
     return result;
   }
 
-  /** Returns the result of the statement that made the view in force. Returns null for any other statement. */
   lookup(request: Request): Uint8Array | null {
     return this.#made && this.#digestOf(request) === this.#made.statement ? this.#made.result : null;
   }

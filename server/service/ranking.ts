@@ -1,10 +1,7 @@
-/**
- * A sorted list of items. Each item contains the id of a client. The items are sorted by a number (the rank). Items with the same rank are
- * sorted by the client's id. The order is the same on every replica.
- */
+/** Items of clients, sorted by a number (the rank) and then by id. So the order is the same on every replica. */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { numberKey } from "./client-records.ts";
 import { newTree } from "./sorted-tree.ts";
+import { numberName } from "./state.ts";
 
 export class Ranking<T extends { readonly id: Digest }> {
   readonly #tree = newTree<T>();
@@ -19,11 +16,11 @@ export class Ranking<T extends { readonly id: Digest }> {
   }
 
   add(rank: number, item: T): void {
-    this.#tree.set(numberKey(rank) + item.id, item);
+    this.#tree.set(numberName(rank) + item.id, item);
   }
 
-  /** Removes an item. `rank` must be the same number as in the call of `add`. */
+  /** `rank` must be the one that `add` got. */
   delete(rank: number, item: T): void {
-    this.#tree.delete(numberKey(rank) + item.id);
+    this.#tree.delete(numberName(rank) + item.id);
   }
 }

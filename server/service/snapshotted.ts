@@ -1,12 +1,9 @@
 /**
- * Support for services that keep their whole state in memory, in any form. `snapshot()` returns the state as bytes after each batch, and
- * `install()` restores it at the start. The library stores these bytes in chunks, as entries of the state, and writes only the chunks that
- * changed. So the checkpoint of an instance contains exactly the snapshot after this instance
- * ([decision 024](../../decisions/024-entries-are-the-snapshot.md)). This support is suitable for states of up to some MiB,
- * because `snapshot()` is called after each batch that has perhaps changed something. A service with a larger state should write its own
- * entries.
+ * Services that keep their whole state in memory. After each batch that may have changed it, the snapshot is cut into
+ * chunks, and the changed chunks are written as entries. So a checkpoint holds exactly the snapshot after its instance
+ * (decision 024). This suits states of up to some MiB; a larger service should write its own entries.
  *
- * Entries: the key "" contains the length of the snapshot (u53). Each chunk has its number as key (4 bytes, big-endian).
+ * Entries: the key "" has the length of the snapshot (u53). The key of a chunk is its number (4 bytes, big-endian).
  */
 import { concat, sameBytes } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
@@ -27,7 +24,7 @@ const CHUNK_BYTES = 16 * 1024;
 
 /** A service that keeps its state in memory, for `snapshotted`. This is suitable for states up to some MiB. */
 export interface SnapshottedService extends Omit<Service, "load"> {
-  /** Returns the whole state as bytes. After the same batches, every replica must return the same bytes. */
+  /** The whole state. After the same batches, every replica must return the same bytes. */
   snapshot(): Uint8Array;
   /**
    * Restores the state from a snapshot. Called at most once, before any other function. @throws Malformed if the bytes are not a snapshot
@@ -45,13 +42,10 @@ class SnapshotKeeper implements Service {
   readonly #service: SnapshottedService;
   /** The snapshot that the stored entries contain. */
   #stored: Uint8Array = new Uint8Array(0);
-  /**
-   * While a snapshot is being loaded, these are its length and the chunks that were loaded. At any other time, the length is 0 and there
-   * are no chunks.
-   */
+  /** Of the snapshot that is being loaded; otherwise 0 and empty. */
   #length = 0;
   #loaded: Uint8Array[] = [];
-  /** True if the service has perhaps changed its state in this batch. */
+  /** The batch may have changed the service's state. */
   #touched = false;
 
   constructor(state: ServiceState, service: SnapshottedService) {
@@ -80,7 +74,7 @@ class SnapshotKeeper implements Service {
       const left = this.#length - this.#loaded.length * CHUNK_BYTES;
       const fits = left > 0 && value.length === Math.min(left, CHUNK_BYTES);
       if (!fits || key !== chunkKey(this.#loaded.length)) throw new Malformed("SNAPSHOT_CHUNK");
-      // The stored bytes are valid only during this call, so they are copied.
+      // `value` is valid only during this call.
       this.#loaded.push(value.slice());
     }
     if (this.#length > this.#loaded.length * CHUNK_BYTES) return;
@@ -131,14 +125,13 @@ class SnapshotKeeper implements Service {
     return this.#service.wakeMs;
   }
 
-  /** Throws if the last chunks of the snapshot are missing. This can be checked only after all entries were loaded. */
+  /** Missing last chunks show only after all entries were loaded. */
   #requireWhole(): void {
     if (this.#length === 0) return;
     const detail = { store: "state", code: "SNAPSHOT_INCOMPLETE" };
     throw new QuorateError("STORAGE_DAMAGED", "the stored state lacks a part of the service's snapshot", detail);
   }
 
-  /** Writes those chunks of the new snapshot that differ from the stored ones. */
   #store(given: Uint8Array): void {
     const snapshot = given.slice();
     const before = this.#stored;

@@ -1,4 +1,4 @@
-/** A sorted map from byte strings (as latin1) to values of type `V`. It uses the package sorted-btree, and compares keys byte by byte. */
+/** Sorted maps with latin1 keys in byte order, on the package sorted-btree. */
 import sortedBtree from "sorted-btree";
 import { assert } from "../../protocol/base/errors.ts";
 
@@ -11,7 +11,6 @@ const BTree = (
   typeof imported === "function" ? imported : (imported as { readonly default: unknown }).default
 ) as TreeClass;
 
-/** Compares two keys byte by byte. */
 function byteOrder(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
@@ -23,15 +22,11 @@ export function newTree<V>(): Tree<V> {
 const DELETE = { delete: true };
 const END = { break: 0 };
 
-/** Returns the keys in byte order. */
 export function sortedKeys(keys: readonly string[]): string[] {
   return [...keys].sort(byteOrder);
 }
 
-/**
- * Deletes keys that are all in the tree, and calls `deleted` for each of them. The keys must be sorted. If the tree has no other keys
- * between them, this takes much less time than one search for each key.
- */
+/** Deletes sorted keys, which must all exist. Adjacent keys take much less time than one search each. */
 export function deleteAll<V>(
   tree: Tree<V>,
   sorted: readonly string[],
@@ -50,7 +45,7 @@ export function deleteAll<V>(
   }
 }
 
-/** Yields the entries with from <= key < to, in order or in reverse order. If `to` is null, the range has no upper end. */
+/** The entries with from <= key < to. `to` null: no upper end. */
 export function* entriesIn<V>(
   tree: Tree<V>,
   { from, to, reverse }: { readonly from: string; readonly to: string | null; readonly reverse: boolean },
@@ -64,7 +59,7 @@ export function* entriesIn<V>(
   }
 }
 
-/** Joins two sorted sequences of entries into one. If both have an entry for the same key, only the entry of `first` is used. */
+/** Merges two sorted sequences. For a key in both, `first` wins. */
 export function* merged<V>(
   first: Iterable<readonly [key: string, value: V]>,
   second: Iterable<readonly [key: string, value: V]>,

@@ -1,42 +1,38 @@
 /**
- * The replicated state, in the form in which the execution of batches reads and writes it (protocol section 6). Changes are
- * collected in memory and written to disk later, in groups of whole instances. A read always finds the newest value. It looks first at the
- * changes that are still being collected, then at the groups that are not yet synced to disk, and then at the disk.
+ * The replicated state as execution sees it (protocol section 6). Changes are buffered, and written in *groups* of
+ * whole instances. A read looks at the buffer, then at the groups that are not yet synced, then at the disk.
  *
- * Keys are latin1 strings. The first character is the name space.
+ * Keys are latin1 strings whose first character is the name space.
  */
 import { assert } from "../../protocol/base/errors.ts";
 import type { NamedEntries, ServiceState, StoredState } from "./contract.ts";
 import { Arena, ValueCache } from "./value-cache.ts";
 
-/** The name space of the service's entries. */
 export const SERVICE_SPACE = "k";
-/** The name spaces of further entries of the key-value service, one letter each. These entries exist from level 2 on (store/entries.ts). */
+/** The name spaces that level 2 adds for the key-value service, one letter each (store/entries.ts). */
 const STORE_SPACES = "lotv";
-/** The name space of the records of clients and their sessions. */
+/** Clients and their sessions. */
 export const CLIENT_SPACE = "c";
-/** The name space of the records of executed sequences, with their cached replies. */
+/** Executed sequences, with their cached replies. */
 export const SEQUENCE_SPACE = "q";
-/** The name space of the clients' rights. */
 export const GRANT_SPACE = "g";
-/** The name space of single values, such as the floor of the client table, the view and the level. */
+/** Single values, such as the floor of the client table, the view and the level. */
 export const META_SPACE = "m";
 
 const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 
-/** The new values by key. Null means that the key is deleted. */
+/** Null deletes the key. */
 export type Changes = ReadonlyMap<string, Uint8Array | null>;
 
 export class ReplicatedState {
   readonly #stored: StoredState;
   readonly #cache: ValueCache;
-  /** The changes since the last call of `takeGroup`. */
   #current = new Map<string, Uint8Array | null>();
-  /** The groups that were taken but are not yet synced to disk, oldest first. */
+  /** Taken but not yet synced, oldest first. */
   readonly #inFlight: Map<string, Uint8Array | null>[] = [];
   readonly #arena = new Arena();
 
-  /** The greatest size of the cache in this class, in bytes. The service may have a cache of its own with the same size. */
+  /** The service may have a second cache of this size. */
   readonly cacheBytesMax: number;
 
   constructor(stored: StoredState, cacheBytesMax = VALUE_CACHE_BYTES_MAX) {
@@ -59,7 +55,6 @@ export class ReplicatedState {
     return stored;
   }
 
-  /** Sets the value of a key. Copies `value`, so the caller may reuse its buffer. */
   set(key: string, value: Uint8Array): void {
     this.#current.set(key, this.#arena.copy(value));
   }
@@ -68,7 +63,7 @@ export class ReplicatedState {
     this.#current.set(key, null);
   }
 
-  /** Returns all changes since the last call. The caller writes these changes to disk as one group. The group may be empty. */
+  /** The changes since the last call, perhaps none. The caller writes them as one group. */
   takeGroup(): Changes {
     const group = this.#current;
     this.#current = new Map();
@@ -76,13 +71,13 @@ export class ReplicatedState {
     return group;
   }
 
-  /** Call this when the oldest group has been synced to disk. After this call, the values of this group are read from the disk. */
+  /** The oldest group is synced, so its values are read from the disk from now on. */
   groupDurable(): void {
     const group = this.#inFlight.shift();
     assert(group, "a group became durable that was not taken");
     if (this.#cache.isEmpty) return;
     for (const [key, value] of group) {
-      // Only values of the service are cached, because only the service reads single keys. The client table is completely in memory.
+      // Only the service reads single keys, so only its values are cached. The client table is wholly in memory.
       if (!key.startsWith(SERVICE_SPACE) && !isStoreEntry(key)) continue;
       if (value) this.#cache.refresh(key, value);
       else this.#cache.delete(key);
@@ -90,12 +85,26 @@ export class ReplicatedState {
   }
 }
 
-/** Returns true if this full name belongs to one of the name spaces that the key-value service uses from level 2 on. */
+/** Eight bytes, big-endian, so names sort like their numbers. */
+export function numberName(value: number): string {
+  const high = Math.floor(value / 0x1_0000_0000);
+  const low = value >>> 0;
+  return String.fromCharCode(
+    high >>> 24,
+    (high >>> 16) & 0xff,
+    (high >>> 8) & 0xff,
+    high & 0xff,
+    low >>> 24,
+    (low >>> 16) & 0xff,
+    (low >>> 8) & 0xff,
+    low & 0xff,
+  );
+}
+
 export function isStoreEntry(name: string): boolean {
   return name !== "" && STORE_SPACES.includes(name.charAt(0));
 }
 
-/** Gives a service access to its own name space of the replicated state. */
 export class ServiceSpace implements ServiceState {
   readonly #state: ReplicatedState;
 

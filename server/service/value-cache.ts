@@ -1,20 +1,15 @@
 /**
- * `ValueCache` is a cache for values (protocol section 6, "a bounded cache of values"). `Arena` is memory for byte strings that are
- * freed together. It copies small byte strings into large blocks of memory (*slabs*), because one allocation for each slab takes less time
- * than one for each value. Because each value is a copy, the network buffer that contained the value can be freed.
+ * The bounded cache of values (protocol section 6), and the arena allocator that it shares with the buffer of changes.
  */
 
 const SLAB_BYTES = 64 * 1024;
 const PACKED_BYTES_MAX = 4 * 1024;
-/**
- * Byte strings up to this length are not copied into a slab. They get their own array, because a small array costs less than a part of a
- * slab.
- */
+/** Up to this length, an array of its own costs less than a view of a slab. */
 const TINY_BYTES_MAX = 16;
 
 /**
- * Copies byte strings into *slabs*, which are large blocks of memory. The memory of a slab is freed only when none of its strings is used
- * any more. So the strings of one arena should be released at about the same time.
+ * Copies small byte strings into *slabs*: one allocation serves many, and their network buffers can be freed. A slab
+ * lives as long as any of its strings, so the strings of an arena should be released at about the same time.
  */
 export class Arena {
   #slab = new Uint8Array(0);
@@ -34,13 +29,12 @@ export class Arena {
   }
 }
 
-/** About how many bytes a Map entry and a Uint8Array object take, in addition to the bytes of key and value. */
+/** The approximate overhead of a Map entry and a Uint8Array. */
 const ENTRY_BYTES = 128;
 
 /**
- * A cache of recently used values by key. It has two generations. When the values in the young generation have half of `bytesMax` bytes,
- * the whole old generation is removed, and the young one becomes the old one. Each generation has its own arena, so its memory is freed
- * completely when it is removed.
+ * An approximate LRU cache with two generations. When the young one has half of `bytesMax`, it replaces the old one.
+ * Each has its own arena, so a dropped generation is freed completely.
  */
 export class ValueCache {
   readonly #generationBytesMax: number;
@@ -81,7 +75,7 @@ export class ValueCache {
     this.#youngBytes += bytes;
   }
 
-  /** Replaces a value that is in the cache. Does not add a new value, because many values are written but never read. */
+  /** Replaces a cached value but adds none, because many values are written and never read. */
   refresh(key: string, value: Uint8Array): void {
     if (this.#young.has(key) || this.#old.has(key)) this.set(key, value);
   }

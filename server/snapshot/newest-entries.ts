@@ -7,9 +7,9 @@
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
 import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
-import { isStoreEntry, SERVICE_SPACE } from "../service/state.ts";
+import { isStoreEntry, numberName, SERVICE_SPACE } from "../service/state.ts";
 import { CountedEntries } from "../service/store/counted-entries.ts";
-import { numberName, SUMMARY_SPACE, writeSummary } from "../service/store/entries.ts";
+import { SUMMARY_SPACE, writeSummary } from "../service/store/entries.ts";
 import { KvStore } from "../service/store/kv-store.ts";
 import { LeaseTable } from "../service/store/lease-table.ts";
 import { Leases } from "../service/store/leases.ts";

@@ -21,9 +21,8 @@ export async function exists(path: string): Promise<boolean> {
 }
 
 /**
- * Returns the total size of all files in a directory and its subdirectories, or 0 if the directory does not exist. Files may be created and
- * deleted during the call. If a file has several hard links, each link counts for its share of the size. The result is a whole number,
- * because the programs of all releases refuse a status with a fraction.
+ * The size of all files below `path`, which may change meanwhile; 0 if it is missing. Each hard link counts for its
+ * share. The result is an integer, because all releases refuse a status with a fraction.
  */
 export async function sizeBytes(path: string): Promise<number> {
   let bytes = 0;
@@ -48,7 +47,7 @@ async function shareOf(path: string): Promise<number> {
   }
 }
 
-/** Returns the inode number of a directory, which identifies it. Returns null if there is no such directory. */
+/** Null if the path does not exist. */
 export async function inodeOf(path: string): Promise<number | null> {
   try {
     return (await stat(path)).ino;

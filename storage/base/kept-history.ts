@@ -1,19 +1,19 @@
 /**
- * If a replica has executed other batches than the other replicas, both its stores are set aside as evidence (protocol section 6,
- * "Another history"). A note beside these stores says what was found. This module reads the note. The note causes an alarm at every start,
- * until an operator deletes it.
+ * If a replica has executed other batches than the others, both its stores are set aside as evidence (protocol section
+ * 6, "Another history"). A *note* beside them says what was found, and causes an alarm at every start until an operator
+ * deletes it.
  */
 
-/** If this replica has executed other batches than the other replicas, a file with this name in `aside/` says so: the *note*. */
+/** In `aside/`. */
 export const KEPT_HISTORY_NOTE = "other-history.json";
-/** How many damaged stores of one kind stay in `aside/`: the oldest one, and the newest of the others. */
+/** How many damaged stores of one kind stay in `aside/`: the oldest, and the newest of the others. */
 const ASIDE_MAX = 4;
 
 export interface KeptHistory {
-  /** A text for operators that describes how this replica differs from the others. */
+  /** For operators: how the replica differs from the others. */
   readonly detail: string;
   readonly sinceMs: number;
-  /** The paths of the stores, relative to the data directory. */
+  /** Paths relative to the data directory. */
   readonly stores: readonly string[];
 }
 
@@ -21,7 +21,7 @@ export function keptHistoryText(kept: KeptHistory): string {
   return `${JSON.stringify(kept, null, 2)}\n`;
 }
 
-/** Reads the note about another history. It never fails, because even a note with damaged content must cause the alarm. */
+/** Never fails, because even a damaged note must cause the alarm. */
 export function parseKeptHistory(text: string): KeptHistory {
   try {
     const { detail, sinceMs, stores } = JSON.parse(text) as Record<string, unknown>;
@@ -36,9 +36,8 @@ export function parseKeptHistory(text: string): KeptHistory {
 }
 
 /**
- * Returns the names of the stores to delete, so that the stores in `aside/` do not fill the disk. `names` lists the existing stores of one
- * kind, such as `journal-7`. The stores in the note `kept` are never deleted: they show that this replica has executed other batches than
- * the others.
+ * Which of the stores of one kind (such as `journal-7`) to delete, so that `aside/` does not fill the disk. Never those
+ * in `kept`.
  */
 export function surplusAside(names: readonly string[], kept: KeptHistory | null): string[] {
   const numberOf = (name: string): number => Number(name.slice(name.lastIndexOf("-") + 1));

@@ -1,7 +1,7 @@
 /**
- * Writes items in the order of the calls, with only one write at a time. Items that arrive during a write are written together in the next
- * one (group commit). After a failed write, the queue refuses all further items. The reason: after a failed fsync, nobody knows which data
- * is on disk. Even if a second fsync succeeds, data can be missing (protocol section 6).
+ * Group commit: one write at a time, in the order of the calls; items that arrive during a write share the next. After
+ * a failure all items are refused, because after a failed fsync even a successful one may have lost data (protocol
+ * section 6).
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { failed, type StoreName } from "./byte-store.ts";
@@ -22,7 +22,7 @@ export class WriteQueue<T> {
   #refusal: QuorateError | null = null;
   #idle: (() => void)[] = [];
 
-  /** `bytesMax` is the largest total size of items that are written together. If it is 0, each item has a write of its own. */
+  /** `bytesMax` bounds the items of one write. With 0, each has its own. */
   constructor(options: {
     store: StoreName;
     bytesMax: number;
@@ -44,7 +44,7 @@ export class WriteQueue<T> {
     return written;
   }
 
-  /** Refuses all later items. The promise resolves when no write is running. */
+  /** Refuses later items, and waits until no write is running. */
   close(): Promise<void> {
     this.#refusal ??= failed(this.#store, "is closed");
     if (!this.#writing) return Promise.resolve();
@@ -64,7 +64,7 @@ export class WriteQueue<T> {
     return this.#waiting.splice(0, count);
   }
 
-  /** Writes all waiting items. It never rejects, because the callers of `push` get the results and errors. */
+  /** Never rejects: errors go to the callers of `push`. */
   async #run(): Promise<void> {
     this.#writing = true;
     while (this.#waiting.length > 0) {

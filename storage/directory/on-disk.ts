@@ -1,7 +1,6 @@
 /**
- * Implements durable storage with LevelDB: a data directory with two stores. Every write to a store is synced, because otherwise LevelDB
- * could lose a write between two others (protocol section 6; docs/internals/formats.md). The lock of LevelDB prevents a second server
- * from using the same directory.
+ * The data directory on a file system, with stores on LevelDB (protocol section 6; docs/internals/formats.md). Every
+ * write is synced, or LevelDB could lose one between two others. LevelDB's lock keeps a second server out.
  */
 import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -30,16 +29,11 @@ import type { Directory, Place } from "./directory.ts";
 import { openDirectory } from "./open.ts";
 import { recoveredIn } from "./recovered.ts";
 
-/**
- * The marker file that `kv init` writes into a new data directory. It means that the replica has never voted. The server deletes this file
- * when it has created the journal.
- */
+/** Written by `kv init`: the replica has never voted. The server deletes it when it has created the journal. */
 export const FOUNDING_MARKER = "founding.json";
 
-/** The subdirectory for stores that are set aside. */
 const ASIDE = "aside";
 
-/** Opens the data directory of a replica. `OpenStorage` lists the errors. */
 export const openStorage: OpenStorage = async ({ directory, founding }) => {
   const { stores: recovered, reported } = await recoveredIn(directory);
   const opened = new DataDirectory(directory, memtableBytes(founding.replica));
@@ -103,7 +97,7 @@ class DataDirectory implements Directory {
       const { format, clusterId } = JSON.parse(text) as { format?: unknown; clusterId?: unknown };
       if (format === 1 && typeof clusterId === "string") return { cluster: latin1(fromHex(clusterId)) };
     } catch {
-      // The text is not JSON. The error below reports every text that is not a valid marker.
+      // Reported below, like any other invalid marker.
     }
     throw new QuorateError(
       "STORAGE_FAILED",
@@ -129,8 +123,7 @@ class DataDirectory implements Directory {
     const damage = await this.#try("read", () => damageIn(path));
     if (damage) await this.#refuseLocked(place);
     if (damage) throw damaged(place, damage);
-    // In the state and the staged state, LevelDB can find an older version of a key first (older-versions.ts). The journal does not need
-    // this check: its instances are read as ranges, which always return the newest version of a key.
+    // See older-versions.ts. The journal needs no check: it is read in ranges, which always give the newest version.
     const misplaced = place === "journal" ? null : await this.#try("read", () => misplacedVersions(path));
     const opened = await LevelStore.open(place, path, this.#memtableBytes);
     try {
@@ -145,18 +138,17 @@ class DataDirectory implements Directory {
   }
 
   /**
-   * Throws an error if another server has the damaged store open. The repair would rename the store, and a store in use must keep its name.
-   * This method tests only the lock of the journal: the server that has this lock also owns the other stores.
+   * A repair renames the store, so it must not run while another server has it open. Whoever holds the journal's lock
+   * owns all stores.
    */
   async #refuseLocked(place: StoreName): Promise<void> {
-    // If the lock cannot be tested, for example on a file system without hard links, the damage is repaired anyway.
+    // If the lock cannot be tested, as without hard links, the repair goes ahead.
     const locked = place === "journal" && (await isLocked(this.#path, place).catch(() => false));
     if (locked) throw lockedError(place, join(this.#path, place));
   }
 
   /**
-   * Creates the data directory. If the path is still missing after that, this method reports an unreadable directory and no damage: perhaps
-   * the path is a symbolic link to a disk that is not mounted.
+   * A path that is still missing afterwards is unreadable, not damaged: it may be a link to a disk that is not mounted.
    */
   async #make(): Promise<void> {
     try {
@@ -180,7 +172,7 @@ class DataDirectory implements Directory {
     });
     await this.#rename(place, name);
     await this.#try("written", () => syncPath(aside));
-    // If old stores cannot be deleted now, the next call of `setAside` tries it again.
+    // The next `setAside` tries again.
     await this.#thinOut(place).catch(() => undefined);
     return name;
   }
@@ -212,7 +204,7 @@ class DataDirectory implements Directory {
     });
   }
 
-  /** Deletes some of the stores that were set aside, so that repeated damage does not fill the disk. */
+  /** So that repeated damage does not fill the disk. */
   async #thinOut(place: "journal" | "state"): Promise<void> {
     const aside = join(this.#path, ASIDE);
     const names = (await readdir(aside)).filter((name) => new RegExp(`^${place}-\\d+$`).test(name));

@@ -1,8 +1,7 @@
 /**
- * Opens a data directory: creates the stores if it is new, checks both stores, and compares them with each other (docs/internals/formats.md,
- * "Founding" and "At open"; protocol section 4, "Lost journal"). A damaged store is set aside and replaced by a new one. A replica
- * with a new journal is *forgotten*, because it may have voted while it used the lost journal. There is one exception: if the directory has
- * only the marker file of `kv init`, this replica has never voted, so it is not forgotten.
+ * Opens a data directory: creates or checks both stores, and compares them (docs/internals/formats.md, "Founding" and
+ * "At open"). A damaged store is set aside and replaced. With a new journal the replica is *forgotten*, because it may
+ * have voted (protocol section 4, "Lost journal"), unless the directory has only the marker file of `kv init`.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -25,7 +24,7 @@ export interface OpenOptions {
   readonly recovered?: Recovered;
 }
 
-/** Opens a data directory. If this fails, closes everything again. @throws QuorateError with the same codes as `OpenStorage` */
+/** Closes everything again if it fails. @throws QuorateError like `OpenStorage` */
 export async function openDirectory(directory: Directory, options: OpenOptions): Promise<Storage> {
   const opening = new Opening(directory, options);
   try {
@@ -34,12 +33,12 @@ export async function openDirectory(directory: Directory, options: OpenOptions):
     await opening.close();
     const { repairs } = opening;
     if (repairs.length === 0 || !(error instanceof QuorateError)) throw error;
-    // The error lists the repairs. The next open cannot report them, because it only finds that a store is missing.
+    // The next open could not report these repairs: it only finds a store missing.
     throw new QuorateError(error.code, error.message, { ...error.detail, repairs }, error.cause);
   }
 }
 
-/** Returns the lowest format of a journal that begins after this state. */
+/** The lowest format of a journal that begins after this state. */
 function journalFormatAfter(state: StoredState): number {
   return state.format >= STATE_FORMAT_FILES ? JOURNAL_FORMAT_FILES : JOURNAL_FORMAT;
 }
@@ -69,8 +68,7 @@ class Opening {
     }
     this.#marked = marker !== null;
     const found = await this.#openJournal();
-    // This process holds the journal's lock, so no other server uses this directory. If a crash interrupted the installation of a new
-    // state, this process can safely complete or undo the installation.
+    // The journal's lock is held, so no other server can interfere.
     await resumeInstall(this.#directory, crypto);
     const hadState = await this.#directory.exists("state");
     let state = await this.#openState();
@@ -107,7 +105,7 @@ class Opening {
     return this.#state as ByteStore;
   }
 
-  /** Opens and checks the journal. Returns null if a new journal must be created. */
+  /** Null if a new journal must be created. */
   async #openJournal(): Promise<Scan | null> {
     const { founding, crypto } = this.#options;
     try {
@@ -133,13 +131,9 @@ class Opening {
     }
   }
 
-  /**
-   * Sets a store aside. Renames the store before closing it. Otherwise another server could open the store under its old name as soon as
-   * the store is unlocked.
-   */
+  /** Renames before closing. Otherwise another server could open the unlocked store under its old name. */
   async #setAside(store: "journal" | "state", reason: string): Promise<void> {
-    // The marker file of `kv init` says that this replica has never voted. If there is a damaged store, this may be wrong. So delete the
-    // marker.
+    // Beside a damaged store, the marker's "has never voted" may be wrong.
     if (this.#marked) await this.#directory.removeMarker();
     this.#marked = false;
     const setAside = await this.#directory.setAside(store);
@@ -169,10 +163,7 @@ class Opening {
     return StoredState.open(this.#state, { crypto, genesis: founding.genesis });
   }
 
-  /**
-   * Adapts the journal to a state that was installed. If the journal ends before the instance of this state, all its instance records are
-   * deleted, and the journal then begins after that instance.
-   */
+  /** Empties a journal that ends before an installed state, and lets it begin there. */
   async #rebased(scan: Scan, state: StoredState): Promise<Scan> {
     const note = state.installNote;
     if (!note || !(await this.#endsBefore(scan, note.applied))) return scan;
@@ -186,10 +177,7 @@ class Opening {
     return rebaseJournal(this.#journalStore, this.#options.crypto, options);
   }
 
-  /**
-   * Returns true if the journal ends before the instance of the installed state. Also returns true if it ends at that instance with another
-   * batch. That batch was accepted but not decided, so its record may be replaced.
-   */
+  /** Also true if the journal ends at that instance with another batch, which was accepted but not decided. */
   async #endsBefore(scan: Scan, { instance, digest }: JournalBase): Promise<boolean> {
     const { summary, held } = scan;
     if (held.last !== instance) return held.last < instance;
@@ -197,9 +185,8 @@ class Opening {
   }
 
   /**
-   * Compares journal and state. The state is written after the journal. So the journal must have the last instance of the state, with the
-   * same history digest, or the journal must begin after that instance. In the result, `scan` is null if the journal was set aside, and
-   * `sound` is false if the state was set aside.
+   * The state is written after the journal. So the journal must have the state's last instance with the same digest, or
+   * begin after it. `scan` is null if the journal was set aside, and `sound` is false if the state was.
    */
   async #checkTogether(scan: Scan, state: StoredState): Promise<{ scan: Scan | null; sound: boolean }> {
     const { instance, digest } = state.applied;

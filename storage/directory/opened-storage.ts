@@ -1,6 +1,4 @@
-/**
- * An open data directory with both stores and the staged state. It can replace the current state by the staged one, and set stores aside.
- */
+/** An open data directory: both stores and the staged state. */
 
 import { assert } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -67,7 +65,7 @@ export class OpenedStorage implements Storage {
     assert(staged, "only a completed state is installed");
     try {
       await staged.writeInstallNote(certificate);
-      // The journal stays open and locked until the new state is in its place, so that no other server can open the directory before that.
+      // The journal stays locked until the new state is in place, to keep other servers out.
       await Promise.all([this.#staging?.close(), this.state.close()]);
       await installStaged(this.#directory);
     } finally {
@@ -88,17 +86,14 @@ export class OpenedStorage implements Storage {
     const directory = this.#directory;
     try {
       const earlier = await directory.keptHistory();
-      // The note causes an alarm at every start. It is written before the stores are moved. Otherwise a crash between these two steps could
-      // leave moved stores and no alarm.
+      // The note comes first, or a crash could leave moved stores and no alarm.
       if (!earlier) await directory.keepHistory({ detail, sinceMs, stores: [] });
       await this.state.close();
       const stores: string[] = [];
-      // The journal is moved first. If a crash follows, the next start finds no journal, and so it knows that this replica does not know
-      // its own votes.
+      // The journal goes first, so that after a crash the replica knows that it has forgotten its votes.
       for (const store of ["journal", "state"] as const) stores.push((await directory.setAside(store)) ?? "");
       const kept = { detail, sinceMs, stores: stores.filter((store) => store !== "") };
-      // If stores were set aside earlier for the same reason, the file other-history.json keeps the names of those stores: the earliest
-      // stores show best how the fault began.
+      // The note keeps the names of the earliest stores, which show best how the fault began.
       if (!earlier || earlier.stores.length === 0) await directory.keepHistory(kept);
       return kept;
     } finally {
@@ -137,7 +132,7 @@ export class OpenedStorage implements Storage {
     await this.journal.close();
   }
 
-  /** Opens the staged state on disk. Returns null if it is damaged or was already completed, because no chunks can be added then. */
+  /** Null if it is damaged or was completed, and so can take no chunks. */
   async #openStaging(): Promise<StoredStaging | null> {
     let store: ByteStore | null = null;
     let staging: StoredStaging | null = null;

@@ -1,20 +1,18 @@
 /**
- * Finds the stores that `kv recover` has set aside since the last start. `kv recover` writes a note beside them in `aside/recover-N`, and
- * the next open deletes the note (docs/internals/formats.md). So if a store is missing later, the server does not believe that `kv recover` moved
- * it.
+ * Finds the stores that `kv recover` has set aside since the last start, by an empty file beside them in
+ * `aside/recover-N` (docs/internals/formats.md). The next open deletes that file, so a store that is lost later is not
+ * put down to `kv recover`.
  */
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 
-/** `kv recover` writes an empty file with this name beside the stores that it sets aside. This module calls the file the *note*. */
 export const NOT_REPORTED = "not-reported";
 
-/** For each store that was set aside: the folder that now contains it, relative to the data directory. */
+/** The folder of each such store, relative to the data directory. */
 export type Recovered = Readonly<Partial<Record<"journal" | "state", string>>>;
 
 /**
- * Returns the stores that `kv recover` has set aside since the last start. Also returns the function `reported`, which deletes the notes
- * about them. If the directory cannot be read, the list of stores is empty: opening the directory then fails and gives the reason.
+ * `reported` deletes the empty files. An unreadable directory gives no stores: opening it then fails with the reason.
  */
 export async function recoveredIn(directory: string): Promise<{ stores: Recovered; reported(): Promise<void> }> {
   const stores: { journal?: string; state?: string } = {};
@@ -30,13 +28,13 @@ export async function recoveredIn(directory: string): Promise<{ stores: Recovere
   return {
     stores,
     async reported() {
-      // If a note of `kv recover` cannot be deleted, the next start reports the same stores again.
+      // If this fails, the next start reports the same stores again.
       for (const note of notes) await rm(note, { force: true }).catch(() => undefined);
     },
   };
 }
 
-/** Returns the folders that `kv recover` made, oldest first. */
+/** The folders of `kv recover`, oldest first. */
 async function recoveriesIn(directory: string): Promise<string[]> {
   const names = await readdir(join(directory, "aside")).catch(() => []);
   const numbers = names

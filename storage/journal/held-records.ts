@@ -1,7 +1,6 @@
 /**
- * Data in memory about every instance record of the journal on disk: its size, whether it has a certificate, and the number of the write
- * that contained it. So the journal can delete records without reading them. There are no gaps between the instances. Each instance takes
- * 13 bytes.
+ * An index in memory of the journal's instance records, 13 bytes each: size, whether it has a certificate, and the
+ * number of its write. So records can be deleted without being read. The instances have no gaps.
  */
 import { assert } from "../../protocol/base/errors.ts";
 
@@ -13,7 +12,7 @@ export class HeldRecords {
   #base: number;
   #bytes = 0;
 
-  /** Begins without records. The first record must be for the instance after `base`. */
+  /** The first record must be for the instance after `base`. */
   constructor(base: number) {
     this.#base = base;
   }
@@ -22,17 +21,16 @@ export class HeldRecords {
     return this.#base + 1;
   }
 
-  /** Returns the newest instance that has a record. If there are no records, returns the instance before the first record. */
+  /** Without records, the instance before the first. */
   get last(): number {
     return this.#base + this.#count;
   }
 
-  /** Returns the total size of all records. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Stores the data of a record. The record must be for the next instance, or replace the record of an earlier instance. */
+  /** For the next instance, or to replace the record of an earlier one. */
   set(instance: number, record: { write: number; bytes: number; accepted: boolean }): void {
     const at = instance - this.#base - 1;
     assert(at >= 0 && at <= this.#count, "records held are contiguous");
@@ -45,12 +43,12 @@ export class HeldRecords {
     this.#accepted[at] = record.accepted ? 1 : 0;
   }
 
-  /** Returns the number of the write that contained the record of this instance. */
+  /** The number of the write with this instance's record. */
   write(instance: number): number {
     return this.#writes[instance - this.#base - 1] as number;
   }
 
-  /** Returns the highest instance below `below` that has a certificate, or 0 if there is none. */
+  /** The highest instance below `below` with a certificate, or 0. */
   newestAccepted(below: number): number {
     const at = this.#accepted.lastIndexOf(1, Math.min(below - 1, this.last) - this.#base - 1);
     return at < 0 || below <= this.first ? 0 : this.#base + 1 + at;
@@ -72,16 +70,15 @@ export class HeldRecords {
     this.#base = instance - 1;
   }
 
-  /** Returns true if a record of this write still exists. */
+  /** Whether a record of this write still exists. */
   cameWith(write: number): boolean {
     const at = this.#writes.indexOf(write);
     return at >= 0 && at < this.#count;
   }
 
   /**
-   * Call this before the write with number `next`, which will delete all records below `instance`. The result says which earlier writes
-   * will still have records after that. `writesFrom` is the lowest write that still has a record. `superseded` lists the writes between
-   * `writesFrom` and `next` without any record, in ascending order.
+   * Accounts for the writes before `next`, which will delete the records below `instance`. `writesFrom` is the lowest
+   * write that keeps a record, and `superseded` lists, ascending, the later ones that keep none.
    */
   accountFrom(instance: number, next: number): { writesFrom: number; superseded: number[] } {
     const writes = this.#writes.subarray(instance - this.first, this.#count);

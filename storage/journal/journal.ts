@@ -1,16 +1,16 @@
 /**
- * The journal (protocol sections 4 and 6). It records which batches this replica accepted and which were decided. Every write is
- * synced before another replica learns of it. The journal also contains the log, from which other replicas fetch batches that they missed.
+ * The journal (protocol sections 4 and 6): the batches that were accepted or decided, each synced before another
+ * replica learns of it. It is also the log from which others fetch what they missed.
  *
  * Invariants:
- * 1. There are no gaps between instances. The first instance follows the base, which is the instance before the first record.
- * 2. Writes are numbered. The write that creates the journal has number 0, and every record contains the number of its write. A write that
- *    deletes or replaces records of earlier writes lists the numbers of those writes. When the beginning of the log is deleted, the journal
- *    stores the lowest number that must still exist. So the next open notices if a write between two others is lost.
+ * 1. The instances have no gaps, and the first follows the base.
+ * 2. Writes are numbered from 0, and every record has the number of its write. A write lists the writes whose records
+ *    it deletes or replaces, and a truncation stores the lowest number that must still exist. So the next open notices
+ *    a lost write between two others.
  * 3. A clean-stop record is valid only while it is the newest write.
- * 4. The write with the first UPGRADE also raises the format number. Releases without levels then refuse the journal. Otherwise these
- *    releases would report the batch with the UPGRADE as damage. In the same way, the write with the UPGRADE to level 5, or with the first
- *    batch of this level, raises the format again. No earlier write puts a record into a value file. The format never falls.
+ * 4. The write with the first UPGRADE raises the format number. So releases without levels refuse the journal, instead
+ *    of reporting that batch as damage. The UPGRADE to level 5, or the first batch of that level, raises it again; no
+ *    earlier write uses a value file. The format never falls.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, assertNever } from "../../protocol/base/errors.ts";
@@ -45,22 +45,16 @@ import {
 } from "./records.ts";
 import { orDamaged, readRecord, type Scan } from "./scan.ts";
 
-/** Appends that arrive during a write wait until this write ends. Then one write contains all waiting appends, up to this size. */
+/** The most that one write takes of the waiting appends. */
 const GROUP_BYTES_MAX = 8 * 1024 * 1024;
-/** Records of at least this size are encoded in a buffer that is used again for later records, because a new large buffer takes time. */
+/** From this size on, a record is encoded in a reused buffer, because large allocations are slow. */
 const LARGE_BYTES = 64 * 1024;
-/**
- * The record of a batch of at least this size is kept in a value file. This saves CPU time, but the write needs a second sync
- * (decision 073).
- */
+/** From this size on, a batch goes into a value file. That saves CPU time, but costs a second sync (decision 073). */
 export const FILED_BATCH_BYTES_MIN = 256 * 1024;
 /** The approximate size of a record without its batch. */
 const RECORD_BYTES = 1024;
 
-/**
- * A call that waits for its write. It is an append or a truncation. A truncation deletes all records below an instance, and has a write of
- * its own.
- */
+/** An append, or a truncation, which has a write of its own. */
 type Waiting = readonly JournalRecord[] | { readonly below: number };
 
 function isAppend(waiting: Waiting): waiting is readonly JournalRecord[] {
@@ -74,7 +68,6 @@ function bytesOf(waiting: Waiting): number {
   return bytes;
 }
 
-/** The data with which a new journal begins. */
 export interface Beginning {
   readonly founding: Founding;
   readonly base: JournalBase;
@@ -84,12 +77,13 @@ export interface Beginning {
 }
 
 /**
- * Creates a journal in an empty store. Then moves its first records into a table, where damage to LevelDB's own log cannot destroy them.
+ * Creates a journal in an empty store, and flushes its first records to a table, where damage to LevelDB's own log
+ * cannot reach them.
  */
 export async function foundJournal(store: ByteStore, crypto: Crypto, beginning: Beginning): Promise<Scan> {
   const { founding, base, keptCertificate, forgotten, format } = beginning;
-  // Normally a replica with a new journal has not voted yet. So the journal begins with an empty clean-stop record, and the replica does
-  // not abstain. But if the new journal replaces a lost one (`forgotten`), the replica may have voted, so there is no clean-stop record.
+  // A new replica has not voted, so an empty clean-stop record spares it from abstaining. One that has lost its journal
+  // may have.
   const cleanStop = forgotten ? null : [];
   const writes = { writesFrom: 0, controlsFrom: 0, superseded: [], bared: [] };
   const control: ControlRecord = {
@@ -134,8 +128,8 @@ function emptyScan(
 }
 
 /**
- * Deletes all instance records in one synced write. After this, the journal begins with the instance after `base`. It keeps the regency,
- * the newest certificate and the restrictions of a `forgotten` record. The same write raises the format to `format`, if it is lower.
+ * Deletes all instance records in one synced write, so the journal begins after `base`. Keeps the regency, the newest
+ * certificate and `forgotten`, and raises the format to at least `format`.
  */
 export async function rebaseJournal(
   store: ByteStore,
@@ -168,8 +162,8 @@ export async function rebaseJournal(
 }
 
 /**
- * Returns the changes that delete the instance records with first <= instance < below, and the control records of the writes in `controls`.
- * The last change writes the control record in `kept`.
+ * Deletes the records with first <= instance < below and the control records of the writes in `controls`, then writes
+ * `kept`.
  */
 function* dropping(options: {
   first: number;
@@ -188,28 +182,22 @@ export class StoredJournal implements Journal {
   readonly #store: ByteStore;
   readonly #crypto: Crypto;
   readonly #queue: WriteQueue<Waiting>;
-  /** Data about each instance record on disk. */
   readonly #held: HeldRecords;
   #base: JournalBase;
   #last: number;
-  /** Instances below this one must not be read, because their records are already deleted or will be deleted soon. */
+  /** Lower instances are deleted, or about to be. */
   #readFrom: number;
-  /**
-   * The first and the last instance that will have a record after all waiting writes. With these numbers, `append` checks that the caller
-   * leaves out no instance.
-   */
+  /** The instances that will have records after all waiting writes. `append` checks against them for gaps. */
   #queuedFirst: number;
   #queuedLast: number;
   #write: number;
   #format: number;
-  /** The newest control record, with all changes, even those that are not on disk yet. */
+  /** Includes changes that are not on disk yet. */
   #control: ControlRecord;
-  /** The control records on disk. The keys are the numbers of their writes. */
+  /** Those on disk, by the number of their write. */
   #controls: Map<number, ControlRecord>;
   #stop: number | null;
-  /**
-   * A buffer for the first large record of each write. When a write ends, the store has copied the record, so the buffer can be used again.
-   */
+  /** For the first large record of each write. The store has copied it when the write ends. */
   #spare: Buffer = Buffer.alloc(0);
 
   constructor(store: ByteStore, crypto: Crypto, scan: Scan) {
@@ -305,10 +293,7 @@ export class StoredJournal implements Journal {
     await this.#store.close();
   }
 
-  /**
-   * Returns an empty list if the missing record was deleted during the read. Otherwise the journal is damaged, and this method throws an
-   * error.
-   */
+  /** Empty if the record was deleted during the read. @throws QuorateError STORAGE_DAMAGED otherwise */
   #missing(instance: number): InstanceRecord[] {
     if (instance < this.#readFrom) return [];
     throw damaged("journal", `instance ${instance} is missing`, { instance });
@@ -319,7 +304,6 @@ export class StoredJournal implements Journal {
     return first && !isAppend(first) ? this.#writeTruncation(first.below) : this.#writeGroup(waiting.filter(isAppend));
   }
 
-  /** Writes several appends together, in the order of the calls. */
   async #writeGroup(appends: readonly (readonly JournalRecord[])[]): Promise<void> {
     const write = this.#write + 1;
     const stop = this.#stop;
@@ -364,12 +348,7 @@ export class StoredJournal implements Journal {
     group.changes.push([FOUNDING_KEY, encodeFounding(this.#crypto, this.summary.founding, format)]);
   }
 
-  /**
-   * Returns two lists of the earlier writes from which the new write (`Group`) deletes or replaces records. The control record of the new
-   * write contains both lists. With them, the next start finds out whether LevelDB has lost a write. `superseded` has the earlier writes
-   * without any record left. `bared` has the earlier writes whose control record was deleted, but whose instance records are still in the
-   * journal.
-   */
+  /** The earlier writes that this one takes records from, for its control record (invariant 2). */
   #accountedBy({ touched, bared }: Group): { superseded: number[]; bared: number[] } {
     const left = (write: number) => this.#held.cameWith(write);
     return { superseded: touched.filter((write) => !left(write)), bared: bared.filter(left) };
@@ -402,7 +381,7 @@ export class StoredJournal implements Journal {
     this.#held.dropBelow(below);
     this.#controls = new Map([[write, this.#control]]);
     this.#stop = null;
-    // The compaction runs in the background. If it fails, LevelDB frees the disk space in a later compaction.
+    // If this fails, a later compaction frees the space.
     this.#store.compact({ from: instanceKey(first), to: instanceKey(below) }).catch(() => {});
   }
 
@@ -438,7 +417,7 @@ export class StoredJournal implements Journal {
     }
   }
 
-  /** Stores a new regency. Within a view, `regency` and `wanted` never become lower. A new view begins with new numbers. */
+  /** Within a view, `regency` and `wanted` never fall. A new view begins anew. */
   #raise({ view, regency, wanted }: JournaledRegency): void {
     const before = this.#control;
     if (view > before.view) this.#control = { ...before, view, regency, wanted };
@@ -457,27 +436,24 @@ export class StoredJournal implements Journal {
   }
 }
 
-/** Collects the content of one write. */
+/** The content of one write. */
 class Group {
   readonly changes: Change[] = [];
   readonly instances: (readonly [key: Uint8Array, record: InstanceRecord])[] = [];
-  /**
-   * The earlier writes from which this write deletes or replaces a record. If this write deletes a control record, the list also has the
-   * writes that this control record lists.
-   */
+  /** The earlier writes that lose a record, and those that a deleted control record had listed. */
   readonly touched: number[] = [];
-  /** The writes in `touched` whose control record was deleted. */
+  /** Those of them whose control record was deleted. */
   readonly bared: number[] = [];
   cleanStop: readonly Uint8Array[] | null = null;
   needsControl = false;
   #stop: { readonly write: number; readonly control: ControlRecord | undefined } | null;
 
-  /** `stop` is the control record that still has messages of a clean stop, or null. */
+  /** `stop` is the control record that still has messages of a clean stop. */
   constructor(stop: { readonly write: number; readonly control: ControlRecord | undefined } | null) {
     this.#stop = stop;
   }
 
-  /** Adds a control record to this write. Also deletes the messages of an earlier clean stop. */
+  /** Adds a control record, and deletes the messages of an earlier clean stop. */
   control(cleanStop: readonly Uint8Array[] | null): void {
     this.needsControl = true;
     this.cleanStop = cleanStop;

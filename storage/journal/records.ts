@@ -1,7 +1,6 @@
 /**
- * Encodes and decodes the records of the journal (docs/internals/formats.md). Every value begins with a checksum: the first 16 bytes of a SHA-256
- * over key and content. The batch of an instance is not part of this checksum, so that the batch is hashed only once. The content has the
- * digest of the batch (`batchDigest`) instead.
+ * The records of the journal (docs/internals/formats.md). Every value begins with a checksum, the first 16 bytes of a
+ * SHA-256 of key and content. It covers a batch only through `batchDigest`, so the batch is hashed once.
  */
 
 import { type Digest, latin1, writeLatin1 } from "../../protocol/base/bytes.ts";
@@ -16,17 +15,14 @@ import { type Certificate, certificateSchema } from "../../protocol/ordering/mes
 import { type FileValue, numberedKey, numberOf } from "../base/byte-store.ts";
 import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "../base/contract.ts";
 
-/** The number of the journal's format. If you change the format, use the next free number: `JOURNAL_FORMAT_FILES` + 1. */
+/** A new format takes the next free number, `JOURNAL_FORMAT_FILES` + 1. */
 export const JOURNAL_FORMAT = 2;
 /**
- * The number for a journal that has, or had, a batch with an UPGRADE. The format is the same as that of `JOURNAL_FORMAT`, but releases
- * without levels would report such a batch as damage. The other number prevents them from opening the journal.
+ * Since the first UPGRADE. The layout is the same; the number keeps out releases without levels, which would report
+ * that batch as damage.
  */
 const JOURNAL_FORMAT_LEVELS = 3;
-/**
- * The number for a journal that has, or had, a batch of level 5 or the UPGRADE to this level, or that began after a state of this level.
- * Only such a journal keeps large records in value files.
- */
+/** Since the UPGRADE to level 5, or a batch or state of that level: large records may lie in value files. */
 export const JOURNAL_FORMAT_FILES = 4;
 
 const CHECKSUM_BYTES = 16;
@@ -37,36 +33,33 @@ const STOP_MESSAGES_MAX = 1_000_000;
 export const KIND = { founding: 0, control: 1, instance: 2 } as const;
 
 /**
- * All data of the journal except the instances and the founding record. Only the newest control record is valid. From older control
- * records, only `superseded` and `bared` are still used. A control record is written in these cases:
- * - The journal is created.
- * - One of these fields changes.
- * - The server stops normally, or starts after a normal stop.
- * - An instance record is replaced or deleted.
+ * All data of the journal but the instances and the founding record. The newest one is valid; of older ones only
+ * `superseded` and `bared` count. One is written at creation, when a field changes, at a normal stop and the start
+ * after it, and when an instance record is replaced or deleted.
  */
 export interface ControlRecord {
   readonly view: number;
   readonly regency: number;
-  /** The highest regency for which this replica asked in this view. */
+  /** The highest regency that was asked for in this view. */
   readonly wanted: number;
   readonly base: JournalBase;
-  /** Writes with lower numbers than this have no records in the journal. Their records were deleted or replaced, so this is not damage. */
+  /** Lower writes have no records any more, and that is no damage. */
   readonly writesFrom: number;
-  /** Writes with lower numbers than this have no control records in the journal. */
+  /** Lower writes have no control records any more. */
   readonly controlsFrom: number;
-  /** The numbers of earlier writes of which no record is left after this write. */
+  /** Earlier writes of which this one leaves no record. */
   readonly superseded: readonly number[];
-  /** The numbers of earlier writes whose control record was deleted, but whose instance records are still in the journal. */
+  /** Earlier writes that keep instance records, but lose their control record. */
   readonly bared: readonly number[];
   readonly keptCertificate: Certificate | null;
   readonly forgotten: JournalSummary["forgotten"];
   readonly cleanStop: readonly Uint8Array[] | null;
 }
 
-/** An instance record with the number of its write. The certificate is not decoded yet. */
+/** With the number of its write, and the certificate not yet decoded. */
 export interface RawInstance extends Omit<InstanceRecord, "certificate"> {
   readonly write: number;
-  /** True if the same write also had a control record. */
+  /** The same write had a control record. */
   readonly withControl: boolean;
   readonly certificateBytes: Uint8Array;
 }
@@ -74,7 +67,7 @@ export interface RawInstance extends Omit<InstanceRecord, "certificate"> {
 export const FOUNDING_KEY: Uint8Array = Buffer.from([KIND.founding]);
 export const JOURNAL_END_KEY: Uint8Array = Buffer.from([0xff]);
 
-/** Returns the lowest format of a journal that may hold this batch. */
+/** The lowest format of a journal that may hold this batch. */
 export function formatFor(crypto: Crypto, batch: Uint8Array): number {
   if (isOutlined(batch)) return JOURNAL_FORMAT_FILES;
   if (!holdsUpgrade(batch)) return JOURNAL_FORMAT;
@@ -87,20 +80,15 @@ export function controlKey(write: number): Uint8Array {
   return numberedKey(KIND.control, write);
 }
 
-/** Returns the key of an instance record. The number is big-endian, so records are sorted by instance. */
 export function instanceKey(instance: number): Uint8Array {
   return numberedKey(KIND.instance, instance);
 }
 
 const sealed = new Writer(1024);
 
-/** Returns a buffer of this length for an encoded value. */
 export type Allocate = (bytes: number) => Buffer;
 
-/**
- * Returns the value of a record: the checksum, then the content that `fill` writes, then `tail`. `tail` is the batch of an instance record.
- * The checksum does not cover it, because the content contains the digest of the batch.
- */
+/** The checksum, the content that `fill` writes, and `tail`, a batch, which the checksum does not cover. */
 function seal(
   crypto: Crypto,
   key: Uint8Array,
@@ -118,10 +106,7 @@ function seal(
   return value;
 }
 
-/**
- * Checks the checksum at the beginning of `value`. It must match the key and the `contentBytes` bytes that follow the checksum.
- * @throws Malformed if it does not
- */
+/** The checksum must match the key and the next `contentBytes` bytes. @throws Malformed */
 function unseal(
   crypto: Crypto,
   key: Uint8Array,
@@ -144,7 +129,7 @@ export function encodeFounding(crypto: Crypto, founding: Founding, format = JOUR
   });
 }
 
-/** Decodes the founding record. If it has an unknown format version, `founding` is null. @throws Malformed */
+/** `founding` is null for an unknown format. @throws Malformed */
 export function decodeFounding(crypto: Crypto, value: Uint8Array): { format: number; founding: Founding | null } {
   unseal(crypto, FOUNDING_KEY, value);
   const reader = new Reader(value.subarray(CHECKSUM_BYTES));
@@ -180,7 +165,7 @@ export function encodeControl(crypto: Crypto, key: Uint8Array, control: ControlR
   });
 }
 
-/** Decodes a control record, and checks its checksum. @throws Malformed */
+/** @throws Malformed */
 export function decodeControl(crypto: Crypto, key: Uint8Array, value: Uint8Array): ControlRecord {
   unseal(crypto, key, value);
   const reader = new Reader(value.subarray(CHECKSUM_BYTES));
@@ -197,7 +182,7 @@ export function decodeControl(crypto: Crypto, key: Uint8Array, value: Uint8Array
   const messages: Uint8Array[] = [];
   const messageCount = counted(reader, STOP_MESSAGES_MAX);
   for (let index = 0; index < messageCount; index++) messages.push(reader.bytes(FRAME_BYTES_MAX));
-  // Earlier releases did not write the field `wanted`, so their records end here.
+  // The records of earlier releases end here.
   const wanted = reader.left > 0 ? reader.u32() : regency;
   reader.end();
   const cleanStop = stopped ? messages : null;
@@ -216,20 +201,16 @@ function decodeForgotten(reader: Reader): { until: number | null; regency: numbe
   return { until: known ? until : null, regency: reader.u32() };
 }
 
-/** Decodes a certificate. Returns null for empty bytes. @throws Malformed */
+/** Empty bytes stand for null. @throws Malformed */
 export function decodeCertificate(bytes: Uint8Array): Certificate | null {
   return bytes.length > 0 ? decode(certificateSchema, bytes) : null;
 }
 
-/** Encodes a certificate. Returns empty bytes if there is no certificate. */
 export function encodeCertificate(certificate: Certificate | null): Uint8Array {
   return certificate ? encode(certificateSchema, certificate) : NO_CERTIFICATE;
 }
 
-/**
- * Returns the certificate with the higher instance. If both have the same instance, returns the one with the higher regency. If that is
- * also the same, returns the first one.
- */
+/** By instance, then by regency. A tie gives `one`. */
 export function newerCertificate(one: Certificate | null, other: Certificate | null): Certificate | null {
   if (!one || !other) return one ?? other;
   const newer = other.instance - one.instance || other.regency - one.regency;
@@ -244,7 +225,7 @@ function counted(reader: Reader, max: number): number {
 
 const NO_CERTIFICATE = new Uint8Array(0);
 
-/** Encodes an instance record. `allocate` returns the buffer for the result. The batch is copied only once, into this buffer. */
+/** Copies the batch only once, into the buffer from `allocate`. */
 export function encodeInstance(
   crypto: Crypto,
   key: Uint8Array,
@@ -255,7 +236,7 @@ export function encodeInstance(
   return seal(crypto, key, instanceContent(record, by), record.batch, allocate);
 }
 
-/** Encodes an instance record like `encodeInstance`, but for a value file, and without a copy of the batch. */
+/** For a value file: without a copy of the batch. */
 export function encodeLargeInstance(
   crypto: Crypto,
   key: Uint8Array,
@@ -280,11 +261,7 @@ function instanceContent(
   };
 }
 
-/**
- * Decodes an instance record. Checks its checksum, and compares the batch with `batchDigest`. Byte strings in the result are not copied:
- * they share the memory of `value`.
- * @throws Malformed
- */
+/** Checks the checksum and `batchDigest`. Byte strings in the result are views of `value`. @throws Malformed */
 export function decodeInstance(crypto: Crypto, key: Uint8Array, value: Uint8Array): RawInstance {
   const content = value.subarray(Math.min(CHECKSUM_BYTES, value.length));
   const reader = new Reader(content);
@@ -304,7 +281,7 @@ export function decodeInstance(crypto: Crypto, key: Uint8Array, value: Uint8Arra
   return { write, withControl, view, instance: numberOf(key), regency, digest, batchDigest, batch, certificateBytes };
 }
 
-/** Decodes the certificate of an instance record. @throws Malformed */
+/** Decodes the certificate. @throws Malformed */
 export function completeInstance(raw: RawInstance): InstanceRecord {
   const { view, instance, regency, digest, batchDigest, batch, certificateBytes } = raw;
   const certificate = decodeCertificate(certificateBytes);

@@ -1,7 +1,6 @@
 /**
- * Reads the whole journal once when it is opened, and checks each record (docs/internals/formats.md, "At open"). It checks the checksums and the
- * chain of history digests (protocol section 1). It also checks that no instance between the first and the last one is missing, and
- * that no write before the newest write is missing. LevelDB does not find such damage, because it skips damaged records without an error.
+ * Checks the whole journal at its open (docs/internals/formats.md, "At open"): checksums, the chain of history digests,
+ * and that no instance and no write is missing. LevelDB would skip damaged records without an error.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -24,34 +23,27 @@ import {
   KIND,
 } from "./records.ts";
 
-/** The largest number of writes for which a `WriteSet` has space. No journal has so many writes. */
+/** The capacity of a `WriteSet`, which no journal reaches. */
 const WRITES_MAX = 2 ** 33;
 
-/** The result of `scanJournal`. A `StoredJournal` is created from this data. */
+/** What a `StoredJournal` is made from. */
 export interface Scan {
   readonly summary: JournalSummary;
-  /** The format number in the founding record. */
   readonly format: number;
-  /** The number of the newest write to the journal. */
+  /** The number of the newest write. */
   readonly write: number;
-  /**
-   * The newest control record. It has the data that belongs to the whole journal, such as the regency and the base, which is the instance
-   * before the first one in the journal (docs/internals/formats.md, "Journal").
-   */
+  /** The newest control record. */
   readonly control: ControlRecord;
-  /** All control records on disk. The keys are the numbers of their writes. */
+  /** All control records on disk, by the number of their write. */
   readonly controls: ReadonlyMap<number, ControlRecord>;
-  /**
-   * The number of the write whose control record still has messages of a clean stop, even if these are not valid any more. Null if there is
-   * no such record.
-   */
+  /** The write whose control record still has messages of a clean stop, valid or not. */
   readonly stop: number | null;
   readonly held: HeldRecords;
 }
 
 /**
- * The numbers of the writes that were found in the journal. The set begins at the lowest number that must exist. It is complete if no
- * number up to the newest one is missing.
+ * The numbers of the writes that were found, from the lowest that must exist. It is complete without a gap up to the
+ * newest.
  */
 class WriteSet {
   readonly #from: number;
@@ -85,7 +77,7 @@ class WriteSet {
   }
 }
 
-/** Reads the founding record (`Founding`) and compares it with the configuration. Returns the format, or null if the store is empty. */
+/** Compares the founding record with `expected`. Returns the format, or null for an empty store. */
 async function readFounding(store: ByteStore, crypto: Crypto, expected: Founding): Promise<number | null> {
   const value = store.get(FOUNDING_KEY);
   if (!value) {
@@ -114,8 +106,8 @@ async function readFounding(store: ByteStore, crypto: Crypto, expected: Founding
 }
 
 /**
- * Reads and checks the whole journal. Returns null if the store is empty.
- * @throws QuorateError STORAGE_FORMAT, CLUSTER_MISMATCH; STORAGE_DAMAGED, with `instance` if the damage is at a known instance
+ * Null for an empty store.
+ * @throws QuorateError STORAGE_FORMAT, CLUSTER_MISMATCH; STORAGE_DAMAGED, with `instance` if that is known
  */
 export async function scanJournal(store: ByteStore, crypto: Crypto, founding: Founding): Promise<Scan | null> {
   const format = await readFounding(store, crypto, founding);
@@ -129,10 +121,7 @@ export async function scanJournal(store: ByteStore, crypto: Crypto, founding: Fo
 class Pass {
   readonly #crypto: Crypto;
   readonly #founding: Founding;
-  /**
-   * Control records are read before instance records, because their keys are lower. So all control records are known when the first
-   * instance record is read.
-   */
+  /** Their keys sort first, so all are known before the first instance record. */
   readonly #controls = new Map<number, ControlRecord>();
   #control: ControlRecord | null = null;
   #stop: number | null = null;
@@ -150,10 +139,7 @@ class Pass {
     else if (kind !== KIND.founding || key.length !== 1) throw damaged("journal", "it holds a record of unknown kind");
   }
 
-  /**
-   * Reads a control record. Control records are read in the order of their writes, so the last one is the newest. Only the newest one is
-   * valid.
-   */
+  /** They come in the order of their writes, so the last is the valid one. */
   #takeControl(key: Uint8Array, value: Uint8Array): void {
     const control = decodeControl(this.#crypto, key, value);
     const write = numberOf(key);
@@ -162,7 +148,7 @@ class Pass {
     this.#control = control;
   }
 
-  /** Ignores control records that were deleted from the journal, but that LevelDB still returns because of a bug (decision 050). */
+  /** Deleted control records can reappear in LevelDB (decision 050). */
   #forgetDropped(controlsFrom: number): void {
     for (const write of this.#controls.keys()) if (write < controlsFrom) this.#controls.delete(write);
     if (this.#stop !== null && this.#stop < controlsFrom) this.#stop = null;
@@ -198,24 +184,22 @@ class Pass {
       keptCertificate,
       forgotten,
       regency: { view, regency, wanted },
-      // The messages of a clean stop are valid only if the newest write contains them. After a later write, the replica may have sent votes
-      // that are not among these messages.
+      // After a later write, the replica may have sent votes that these messages lack.
       cleanStop: this.#controls.has(write) ? control.cleanStop : null,
     };
     return { summary, format, write, control, controls: this.#controls, stop: this.#stop, held };
   }
 }
 
-/** Checks the instance records, one after the other. */
 class InstancePass {
   readonly held: HeldRecords;
-  /** The highest instance that has a certificate, or 0 if there is none. */
+  /** The highest instance with a certificate, or 0. */
   accepted = 0;
   readonly #crypto: Crypto;
   readonly #founding: Founding;
   readonly #writes: WriteSet;
   readonly #controlsFrom: number;
-  /** The numbers of all writes that had a control record, even if a later write has deleted that record. */
+  /** The writes that had a control record, even if it is deleted now. */
   readonly #withControl = new Set<number>();
   /** The writes whose records were all deleted or replaced. */
   readonly #superseded = new Set<number>();
@@ -246,8 +230,8 @@ class InstancePass {
   take(key: Uint8Array, value: Uint8Array): void {
     const expected = this.held.last + 1;
     const instance = orDamaged({ record: "instance" }, () => numberOf(key));
-    // Ignore this record: the journal deleted it when it removed the beginning of the log. An error of LevelDB can bring deleted records
-    // back (decision 050). This does not hide a missing write, because `end` checks the numbers of all writes.
+    // A truncated record that has reappeared (decision 050). Skipping it hides no missing write, because `end` checks
+    // them all.
     if (instance < expected) return;
     if (instance > expected) {
       throw damaged("journal", `instance ${expected} is missing before ${instance}`, { instance: expected });
@@ -274,7 +258,7 @@ class InstancePass {
     this.held.set(instance, { write: raw.write, bytes: key.length + value.length, accepted });
   }
 
-  /** Returns the number of the newest write. @throws QuorateError STORAGE_DAMAGED if an earlier write is missing */
+  /** Returns the number of the newest write. @throws QuorateError STORAGE_DAMAGED if an earlier one is missing */
   end(): number {
     if (this.#writes.complete) return this.#writes.newest;
     throw damaged("journal", "a write before the newest one is missing", { instance: this.held.last });
@@ -282,8 +266,8 @@ class InstancePass {
 }
 
 /**
- * Reads an instance record, which must exist. It reads a range and not a single key, because in a range LevelDB always finds the newest
- * version of a key. An earlier release may have left older versions (decision 050).
+ * The record must exist. It is read as a range, which gives the newest version even if an earlier release has left
+ * older ones (decision 050).
  * @throws QuorateError STORAGE_DAMAGED
  */
 export async function readRecord(store: ByteStore, crypto: Crypto, instance: number): Promise<InstanceRecord> {
@@ -294,7 +278,7 @@ export async function readRecord(store: ByteStore, crypto: Crypto, instance: num
   throw damaged("journal", `instance ${instance} is missing`, { instance });
 }
 
-/** Runs a decoder on bytes of the journal. If the bytes are malformed, it throws STORAGE_DAMAGED. */
+/** Turns Malformed into STORAGE_DAMAGED. */
 export function orDamaged<T>(detail: Readonly<Record<string, unknown>>, decode: () => T): T {
   try {
     return decode();

@@ -1,10 +1,8 @@
 /**
- * Looks for damage in the files of a closed LevelDB directory. This must happen before LevelDB opens the directory, for these reasons:
- *
- * - LevelDB can begin a compaction immediately: it copies entries from old tables into new ones. LevelDB does not check the old blocks
- *   then, and gives the new ones correct checksums. So the damage cannot be found later.
- * - LevelDB maps tables into memory. If the disk cannot read a part of a mapped table, the process ends (SIGBUS).
- * - If LevelDB cannot read some writes in one of its own log files, it ignores them without an error.
+ * Looks for damage in a closed LevelDB directory. It must be found before LevelDB opens it:
+ * - A compaction can begin at once, and copies unchecked blocks into new ones with correct checksums.
+ * - Tables are mapped into memory, so an unreadable part ends the process (SIGBUS).
+ * - LevelDB silently skips unreadable writes in its log files.
  */
 import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -17,7 +15,7 @@ const HOLDS_DATA = /\.(ldb|log|values)$/;
 
 class Damage extends Error {}
 
-/** Returns a description of the damage, or null if there is none. Only one file is in memory at a time. */
+/** Describes the damage, or returns null. Only one file is in memory at a time. */
 export async function damageIn(directory: string): Promise<string | null> {
   try {
     const names = await namesIn(directory);
@@ -25,7 +23,7 @@ export async function damageIn(directory: string): Promise<string | null> {
       await checkTables(directory);
       for (const name of names) if (name.endsWith(".log")) await read(directory, name);
     } else if (names.some((name) => HOLDS_DATA.test(name))) {
-      // CURRENT names the list of files in the store. Without CURRENT, LevelDB begins a new store and deletes these files.
+      // CURRENT names the file list. Without it, LevelDB begins a new store and deletes the files.
       return "its file CURRENT is missing";
     }
     return null;
@@ -49,8 +47,7 @@ async function checkTables(directory: string): Promise<void> {
     const name = tableName(table);
     const bytes = await read(directory, name);
     if (bytes && tableIntact(bytes)) continue;
-    // A missing table is not damage if LevelDB's file MANIFEST, the list of tables, does not name it any more. A server may be running in
-    // this directory: it removes a table from the MANIFEST, and then deletes the file.
+    // A server that runs in this directory may just have taken the table off the file list and deleted it.
     if (!bytes && !(await tablesOf(directory)).has(table)) continue;
     throw new Damage(bytes ? `a block of ${name} does not match its checksum` : `its file ${name} is missing`);
   }
@@ -63,7 +60,7 @@ async function tablesOf(directory: string): Promise<ReadonlySet<number>> {
   return new Set(fileListIn(list).tables.keys());
 }
 
-/** Reads a file. Returns null if it does not exist. */
+/** Null if the file does not exist. */
 async function read(directory: string, name: string): Promise<Buffer | null> {
   try {
     return await readFile(join(directory, name));

@@ -1,7 +1,7 @@
 /**
- * Finds out what an error of LevelDB means (docs/internals/formats.md, "Damage, a full disk, or the system"). LevelDB has an error code for
- * damage. But it reports errors of the operating system only as text, and this text differs between C libraries. So this module itself
- * tests whether the disk has free space and can be written, and uses the error numbers that it gets.
+ * Classifies LevelDB's errors (docs/internals/formats.md, "Damage, a full disk, or the system"). Damage has a code, but
+ * errors of the system come only as text, which differs between C libraries. So the disk is probed here, to get error
+ * numbers.
  */
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, statfsSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -10,17 +10,16 @@ import { damaged, failed, type StoreName } from "../base/byte-store.ts";
 import { textOf } from "../base/files.ts";
 
 const MIB = 1024 * 1024;
-/** If a write fails and less space than this is free, the disk counts as full. */
-const ROOM_BYTES = 64 * MIB;
+/** With less free space, a failed write means a full disk. */
+const SPACE_BYTES = 64 * MIB;
 /**
- * The size of a test file. If a disk quota is reached, the operating system may still report free space. Writing this file shows the truth.
- * The file is as large as the largest write of LevelDB.
+ * At a quota the system may still report free space, so a file is written that is as large as LevelDB's largest write.
  */
 const TRIED_MIB = 16;
-/** The name of the test file. LevelDB ignores files with this name. */
+/** LevelDB ignores this name. */
 const TRIED_FILE = "room";
 
-/** Returns code and text of the original error of LevelDB. The library abstract-level puts this error into `cause`. */
+/** abstract-level wraps LevelDB's own error in `cause`. */
 function levelCause(error: unknown): { code: string; text: string } {
   const cause = (error as { cause?: unknown }).cause ?? error;
   return { code: String((cause as { code?: unknown }).code ?? ""), text: textOf(cause) };
@@ -30,7 +29,7 @@ function errnoOf(cause: unknown): string {
   return String((cause as NodeJS.ErrnoException).code ?? "");
 }
 
-/** Writes a test file to a directory. Returns the error code if this fails, or "" if it works. */
+/** Returns the error code, or "" if the write works. */
 function tryWriting(directory: string, mebibytes: number): string {
   const path = join(directory, TRIED_FILE);
   try {
@@ -53,17 +52,17 @@ function tryWriting(directory: string, mebibytes: number): string {
 function isFull(directory: string): boolean {
   try {
     const { bavail, bsize } = statfsSync(directory);
-    if (bavail * bsize < ROOM_BYTES) return true;
+    if (bavail * bsize < SPACE_BYTES) return true;
     return ["ENOSPC", "EDQUOT"].includes(tryWriting(directory, TRIED_MIB));
   } catch {
-    // If the file system does not answer, it is not certain that the disk is full.
+    // Without an answer, the disk is not known to be full.
     return false;
   }
 }
 
 /**
- * Returns true if a file cannot be read because a part of the disk is bad: reading fails (EIO), but other files on the disk can be written.
- * If the whole disk has failed, or a file server does not answer, this does not count as damage.
+ * A bad part of the disk: reading fails (EIO), but other files can be written. A failed disk or a silent file server is
+ * no damage.
  */
 export function isUnreadable(cause: unknown, directory: string): boolean {
   return errnoOf(cause) === "EIO" && tryWriting(directory, 1) === "";
@@ -78,7 +77,7 @@ export function lockedError(store: StoreName, path: string, cause?: unknown): Qu
   );
 }
 
-/** Returns the error for a store that LevelDB could not open, although all its files exist and can be read. */
+/** For a store that LevelDB could not open, although all its files can be read. */
 export function openError(store: StoreName, path: string, cause: unknown): QuorateError {
   const { code, text } = levelCause(cause);
   if (code === "LEVEL_LOCKED") return lockedError(store, path, cause);
@@ -86,23 +85,23 @@ export function openError(store: StoreName, path: string, cause: unknown): Quora
   return systemError({ store, path, what: "could not be opened" }, cause);
 }
 
-/** Returns the error for an open store that could not be read or written. */
+/** For an open store that could not be read or written. */
 export function accessError(at: { store: StoreName; path: string; what: string }, cause: unknown): QuorateError {
   const { store, path, what } = at;
   const { code, text } = levelCause(cause);
   if (code === "LEVEL_CORRUPTION") {
     return damaged(store, `LevelDB ${what.replace("could", "says it could")}`, {}, cause);
   }
-  // The code that reads tables without LevelDB throws a RangeError for damage.
+  // The own reader of tables throws a RangeError for damage.
   if (cause instanceof RangeError || isUnreadable(cause, path)) {
     return damaged(store, `a table cannot be read (${text})`, {}, cause);
   }
-  // The file existed when the store was opened, so somebody has deleted it.
+  // It existed at the open, so somebody has deleted it.
   if (!existsSync(join(path, "CURRENT"))) return damaged(store, `its files are gone (${text})`, {}, cause);
   return systemError(at, cause);
 }
 
-/** Returns the error for a failure of the operating system. In this case, there is no sign that the files are damaged. */
+/** For a failure of the system, without a sign of damage. */
 export function systemError(
   { store, path, what }: { store: StoreName; path: string; what: string },
   cause: unknown,

@@ -1,7 +1,6 @@
 /**
- * Finds the files that belong to a closed LevelDB store. It reads the MANIFEST, which is LevelDB's list of these files, and LevelDB's own
- * log files, which contain the newest writes. It does not open the store. Files that are incomplete because of a crash do not belong to the
- * store.
+ * Reads the *file list* of a closed store (LevelDB's file MANIFEST) and its log files, which have the newest writes,
+ * without opening it. Files that a crash left incomplete are not on the list.
  *
  * @see https://github.com/google/leveldb/blob/main/doc/log_format.md and db/version_edit.cc there
  */
@@ -11,24 +10,18 @@ import { latin1 } from "../../protocol/base/bytes.ts";
 import { Cursor, checksumHolds } from "./tables.ts";
 
 const BLOCK_BYTES = 32 * 1024;
-/**
- * LevelDB writes each record as one or several *fragments*, because no fragment may cross the end of a block. This is the length of the
- * header of a fragment: u32 checksum, u16 length, u8 type.
- */
+/** A record is cut into *fragments* at the ends of blocks. Each has this header: u32 checksum, u16 length, u8 type. */
 const HEADER_BYTES = 7;
-/** The types of fragments. A record consists of one whole fragment, or of a first one, any number of middle ones and a last one. */
+/** A record is one whole fragment, or a first, any number of middle ones and a last. */
 const WHOLE = 1;
 const FIRST = 2;
 const LAST = 4;
 
-/**
- * A log file of LevelDB contains writes. Each write begins with a header of this length: u64 sequence number and u32 number of changes. The
- * changes follow, each with its type.
- */
+/** A write in a log file begins with a u64 sequence number and a u32 count. Its changes follow, each with its type. */
 const WRITE_HEADER_BYTES = 12;
 const PUT = 1;
 
-/** The tags of the fields in a record of LevelDB's file MANIFEST, the list of its tables. */
+/** The tags of the fields in a record of the file list. */
 const TAG = {
   comparator: 1,
   logNumber: 2,
@@ -40,19 +33,14 @@ const TAG = {
   previousLog: 9,
 } as const;
 
-/** The files that belong to a store: its tables, and the log files of LevelDB that are still needed. */
 export interface FileList {
-  /** The tables of the store. The keys are the numbers of the tables. */
+  /** By number. */
   readonly tables: Map<number, { readonly level: number; readonly smallest: Buffer }>;
-  /**
-   * The number of the oldest log file that is still needed. The log files from this number on have the writes that are not in a table yet.
-   */
+  /** The log files from this number on have the writes that are in no table yet. */
   logFrom: number;
 }
 
-/**
- * Returns the records of a log file of LevelDB up to the first incomplete or damaged record. LevelDB's file MANIFEST has the same format.
- */
+/** The records of a log file or a file list, up to the first incomplete or damaged one. */
 function* recordsIn(log: Buffer): Iterable<Buffer> {
   let parts: Buffer[] = [];
   for (let at = 0; at + HEADER_BYTES <= log.length; ) {
@@ -71,7 +59,7 @@ function* recordsIn(log: Buffer): Iterable<Buffer> {
   }
 }
 
-/** Applies one record of LevelDB's file MANIFEST to `list`. @throws RangeError if the bytes are not a valid record */
+/** @throws RangeError if the record is invalid */
 function apply(record: Buffer, list: FileList): void {
   const cursor = new Cursor(record);
   while (cursor.at < record.length) {
@@ -110,10 +98,7 @@ function apply(record: Buffer, list: FileList): void {
   }
 }
 
-/**
- * Returns the content of LevelDB's file MANIFEST up to the first bad record. A bad record causes no error here, because LevelDB itself
- * refuses to open a directory with a bad record.
- */
+/** Stops at a bad record without an error, because LevelDB itself refuses such a directory. */
 export function fileListIn(bytes: Buffer): FileList {
   const list: FileList = { tables: new Map(), logFrom: 0 };
   try {
@@ -124,12 +109,12 @@ export function fileListIn(bytes: Buffer): FileList {
   return list;
 }
 
-/** Returns the name of LevelDB's current file MANIFEST. LevelDB begins a new one whenever it opens the directory. */
+/** The name of the current file list. LevelDB begins a new one at each open. */
 export async function currentOf(directory: string): Promise<string> {
   return (await readFile(join(directory, "CURRENT"), "latin1")).trim();
 }
 
-/** Returns all keys that were written or deleted according to LevelDB's log files, as latin1 strings. */
+/** The keys (latin1) that the log files write or delete. */
 export async function keysInLogs(directory: string, { logFrom }: FileList): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
   for (const name of await readdir(directory)) {

@@ -4,9 +4,8 @@ import { join } from "node:path";
 import { Level } from "level";
 
 /**
- * Returns true if another process has the store open. To test this, it creates an empty database whose lock file is a hard link to the lock
- * file of the store. LevelDB locks the file, not its name. So the empty database can be opened only if no process has locked the store. Do
- * not call this for a store that this process has open, because the store would lose its lock.
+ * Opens an empty database whose lock file is a hard link to the store's: LevelDB locks the file, not its name. The
+ * store must not be open in this process, or it would lose its lock.
  */
 export async function isLocked(dataDir: string, store: string): Promise<boolean> {
   const lock = join(dataDir, store, "LOCK");

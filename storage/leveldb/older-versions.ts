@@ -1,10 +1,9 @@
 /**
- * Repairs an error that releases up to the commit 3b6550c could leave in a state store (decision 050): for some keys, LevelDB finds
- * an older version before the newest one. The repair writes the newest versions again, so that LevelDB finds them first.
+ * Repairs a state store in which LevelDB finds an older version of a key before the newest, as releases up to the
+ * commit 3b6550c could leave it (decision 050). The newest versions are written again.
  *
- * To find such keys, all tables are read. This is necessary only once. After that, a note in the store has the name of the current
- * MANIFEST, LevelDB's list of tables. If another release opens the store, LevelDB begins a new MANIFEST with another name. The note then
- * does not match, and the tables are read again.
+ * The search reads all tables, so a *note* in the store records the name of the file list afterwards. If another
+ * release opens the store, that name changes, and the tables are read again.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -19,8 +18,8 @@ const NOTE = "versions-in-order";
 const LOWEST = new Uint8Array(0);
 
 /**
- * Returns the newest versions of all keys for which LevelDB would find an older version first. Call this while the store is closed. After
- * opening the store, write these versions again before you read from it.
+ * The newest versions of the affected keys. The store must be closed, and they must be written again before its first
+ * read.
  */
 export async function misplacedVersions(directory: string): Promise<readonly PlainChange[]> {
   if (await isNoted(directory)) return [];
@@ -33,10 +32,7 @@ export async function misplacedVersions(directory: string): Promise<readonly Pla
   return found.filter(([key]) => !newer.has(latin1(key)));
 }
 
-/**
- * Writes the note which says that LevelDB finds the newest version of every key first. This stays true until another release opens the
- * store.
- */
+/** Notes that LevelDB finds every newest version first. */
 export async function noteOrder(directory: string): Promise<void> {
   await writeFile(join(directory, NOTE), await currentOf(directory), { mode: 0o600 });
 }
@@ -45,14 +41,13 @@ async function isNoted(directory: string): Promise<boolean> {
   try {
     return (await readFile(join(directory, NOTE), "latin1")) === (await currentOf(directory));
   } catch {
-    // If the note cannot be read, the tables are checked.
+    // Without a readable note, the tables are checked.
     return false;
   }
 }
 
 /**
- * Returns the tables in the order in which LevelDB searches for a key. LevelDB divides its tables into levels. Each table of level 0 is a
- * run of its own, and the newest of them comes first. Each higher level is one run.
+ * In the order of LevelDB's search: each table of its level 0 is a run, the newest first, and then each higher level.
  */
 function runsOf(directory: string, { tables }: FileList): Runs {
   const files = [...tables].map(([number, { level, smallest }]) => {
@@ -68,21 +63,14 @@ function runsOf(directory: string, { tables }: FileList): Runs {
   return runs;
 }
 
-/**
- * Compares two keys of tables. Each key ends with a mark of 8 bytes, which is higher for a newer version. Sorts by key, and for the same
- * key, the newest version first.
- */
+/** By key, and then the newest version first. The last 8 bytes are the mark, which is higher for a newer version. */
 function compareMarked(a: Buffer, b: Buffer): number {
   const order = Buffer.compare(a.subarray(0, -8), b.subarray(0, -8));
   if (order !== 0) return order;
   return a.readBigUInt64LE(a.length - 8) > b.readBigUInt64LE(b.length - 8) ? -1 : 1;
 }
 
-/**
- * Returns the newest version of each key for which LevelDB would find an older version first. LevelDB searches the runs (lists of tables in
- * key order) one after the other. It finds an older version first if that version is in an earlier run, or in another table of the same
- * run.
- */
+/** LevelDB finds an older version first if it is in an earlier run, or in another table of the same run. */
 async function misplacedIn(tables: Runs): Promise<PlainChange[]> {
   const found: PlainChange[] = [];
   const versions = new Versions(tables, { from: LOWEST, to: null });

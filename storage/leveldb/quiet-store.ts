@@ -1,20 +1,17 @@
 /**
- * A store in which no read of several entries runs at the same time as a write. Reads and writes run one after the other, in the order in
- * which they were requested. A long range is read in several short pieces, and writes can run between them. Single keys can be read at any
- * time.
- *
- * So no LevelDB iterator is open during a write, and LevelDB does not keep older versions of keys for an iterator (decision 050).
+ * Serializes range reads and writes, so that no LevelDB iterator is open during a write (decision 050). Single keys can
+ * be read at any time.
  */
 import type { BareStore, ByteSnapshot, ByteStore, Change, Entry, KeyRange } from "../base/byte-store.ts";
 
-/** A long range is read in pieces, so that writes need not wait for the whole range. This is the size of one piece. */
+/** A long range is read in pieces, so that writes can run between them. */
 const PIECE = { entries: 4_096, bytes: 1024 * 1024 } as const;
 const ZERO = Buffer.from([0]);
 const EVERYTHING: KeyRange = { from: ZERO, to: Buffer.from([0xff, 0xff]) };
 
 export class QuietStore implements ByteStore {
   readonly #store: BareStore;
-  /** Settles when the last requested read or write ends. Null if none is waiting or running. */
+  /** Settles when the last requested read or write ends. Null if idle. */
   #last: Promise<void> | null = null;
   #rewriting: Promise<boolean> | null = null;
   #closed = false;
@@ -32,12 +29,12 @@ export class QuietStore implements ByteStore {
     const read = (start: Uint8Array): Promise<readonly Entry[]> => {
       const limits = { ...PIECE, entries: Math.min(PIECE.entries, left) };
       const piece = this.#inTurn(() => this.#store.read({ from: start, to }, limits));
-      // If the reader stops early, nobody awaits this piece. This line prevents an unhandled rejection if the read fails.
+      // If the reader stops early, nobody awaits this piece, and its failure would be an unhandled rejection.
       piece.catch(() => undefined);
       return piece;
     };
     if (left <= 0) return;
-    // The next piece is read while the caller uses this one.
+    // Reads one piece ahead.
     for (let next = read(from); ; ) {
       const piece = await next;
       const last = piece.at(-1);
@@ -83,7 +80,6 @@ export class QuietStore implements ByteStore {
     return this.#store.close();
   }
 
-  /** Runs `work` after all reads and writes that were requested before it, or immediately if there are none. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#last ? this.#last.then(work) : work();
     const ended: Promise<void> = done.then(

@@ -1,17 +1,17 @@
 /**
- * A store that keeps large values in plain files, and everything else in LevelDB (docs/internals/formats.md, "Value files"). For a large value,
- * LevelDB has an empty value under the key, and a *pointer* to the bytes under a second key. The caller decides which values are large.
- * Their checksums are also the task of the caller, as for all other values.
+ * Keeps each `FileValue` in a plain file, and all else in LevelDB (docs/internals/formats.md, "Value files"). For such
+ * a value LevelDB has an empty value under the key, and a *pointer* under a second key. Checksums are the caller's
+ * task.
  *
  * Invariants:
- * 1. A value and the name of its file are synced before the write of LevelDB that points to the value begins. So this one write of LevelDB
- *    makes all changes visible, or none of them.
+ * 1. A value and the name of its file are synced before LevelDB's write of the pointer begins. So that one write makes
+ *    all changes visible, or none.
  * 2. A key has an empty value in LevelDB exactly if it has a pointer. Both change in the same write.
- * 3. A file is deleted only if no pointer on disk leads to it: after the write that removed its last pointer is synced.
- * 4. Bytes in a file never change. So a snapshot needs only hard links to the files.
- * 5. After each write, the files need at most twice the space of the values in use, plus the space of two files. This does not hold while
- *    the disk is nearly full: a rewrite needs space first, and a snapshot can keep the old file, so rewrites could fill the disk.
- * 6. Opening the store changes no value file. So a store that is refused or set aside keeps all of them.
+ * 3. A file is deleted only after the write that removed its last pointer is synced.
+ * 4. Bytes in a file never change, so a snapshot needs only hard links.
+ * 5. After each write, the files need at most twice the space of the values in use, plus two files. Not so on a nearly
+ *    full disk: a rewrite needs space first, and a snapshot can keep the old file.
+ * 6. Opening changes no value file, so a store that is refused or set aside keeps them all.
  */
 import { join } from "node:path";
 import { latin1, sameBytes, writeLatin1 } from "../../protocol/base/bytes.ts";
@@ -38,7 +38,7 @@ const FILE_BYTES = 32 * 1024 * 1024;
 /** A file is *sparse* if less than this share of it is in use. */
 const SPARSE_SHARE = 7 / 8;
 
-/** The key of a pointer is this byte, followed by the key of its value. No other key begins with this byte. */
+/** A pointer's key is this byte and the key of its value. No other key begins with it. */
 const POINTER_KIND = 0xff;
 const POINTERS: KeyRange = { from: Buffer.from([POINTER_KIND]), to: Buffer.from([POINTER_KIND, 0xff]) };
 const POINTER_BYTES = 16;
@@ -46,7 +46,7 @@ const POINTERS_PER_READ: ReadLimits = { entries: 4_096, bytes: 1024 * 1024 };
 const MOVED_BYTES_PER_READ = 1024 * 1024;
 const IN_A_FILE = Buffer.alloc(0);
 
-/** What one write does to the value files, by key: the new large value, or null if the key loses its large value. */
+/** By key. Null: the key loses its value in a file. */
 type FileChanges = Map<string, FileValue | null>;
 
 /** LevelDB, or what the simulator has in its place. */
@@ -59,20 +59,20 @@ export class SplitStore implements BareStore {
   readonly #files: ValueFiles;
   readonly #reader: ValueReader;
   readonly #fileBytes: number;
-  /** The pointers after the last completed write, by the key of their value. */
+  /** After the last completed write, by the key of their value. */
   readonly #pointers = new Map<string, Pointer>();
-  /** The pointers of the write that is running. LevelDB shows the changes of a write a moment before it reports the end of the write. */
+  /** Those of the running write, which LevelDB shows a moment before it reports the write's end. */
   #coming = new Map<string, Pointer | null>();
-  /** For each file that a pointer leads to: the keys and the total size of its values in use. */
+  /** By file: the keys and the size of its values in use. */
   readonly #used = new Map<number, { readonly names: Set<string>; bytes: number }>();
-  /** True if a file was rewritten since the last snapshot. */
+  /** Since the last snapshot. */
   #rewritten = false;
   #written = false;
   #closed = false;
   #copies = 0;
   /**
-   * How many entries the next `read` takes from LevelDB at most. LevelDB does not know the size of large values, so without this limit, it
-   * would return thousands of entries of which only a few fit into the result.
+   * The most entries that the next `read` takes from LevelDB. It sees values in files as empty, and would return
+   * thousands of which few fit.
    */
   #reach = Number.POSITIVE_INFINITY;
 
@@ -86,7 +86,7 @@ export class SplitStore implements BareStore {
   }
 
   /**
-   * Reads all pointers, and checks that their files exist and are long enough. If this fails, the caller must close `level`.
+   * Checks that the files of all pointers exist and are long enough. If it fails, the caller must close `level`.
    * @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED
    */
   static async open(
@@ -140,7 +140,8 @@ export class SplitStore implements BareStore {
       await this.#directory.system.remove(to);
     };
     try {
-      // If LevelDB could not move a rewrite into a table, the tables point to a deleted file. LevelDB reports this only at the next write.
+      // If a rewrite could not be flushed, the tables point to a deleted file. LevelDB reports this only at the next
+      // write.
       if (this.#rewritten) await this.#level.write([[POINTERS.from, null]]);
       this.#rewritten = false;
       if (this.#used.size > 0) await this.#files.link(this.#used.keys(), to);
@@ -159,11 +160,11 @@ export class SplitStore implements BareStore {
       this.#removeUnused();
       await this.#files.removed();
     }
-    // LevelDB writes a list with one change in a faster way.
+    // An array with one change takes a faster path.
     if (Array.isArray(changes) && changes.every((change) => this.#isPlain(change))) return this.#level.write(changes);
     const large: FileChanges = new Map();
     await this.#commit(this.#split(changes, large), large);
-    for (let file = this.#wasteful(); file !== null && (await this.#files.hasRoom()); file = this.#wasteful()) {
+    for (let file = this.#wasteful(); file !== null && (await this.#files.hasSpace()); file = this.#wasteful()) {
       await this.#rewrite(file);
     }
   }
@@ -171,7 +172,7 @@ export class SplitStore implements BareStore {
   async rewriteSparse(): Promise<boolean> {
     const [file] =
       [...this.#used].find(([number, { bytes }]) => bytes < SPARSE_SHARE * (this.#files.sizes.get(number) ?? 0)) ?? [];
-    if (file === undefined || !(await this.#files.hasRoom())) return false;
+    if (file === undefined || !(await this.#files.hasSpace())) return false;
     if (file === this.#files.growing) await this.#files.end();
     await this.#rewrite(file);
     await this.#files.removed();
@@ -182,7 +183,7 @@ export class SplitStore implements BareStore {
     return this.#level.compact(range);
   }
 
-  /** The value files are in the directory of LevelDB, so its size includes them. */
+  /** The value files lie in LevelDB's directory, so they count. */
   sizeBytes(): Promise<number> {
     return this.#level.sizeBytes();
   }
@@ -208,7 +209,7 @@ export class SplitStore implements BareStore {
     return !isFileValue(value) && value?.length !== 0 && !this.#hasPointer(key);
   }
 
-  /** Returns the changes for LevelDB without the pointers, and collects the changes of large values in `large`. */
+  /** Yields the changes for LevelDB without the pointers, and collects those for the files in `large`. */
   *#split(changes: Iterable<Change>, large: FileChanges): Iterable<PlainChange> {
     for (const change of changes) {
       const [key, value] = change;
@@ -224,7 +225,7 @@ export class SplitStore implements BareStore {
     }
   }
 
-  /** Makes one write of LevelDB with `plain` and the pointers for `large`. `large` must be complete when `plain` has been read. */
+  /** One write with `plain` and the pointers for `large`, which must be complete when `plain` has been read. */
   async #commit(plain: Iterable<PlainChange>, large: FileChanges): Promise<void> {
     await this.#level.write(plain, () => this.#append(large));
     for (const [name, pointer] of this.#coming) this.#point(name, pointer);
@@ -232,7 +233,7 @@ export class SplitStore implements BareStore {
     this.#removeUnused();
   }
 
-  /** Writes the values to the files, and returns the changes of the pointers. */
+  /** Returns the changes of the pointers. */
   async #append(large: FileChanges): Promise<PlainChange[]> {
     const appended = await this.#files.append([...large.values()].filter((value) => value !== null));
     let next = 0;
@@ -248,7 +249,6 @@ export class SplitStore implements BareStore {
     this.#point(name, pointer);
   }
 
-  /** Changes or removes a pointer in memory. */
   #point(name: string, pointer: Pointer | null): void {
     const before = this.#pointers.get(name);
     if (before) this.#count(name, before, -1);
@@ -270,7 +270,7 @@ export class SplitStore implements BareStore {
     for (const file of this.#files.sizes.keys()) if (!this.#used.has(file)) this.#files.remove(file);
   }
 
-  /** If the files need more space than invariant 5 allows, returns the file with the smallest share of bytes in use. */
+  /** The sparsest file, if invariant 5 is broken. */
   #wasteful(): number | null {
     let surplus = -2 * this.#fileBytes;
     let emptiest: number | null = null;
@@ -285,7 +285,7 @@ export class SplitStore implements BareStore {
     return surplus > 0 ? emptiest : null;
   }
 
-  /** Moves the values in use from a file to the newest file, in a write of its own. Then the old file has no pointer, and is deleted. */
+  /** Moves the values in use to the newest file, in a write of its own. The old file is then deleted. */
   async #rewrite(file: number): Promise<void> {
     const moved: FileChanges = new Map();
     const names = [...(this.#used.get(file)?.names ?? [])];
@@ -297,7 +297,7 @@ export class SplitStore implements BareStore {
     await this.#commit([], moved);
   }
 
-  /** Reads a range of a snapshot. The pointers have the same order as their keys, so they are read beside the entries. */
+  /** Pointers sort like their keys, so they are read beside the entries. */
   async *#chunksOf(tables: ByteSnapshot, reader: ValueReader, range: KeyRange): AsyncIterable<readonly Entry[]> {
     const pointers = eachOf(tables, { from: pointerKey(latin1(range.from)), to: pointerKey(latin1(range.to)) });
     const pointerOf = async (key: Uint8Array): Promise<Pointer> => {
@@ -335,7 +335,6 @@ export class SplitStore implements BareStore {
   }
 }
 
-/** A key with its value, or with the pointer to its value. */
 type Place<Key = Uint8Array> = readonly [key: Key, value: Uint8Array | Pointer];
 
 function isInAFile([, value]: Entry): boolean {
@@ -361,7 +360,7 @@ function encodePointer({ file, offset, length }: Pointer): Uint8Array {
   return bytes;
 }
 
-/** Divides a list into pieces. A piece ends with the value that makes it at least `bytes` long. */
+/** A piece ends with the value that makes it at least `bytes` long. */
 function* piecesOf<Key>(places: readonly Place<Key>[], bytes: number): Iterable<readonly Place<Key>[]> {
   let from = 0;
   let taken = 0;

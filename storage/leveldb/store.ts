@@ -1,4 +1,4 @@
-/** A LevelDB directory with the methods of a `BareStore` (storage/base/byte-store.ts). `SplitStore` adds the large values. */
+/** A LevelDB directory as a `BareStore`, without the value files that `SplitStore` adds. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
@@ -21,9 +21,9 @@ import { copyTables } from "./table-copy.ts";
 
 const MIB = 1024 * 1024;
 /**
- * No store is compressed. Compression takes CPU time, which is more scarce than disk space, and without it `tables.ts` can check blocks
- * directly. The journal is written in key order, so LevelDB only moves its large tables and does not rewrite them. The journal is rarely
- * read, so it has almost no cache. The staged state is read once from beginning to end, so a cache does not help there.
+ * No compression: CPU time is scarcer than disk space, and tables.ts can check blocks directly. The journal is written
+ * in key order, so its large tables are only moved, and it is rarely read, so it has almost no cache. The staged state
+ * is read once, so a cache does not help.
  */
 const OPTIONS = {
   journal: { compression: false, maxFileSize: 32 * MIB, cacheSize: 1 * MIB },
@@ -32,10 +32,8 @@ const OPTIONS = {
 } as const;
 
 /**
- * LevelDB collects new data in memory, in a *memtable*. When the memtable is full, LevelDB writes it to disk as a table. All replicas write
- * the same data. If their memtables had the same size, all replicas would write tables at the same moment, and every quorum would be slow.
- * So eight replicas with consecutive ids have memtables of eight different sizes: 16, 11, 14, 9, 12, 15, 10 and 13 MiB. Two consecutive
- * replicas have very different sizes.
+ * All replicas write the same data. With memtables of equal size, all would flush at the same moment, and every quorum
+ * would be slow. So eight consecutive ids get 16, 11, 14, 9, 12, 15, 10 and 13 MiB, with neighbours far apart.
  */
 const MEMTABLE_MIB_MAX = 16;
 const MEMTABLE_SIZES = 8;
@@ -45,16 +43,15 @@ export function memtableBytes(replica: number): number {
   return (MEMTABLE_MIB_MAX - ((replica * MEMTABLE_STEP) % MEMTABLE_SIZES)) * MIB;
 }
 
-/**
- * `write` collects changes in a write batch of LevelDB. After each group of this many changes, it lets the event loop run. Adding such a
- * group takes about a millisecond. A deletion counts as a quarter of a change.
- */
+/** `write` yields to the event loop after this many changes, about a millisecond. A deletion counts as a quarter. */
 const SLICE_CHANGES = 256;
 const DELETION = 1 / 4;
 
 const SLICE_TABLES = 32;
 
-/** Returns the first key of each table in LevelDB's list of tables. A key with a quote or a backslash may be wrong, which does no harm. */
+/**
+ * The first key of each table in LevelDB's listing. One with a quote or a backslash may be wrong, which does no harm.
+ */
 function firstKeysIn(list: string): Buffer[] {
   const byteOf = (_: string, digits: string): string => String.fromCharCode(Number.parseInt(digits, 16));
   return [...list.matchAll(/^ \d+:\d+\['(.*?)' @/gm)].map(([, key = ""]) =>
@@ -62,21 +59,21 @@ function firstKeysIn(list: string): Buffer[] {
   );
 }
 
-/** With the encodings in the options, `level` does not make a copy of them for each write. */
+/** With the encodings given, `level` does not copy the options for each write. */
 const SYNCED = { sync: true, keyEncoding: "buffer", valueEncoding: "buffer" } as const;
 
-/** The subdirectory of the store for copies of its files. LevelDB ignores it. */
+/** The subdirectory for copies of the store's files. LevelDB ignores it. */
 export const COPIES = "copies";
 const BEYOND_KEYS = Buffer.from([0xff, 0xff]);
 
-/** Deletes copies of tables that are left after a crash or that a reader has not closed. */
+/** Those that a crash or an unclosed reader has left. */
 async function removeCopies(path: string): Promise<void> {
   await rm(join(path, COPIES), { recursive: true, force: true });
 }
 
 /**
- * A chained write batch of `level`. `_put` and `_del` are the methods that every backend of `level` implements. `put` and `del` first
- * apply options, hooks and encodings. These stores need none of them, and they take longer than the work of LevelDB.
+ * A chained batch of `level`. Every backend has `_put` and `_del`. `put` and `del` first apply options, hooks and
+ * encodings, which are not needed here and take longer than LevelDB's own work.
  */
 interface WriteBatch {
   readonly length: number;
@@ -168,10 +165,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
     }
   }
 
-  /**
-   * Copies the tables. LevelDB keeps new data in memory, and writes it to a table at the beginning of each compaction. So this method first
-   * compacts a range that has no keys. Then the tables contain all data.
-   */
+  /** Copies the tables. Compacting an empty range first flushes the memtable, so they have all data. */
   async snapshot(): Promise<ByteSnapshot> {
     await this.compact({ from: BEYOND_KEYS, to: BEYOND_KEYS });
     const to = join(this.#path, COPIES, String(++this.#copies));
@@ -188,8 +182,8 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   }
 
   /**
-   * Writes a single change with `put`, and several changes with a chained write batch of LevelDB. A chained write batch takes a fifth of
-   * the CPU time of an array of operations. After all `changes` are taken, this method waits for `last`, and adds its changes to the write.
+   * Several changes use a chained batch, which takes a fifth of the CPU time of an array. `last` runs after all
+   * `changes` are taken, and its changes join the write.
    */
   async write(changes: Iterable<PlainChange>, last?: () => Promise<readonly PlainChange[]>): Promise<void> {
     try {
@@ -235,7 +229,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
       const inode = await inodeOf(this.#path);
       return inode !== null && inode === this.#inode && (await exists(join(this.#path, "CURRENT")));
     } catch {
-      // If the disk does not answer, return true, because the files perhaps still exist. The next write will show whether they exist.
+      // Without an answer from the disk, the files may still exist. The next write will show.
       return true;
     }
   }

@@ -1,10 +1,9 @@
 /**
- * Makes a copy of an open LevelDB store. The copy consists of hard links to the table files, which never change. LevelDB can delete its own
- * files later, because the data stays on disk as long as there is a link to it. The copy takes disk space only for tables that LevelDB has
- * replaced after the copy was made.
+ * Copies an open LevelDB store by hard links to its tables, which never change. The copy takes space only for tables
+ * that LevelDB replaces later.
  *
- * This module does not use the snapshots of LevelDB. While such a snapshot is open, compactions keep older versions of keys, and LevelDB
- * can then find an older version of a key before the newest version (decision 050).
+ * LevelDB's own snapshots are avoided: while one is open, compactions keep older versions of keys, which a read may
+ * then find before the newest (decision 050).
  */
 import { constants, copyFile, link, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,27 +12,19 @@ import { isMissing } from "../base/files.ts";
 import { merged, type Runs } from "./table-merge.ts";
 import { tableName } from "./tables.ts";
 
-/**
- * How many times the module asks LevelDB for the list of tables. The module asks again if LevelDB has deleted a table of the list, because
- * a compaction has ended in the meantime.
- */
+/** A compaction may delete a listed table before it is linked, and the copy then begins again. */
 const ATTEMPTS_MAX = 100;
 
 export interface CopiedStore {
-  /** The directory for the copy. It must not exist yet. */
+  /** Must not exist yet. */
   readonly to: string;
-  /** The directory of the store. */
   readonly from: string;
-  /** Returns LevelDB's current list of its tables. Do not write to the store until the copy is complete. */
+  /** LevelDB's current listing of its tables. The store must not be written until the copy is complete. */
   list(): string;
-  /** Converts an error of a read to the error that the caller gets. */
   error(cause: unknown): Error;
 }
 
-/**
- * Returns the table files by LevelDB's levels, from level 0 on. In each level, they are sorted by key. Only the key ranges of files in
- * level 0 may overlap.
- */
+/** The table files by LevelDB's levels, each sorted by key. Only in level 0 may key ranges overlap. */
 function levelsIn(list: string): string[][] {
   const levels: string[][] = [];
   for (const line of list.split("\n")) {
@@ -69,10 +60,6 @@ export async function copyTables(store: CopiedStore): Promise<ByteSnapshot> {
   };
 }
 
-/**
- * Makes a hard link to every table in LevelDB's list of tables. If LevelDB has already deleted one of these tables, the function begins
- * again with a new list.
- */
 async function linkAll({ from, to, list }: CopiedStore): Promise<string[][]> {
   const linked = new Set<string>();
   for (let attempt = 1; ; attempt++) {
@@ -93,7 +80,7 @@ async function linkAll({ from, to, list }: CopiedStore): Promise<string[][]> {
   }
 }
 
-/** Makes a hard link to a file, or copies the file if the file system does not support hard links. */
+/** Copies if the file system has no hard links. */
 export async function linkOrCopy(from: string, to: string): Promise<void> {
   // Windows cannot delete a link to a file that LevelDB has open.
   if (process.platform === "win32") return await copyFile(from, to);

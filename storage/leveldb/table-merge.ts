@@ -1,21 +1,20 @@
 /**
- * Reads the entries of a set of tables. If a key has several versions, it returns the newest one, whichever table contains it. LevelDB
- * itself divides its tables into *levels* and searches one level after the other. So it can find an older version first
- * (decision 050).
+ * A k-way merge of tables that finds the newest version of each key in any table. LevelDB searches level by level, and
+ * can find an older one first (decision 050).
  */
 import type { Entry, KeyRange } from "../base/byte-store.ts";
 import { type Table, TableRun } from "./table-run.ts";
 
-/** Lists of tables, called runs. Within a run, keys are in ascending order. Different runs may have the same keys. */
+/** The keys ascend within a run. Different runs may have the same keys. */
 export type Runs = readonly (readonly Table[])[];
 
 const NO_KEY: Buffer = Buffer.alloc(0);
-/** The largest size of one chunk. The replica can serve requests between two chunks. */
+/** The replica can serve requests between two chunks. */
 export const CHUNK = { entries: 512, bytes: 256 * 1024 } as const;
 
 /**
- * Reads LevelDB's tables and returns the entries with from <= key < to in key order, each with its newest value.
- * @throws RangeError if a file is not a valid table; errors of the file system
+ * The entries with from <= key < to, each with its newest value. @throws RangeError for an invalid table; errors of the
+ * file system
  */
 export async function* merged(tables: Runs, { from, to }: KeyRange): AsyncIterable<readonly Entry[]> {
   const versions = new Versions(tables, { from, to });
@@ -45,11 +44,11 @@ export async function* merged(tables: Runs, { from, to }: KeyRange): AsyncIterab
   }
 }
 
-/** Reads all versions of the keys in a range, sorted by key. For each key, the newest version comes first. */
+/** All versions in a range, by key and then the newest first. */
 export class Versions {
   readonly #all: readonly TableRun[];
   readonly #from: Uint8Array;
-  /** The runs that are not at their end. The first of them has the next entry. */
+  /** Those not at their end. The first has the next entry. */
   readonly #runs: TableRun[] = [];
 
   constructor(tables: Runs, { from, to }: { readonly from: Uint8Array; readonly to: Uint8Array | null }) {
@@ -67,15 +66,12 @@ export class Versions {
       if (more) this.#insert(this.#all[place] as TableRun);
   }
 
-  /** Returns the run that has the next version of a key. Returns undefined at the end. */
+  /** The run with the next version, or undefined at the end. */
   get next(): TableRun | undefined {
     return this.#runs[0];
   }
 
-  /**
-   * Goes to the next version of a key. Returns false if blocks must be read first. Then the caller must call `read`, which also goes to the
-   * next version.
-   */
+  /** Goes to the next version. If it returns false, blocks are needed first, and `read` must make the step. */
   step(): boolean {
     const [run, second] = this.#runs;
     if (!run?.step()) return false;
@@ -99,7 +95,7 @@ export class Versions {
   }
 }
 
-/** Goes to the next entry of a run. Returns false at the end of the run. */
+/** False at the end of the run. */
 async function advance(run: TableRun): Promise<boolean> {
   while (!run.step()) if (!(await run.read())) return false;
   return true;

@@ -1,38 +1,33 @@
 /**
- * Reads entries directly from table files of LevelDB, without LevelDB. A run is a list of tables in which all keys are in ascending order.
- * The files are read piece by piece, and only one file is open at a time.
+ * Reads entries directly from LevelDB's table files. A *run* is a list of tables whose keys ascend. Only one file is
+ * open at a time.
  */
 import { type FileHandle, open } from "node:fs/promises";
 import { type BlockHandle, blockIn, footerOf, handlesIn, TABLE_FOOTER_BYTES, TRAILER_BYTES } from "./tables.ts";
 
-/**
- * The largest number of bytes for one read. While the replica serves clients, each read has to wait for its turn on the event loop. So a
- * few large reads are faster than many small ones.
- */
+/** Under load each read waits for a turn of the event loop, so few large reads beat many small ones. */
 const PIECE_BYTES_MAX = 512 * 1024;
-/** The length of the mark that follows every key: a u8 type and a u56 sequence number, little-endian. */
+/** The *mark* after every key: a u8 type and a u56 sequence number, little-endian. */
 const MARK_BYTES = 8;
 const DELETION = 0;
 
-/** The blocks of a table, sorted by key. For each block, `highest` has a key that is not lower than any key of the block. */
+/** The blocks of a table in key order. `highest` has an upper bound for the keys of each. */
 interface TableIndex {
   readonly blocks: readonly BlockHandle[];
   readonly highest: readonly Buffer[];
 }
 
-/** A table file, with data that is kept from an earlier read. */
+/** With what earlier reads have found. */
 export interface Table {
   readonly path: string;
-  /** No key in the table is higher than this one. */
+  /** An upper bound for its keys. */
   highest?: Buffer | undefined;
-  /**
-   * The index of the table. It is kept for the last table that was read and for its neighbours, because the next range often begins there.
-   */
+  /** Kept for the last table that was read and its neighbours, because the next range often begins there. */
   index?: TableIndex | undefined;
 }
 
 export class TableRun {
-  /** The position of the run in the order in which LevelDB searches for a key. It searches runs with lower positions first. */
+  /** In the order of LevelDB's search, lowest first. */
   readonly place: number;
   readonly #tables: readonly Table[];
   readonly #from: Uint8Array;
@@ -40,30 +35,27 @@ export class TableRun {
   #next = 0;
   #file: FileHandle | null = null;
   #blocks: readonly BlockHandle[] = [];
-  /** In the open table, the blocks from number `#block` to `#blocksEnd` - 1 are not read yet. */
+  /** The open table's blocks from `#block` to before `#blocksEnd` are not read yet. */
   #block = 0;
   #blocksEnd = 0;
-  /** True if no later block, in this table or in the next ones, can have an entry of the range. */
+  /** No later block of the run can have an entry of the range. */
   #last = false;
-  /** The bytes of the blocks that were read last. */
+  /** The blocks that were read last. */
   #piece: Buffer = Buffer.alloc(0);
   #inPiece: readonly BlockHandle[] = [];
   #inPieceAt = 0;
   #pieceAt = 0;
   #at = 0;
   #end = 0;
-  /**
-   * The key of the previous entry, with the mark that follows it (`MARK_BYTES`). It is needed to read the next key, because a table stores
-   * only the difference between two consecutive keys.
-   */
+  /** The previous key with its mark, because tables use prefix compression. */
   #marked = Buffer.alloc(256);
-  /** The current entry, which is one version of its key. */
+  /** The current entry: one version of its key. */
   key: Buffer = Buffer.alloc(0);
   sequence = 0;
   deleted = false;
   value: Buffer = Buffer.alloc(0);
 
-  /** Prepares to read the entries with from <= key < to. If `to` is null, the range has no end. */
+  /** For the entries with from <= key < to. `to` null: no end. */
   constructor(tables: readonly Table[], range: { from: Uint8Array; to: Uint8Array | null; place: number }) {
     this.#tables = tables;
     this.#from = range.from;
@@ -71,12 +63,12 @@ export class TableRun {
     this.place = range.place;
   }
 
-  /** Returns the position of the open table in the run. */
+  /** The position of the open table in the run. */
   get table(): number {
     return this.#next;
   }
 
-  /** Goes to the next entry in the blocks that were read. Returns false if there is none. Then the caller must call `read`. */
+  /** Goes to the next entry. If it returns false, the caller must `read`. */
   step(): boolean {
     while (this.#at >= this.#end) {
       const block = this.#inPiece[this.#inPieceAt++];
@@ -90,7 +82,7 @@ export class TableRun {
     return true;
   }
 
-  /** Reads the next blocks. Returns false at the end of the run. @throws RangeError if the file is not a valid table */
+  /** Reads the next blocks; false at the end of the run. @throws RangeError for an invalid table */
   async read(): Promise<boolean> {
     while (this.#block === this.#blocksEnd) {
       await this.close();
@@ -115,15 +107,14 @@ export class TableRun {
     this.#file = null;
   }
 
-  /** Opens a table, and finds the blocks that may have entries of the range. */
   async #open(table: Table): Promise<void> {
     this.#file = await open(table.path, "r");
     const { blocks, highest } = table.index ?? (await this.#indexOf(table));
     this.#blocks = blocks;
     this.#block = firstAtOrAbove(highest, this.#from);
     const lastBlock = this.#to ? firstAtOrAbove(highest, this.#to) : blocks.length;
-    // The index has one key for each block. This key is at least as high as all keys of the block. For the last block, it may even be
-    // higher than the first keys of the next table. So if the range ends in the last block, the next table may have keys of the range, too.
+    // The bound of the last block may exceed the first keys of the next table. So a range that ends in this block may
+    // go on there.
     this.#last = lastBlock < blocks.length - 1;
     this.#blocksEnd = Math.max(this.#block, Math.min(blocks.length, lastBlock + 1));
   }
@@ -191,10 +182,7 @@ export class TableRun {
   }
 }
 
-/**
- * Returns the position of the first key that is not lower than `key`. Returns the number of keys if all are lower. `keys` must be in
- * ascending order.
- */
+/** A binary search; `keys.length` if all are lower. */
 function firstAtOrAbove(keys: readonly Buffer[], key: Uint8Array): number {
   let low = 0;
   let high = keys.length;

@@ -1,8 +1,7 @@
 /**
- * Checks the block checksums of LevelDB's table files (`*.ldb`). LevelDB does not check them when it reads, because classic-level does not
- * offer the option `verify_checksums`. One wrong bit in a stored key can hide an entry, or make an old version of an entry visible again. A
- * wrong bit in a *filter*, which says which keys a table may have, can do the same. The digests in the values cannot show this. A wrong bit
- * can also cause an assertion in LevelDB to fail, which ends the process.
+ * Checks the block checksums of LevelDB's tables (`*.ldb`), because classic-level does not offer `verify_checksums`.
+ * One wrong bit in a key or a Bloom filter can hide an entry or bring an old version back, which the digests in the
+ * values cannot show. It can also fail an assertion in LevelDB, which ends the process.
  *
  * @see https://github.com/google/leveldb/blob/main/doc/table_format.md
  */
@@ -10,11 +9,10 @@
 export const TABLE_FOOTER_BYTES = 48;
 const HANDLES_BYTES = 40;
 const MAGIC = Buffer.from("57fb808b247547db", "hex");
-/** The length of the data after every block: the compression type, and a masked CRC-32C of content and type. */
+/** After every block: the compression type, and a masked CRC-32C of content and type. */
 export const TRAILER_BYTES = 5;
 const MASK_DELTA = 0xa282_ead8;
 
-/** Returns the file name of a table with this number. */
 export function tableName(number: number): string {
   return `${String(number).padStart(6, "0")}.ldb`;
 }
@@ -36,7 +34,7 @@ function crcTables(): readonly Uint32Array[] {
   return tables;
 }
 
-/** Computes the CRC-32C (Castagnoli), eight bytes in each step. */
+/** CRC-32C (Castagnoli), by slicing-by-8. */
 export function crc32c(bytes: Uint8Array): number {
   type Table = Uint32Array;
   const [t0, t1, t2, t3, t4, t5, t6, t7] = CRC_TABLES as [Table, Table, Table, Table, Table, Table, Table, Table];
@@ -60,13 +58,12 @@ export function crc32c(bytes: Uint8Array): number {
   return ~crc >>> 0;
 }
 
-/** The position of a block in its file. */
 export interface BlockHandle {
   readonly offset: number;
   readonly size: number;
 }
 
-/** Reads the little-endian varints and byte strings of LevelDB. @throws RangeError when a read goes beyond the end of the input */
+/** Reads LevelDB's varints and byte strings. @throws RangeError beyond the end of the input */
 export class Cursor {
   readonly #bytes: Buffer;
   at: number;
@@ -86,7 +83,7 @@ export class Cursor {
     throw new RangeError("varint too long");
   }
 
-  /** Reads a length, and then this number of bytes. */
+  /** With a length before them. */
   bytes(): Buffer {
     const length = this.varint();
     this.at += length;
@@ -99,13 +96,13 @@ export class Cursor {
   }
 }
 
-/** Returns true if `stored` is the checksum of these bytes. LevelDB stores checksums in a masked form. */
+/** `stored` is in LevelDB's masked form. */
 export function checksumHolds(stored: number, bytes: Uint8Array): boolean {
   const rotated = (stored - MASK_DELTA) >>> 0;
   return crc32c(bytes) === ((rotated >>> 17) | (rotated << 15)) >>> 0;
 }
 
-/** Returns the content of a block. @throws RangeError if its checksum is wrong */
+/** The content of a block. @throws RangeError if its checksum is wrong */
 export function blockIn(bytes: Buffer, { offset, size }: BlockHandle): Buffer {
   const end = offset + size;
   if (end + TRAILER_BYTES > bytes.length) throw new RangeError("block beyond the file");
@@ -114,8 +111,7 @@ export function blockIn(bytes: Buffer, { offset, size }: BlockHandle): Buffer {
 }
 
 /**
- * Returns the entries of a block that lists other blocks: the index block lists the data blocks of a table, and the metaindex block lists
- * its filters. In these blocks, every key is stored completely, and not as the difference from the previous key.
+ * The entries of the index block (data blocks) or the metaindex block (filters). Their keys have no prefix compression.
  * @throws RangeError
  */
 export function* handlesIn(block: Buffer): Iterable<{ readonly key: Buffer; readonly handle: BlockHandle }> {
@@ -132,14 +128,14 @@ export function* handlesIn(block: Buffer): Iterable<{ readonly key: Buffer; read
   }
 }
 
-/** Decodes the footer of a table. @throws RangeError if the bytes are not a footer */
+/** @throws RangeError */
 export function footerOf(footer: Buffer): { readonly meta: BlockHandle; readonly index: BlockHandle } {
   if (!footer.subarray(-MAGIC.length).equals(MAGIC)) throw new RangeError("no table");
   const cursor = new Cursor(footer.subarray(0, HANDLES_BYTES));
   return { meta: cursor.handle(), index: cursor.handle() };
 }
 
-/** Returns false if a block of an uncompressed table does not match its checksum, or if the file is not a complete table. */
+/** Whether an uncompressed table is complete, and all its blocks match their checksums. */
 export function tableIntact(file: Buffer): boolean {
   if (file.length < TABLE_FOOTER_BYTES) return false;
   const blocks = file.subarray(0, -TABLE_FOOTER_BYTES);

@@ -1,6 +1,6 @@
 /**
- * The files with the large values of one store (docs/internals/formats.md, "Value files"). A file contains nothing but values, one after the
- * other. New values are appended to the newest file, and bytes that were written never change. `SplitStore` knows which of them are in use.
+ * The value files of one store (docs/internals/formats.md, "Value files"): append-only, with nothing but values.
+ * `SplitStore` knows which are in use.
  */
 import { join } from "node:path";
 import type { QuorateError } from "../../protocol/base/errors.ts";
@@ -9,17 +9,15 @@ import { isMissing, textOf } from "../base/files.ts";
 import type { ReadableFile, ValueSystem, WritableFile } from "./value-system.ts";
 
 const NAME = /^(\d{6,15})\.values$/;
-/** A file is rewritten only while the disk has this much free space. So no rewrite makes the disk count as full (level-errors.ts). */
-const REWRITE_ROOM_BYTES = 128 * 1024 * 1024;
+/** A rewrite needs this much free space, so that it never makes the disk count as full (errors.ts). */
+const REWRITE_SPACE_BYTES = 128 * 1024 * 1024;
 
-/** A directory with value files, and the store that they belong to. */
 export interface ValueDirectory {
   readonly store: StoreName;
   readonly path: string;
   readonly system: ValueSystem;
 }
 
-/** The place of a value: the number of its file, and its first byte and length in this file. */
 export interface Pointer {
   readonly file: number;
   readonly offset: number;
@@ -30,14 +28,14 @@ export function valueFileName(file: number): string {
   return `${String(file).padStart(6, "0")}.values`;
 }
 
-/** Reads values from the files in one directory. It keeps no file open, so the number of files does not matter. */
+/** Keeps no file open, so the number of files does not matter. */
 export class ValueReader {
   readonly #store: StoreName;
   readonly #path: string;
   readonly #system: ValueSystem;
   readonly #closed: () => boolean;
 
-  /** When `closed` returns true, the files may be gone. Then a read fails, but does not report damage. */
+  /** Once `closed` is true, the files may be gone: a read then fails, but reports no damage. */
   constructor({ store, path, system }: ValueDirectory, closed: () => boolean) {
     this.#system = system;
     this.#closed = closed;
@@ -59,7 +57,7 @@ export class ValueReader {
     }
   }
 
-  /** Reads several values at the same time. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+  /** Reads concurrently. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
   async read(pointers: readonly Pointer[]): Promise<Buffer[]> {
     const files = new Map<number, ReadableFile>();
     const values = pointers.map(async (pointer) => {
@@ -67,7 +65,7 @@ export class ValueReader {
       files.set(pointer.file, opened);
       return this.#readFrom(opened, pointer);
     });
-    // A file may be closed only when no read uses it, even if another read has failed.
+    // Even after a failure, a file is closed only when no read uses it.
     await Promise.allSettled(values);
     for (const opened of files.values()) opened.close();
     return Promise.all(values);
@@ -115,7 +113,7 @@ export class ValueFiles {
   readonly #fileBytes: number;
   readonly #sizes: Map<number, number>;
   #newest = 0;
-  /** The newest file, while values are appended to it. Files of an earlier open are never continued. */
+  /** The file that is appended to. Files of an earlier open are never continued. */
   #handle: WritableFile | null = null;
   /** Resolves when all files that were given to `remove` are deleted. */
   #removed: Promise<void> = Promise.resolve();
@@ -129,7 +127,7 @@ export class ValueFiles {
     for (const file of sizes.keys()) this.#newest = Math.max(this.#newest, file);
   }
 
-  /** Finds the files in the directory of a store. A file gets no further values when it has `fileBytes` bytes. */
+  /** A file gets no further values when it has `fileBytes` bytes. */
   static async open(directory: ValueDirectory, fileBytes: number): Promise<ValueFiles> {
     const { store, path, system } = directory;
     const sizes = new Map<number, number>();
@@ -144,19 +142,17 @@ export class ValueFiles {
     return new ValueFiles(directory, fileBytes, sizes);
   }
 
-  /** The size of each file, by its number. */
   get sizes(): ReadonlyMap<number, number> {
     return this.#sizes;
   }
 
-  /** The number of the file to which values are appended, or null. */
+  /** The number of the file that is appended to, or null. */
   get growing(): number | null {
     return this.#handle ? this.#newest : null;
   }
 
   /**
-   * Appends values, and returns their places in the same order. When the promise resolves, the values and the names of their files are on
-   * disk.
+   * Resolves when the values and the names of their files are on disk.
    * @throws QuorateError STORAGE_FULL, STORAGE_FAILED, STORAGE_DAMAGED if the directory is gone
    */
   async append(values: readonly FileValue[]): Promise<Pointer[]> {
@@ -187,13 +183,13 @@ export class ValueFiles {
     }
   }
 
-  /** Returns true if the disk has room for a rewrite, or if the system does not report the free space. */
-  async hasRoom(): Promise<boolean> {
+  /** For a rewrite. Also true if the system reports no free space figure. */
+  async hasSpace(): Promise<boolean> {
     const free = await this.#system.freeBytes(this.#path).catch(() => null);
-    return free === null || free >= REWRITE_ROOM_BYTES;
+    return free === null || free >= REWRITE_SPACE_BYTES;
   }
 
-  /** Deletes a file in the background, because this can take long. If it fails, the next open finds the file again. */
+  /** In the background, because it can take long. After a failure, the next open finds the file again. */
   remove(file: number): void {
     const ended = file === this.growing ? this.end().catch(() => undefined) : null;
     this.#sizes.delete(file);
@@ -202,12 +198,11 @@ export class ValueFiles {
       .catch(() => undefined);
   }
 
-  /** Resolves when the files that were given to `remove` are deleted. */
   removed(): Promise<void> {
     return this.#removed;
   }
 
-  /** Makes hard links to these files in a new directory. @throws QuorateError */
+  /** Hard links in a new directory. @throws QuorateError */
   async link(files: Iterable<number>, to: string): Promise<void> {
     let name = "";
     try {
@@ -222,7 +217,7 @@ export class ValueFiles {
     }
   }
 
-  /** Returns false if somebody has deleted the file to which values are appended. Writes to it would succeed, but be lost. */
+  /** False if the file that is appended to was deleted. Writes to it would succeed, but be lost. */
   async present(): Promise<boolean> {
     const file = this.growing;
     if (file === null) return true;
@@ -259,7 +254,7 @@ export class ValueFiles {
   }
 }
 
-/** Writes the parts to this range of a file. If the disk gets full, the system first writes only some bytes, and then reports the error. */
+/** As the disk gets full, the system first writes only some bytes, and then reports the error. */
 async function writeAll(
   handle: WritableFile,
   parts: Uint8Array[],

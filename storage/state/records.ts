@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the records of the state store (docs/internals/formats.md, "State store"). Every value is stored with a digest over key and
- * value, or with a CRC-32 of them. The staged state has the same kinds of records.
+ * The records of the state store and the staged state (docs/internals/formats.md, "State store"). Every value is stored
+ * with a digest or a CRC-32 of key and value.
  */
 import { crc32 } from "node:zlib";
 import { bufferOver, latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
@@ -21,30 +21,29 @@ import {
 } from "../base/byte-store.ts";
 import { CERTIFICATE_BYTES_MAX, decodeCertificate, encodeCertificate } from "../journal/records.ts";
 
-/** The number of the state store's format. If you change the format, use the next free number: `STATE_FORMAT_FILES` + 1. */
+/** A new format takes the next free number, `STATE_FORMAT_FILES` + 1. */
 const STATE_FORMAT = 1;
 /**
- * The number for a state store at level 1 or higher. The format is the same as that of `STATE_FORMAT`, but releases without levels would
- * execute by the rules of level 0. The other number prevents them from opening the store.
+ * From level 1 on. The layout is the same; the number keeps out releases without levels, which would execute by the
+ * rules of level 0.
  */
 const STATE_FORMAT_LEVELS = 2;
-/** The number for a state store at level 5 or higher. Only such a store has entries with a CRC-32, and entries in value files. */
+/** From level 5 on: entries may have a CRC-32, and lie in value files. */
 export const STATE_FORMAT_FILES = 3;
 
-/** An entry of at least this size is kept in a value file (decision 073). */
+/** From this size on, an entry goes into a value file (decision 073). */
 export const FILED_ENTRY_BYTES_MIN = 16 * 1024;
 
 const KIND = { group: 0, entry: 1, note: 2, install: 3 } as const;
 const DIGEST_BYTES = 8;
-/** These four bytes and a CRC-32 can take the place of the digest of an entry. */
+/** This mark and a CRC-32 can replace the digest of an entry. */
 const CRC_MARK = 0x4352_4331; // "CRC1"
 
-/** The key ranges of the kinds of records that can occur more than once. */
 export const RANGE = {
   groups: rangeOf(KIND.group),
   notes: rangeOf(KIND.note),
   entries: rangeOf(KIND.entry),
-  /** All records except the group records. A group record contains the last instance of the state. */
+  /** All records except the group records. */
   contents: { from: Buffer.from([KIND.entry]), to: Buffer.from([0xff, 0xff]) },
 } as const;
 
@@ -65,10 +64,9 @@ export function entryKey(key: string): Uint8Array {
   return namedKey(KIND.entry, key);
 }
 
-/** One buffer for each short length of a key. */
 const keyBuffers: readonly Buffer[] = Array.from({ length: 64 }, (_, length) => Buffer.alloc(1 + length, KIND.entry));
 
-/** Like `entryKey`, but faster. The result is valid only until the next call. */
+/** Like `entryKey`, but valid only until the next call. */
 export function reusedEntryKey(key: string): Uint8Array {
   if (key.length >= keyBuffers.length) return entryKey(key);
   const bytes = keyBuffers[key.length] as Buffer;
@@ -84,20 +82,19 @@ export function groupKey(group: number): Uint8Array {
   return numberedKey(KIND.group, group);
 }
 
-/** Returns the name in the key of an entry or a note, which is the part after the byte for the kind. */
+/** The key of an entry or a note, without the byte for its kind. */
 export function nameIn(key: Uint8Array): string {
   return latin1Slice(bufferOver(key), 1, key.length);
 }
 
 /**
- * A buffer for the bytes of one record, from which the digest of the record is computed. All records use the same buffer, because a new
- * buffer for each record would take longer. The buffer has space for the largest entry of the key-value service. This wastes no memory,
- * because the operating system provides only the part that is used.
+ * One buffer for sealing all records, to save allocations. It fits the largest entry of the key-value service; the
+ * system provides only the pages that are used.
  */
 const scratch = Buffer.allocUnsafeSlow(VALUE_BYTES_MAX + 4 * KEY_BYTES_MAX);
 const scratchNumbers = new DataView(scratch.buffer, scratch.byteOffset, scratch.length);
 
-/** Gives parts of `scratch`. Most records are as long as the previous one. Then the same object is used again, because a new one takes time. */
+/** A view of `scratch`. It is reused while the length stays the same, as it mostly does. */
 class ScratchPart {
   #from = 0;
   #part = scratch.subarray(0, 0);
@@ -114,15 +111,15 @@ class ScratchPart {
 const checked = new ScratchPart();
 const result = new ScratchPart();
 
-/** Returns a buffer with space for a digest and everything from which it is computed. */
+/** Room for a digest and its input. */
 function scratchFor(key: Uint8Array, value: Uint8Array): Buffer {
   const length = DIGEST_BYTES + 4 + key.length + value.length;
   return length <= scratch.length ? scratch : Buffer.allocUnsafeSlow(length);
 }
 
 /**
- * Writes the length of the key, the key and the value into a buffer of `scratchFor`, behind the place for the digest. Returns their digest:
- * the first 8 bytes of SHA-256(u32 key length, key, value).
+ * The first 8 bytes of SHA-256(u32 key length, key, value). It leaves this input in `bytes`, behind the place for the
+ * digest.
  */
 function digestIn(bytes: Buffer, crypto: Crypto, key: Uint8Array, value: Uint8Array): string {
   const end = DIGEST_BYTES + 4 + key.length + value.length;
@@ -133,15 +130,12 @@ function digestIn(bytes: Buffer, crypto: Crypto, key: Uint8Array, value: Uint8Ar
   return crypto.sha256(hashed).slice(0, DIGEST_BYTES);
 }
 
-/** Returns the digest followed by the value. */
+/** The digest, then the value. */
 export function seal(crypto: Crypto, key: Uint8Array, value: Uint8Array): Uint8Array {
   return Uint8Array.from(sealed(crypto, key, value));
 }
 
-/**
- * Returns the digest followed by the value, as `seal` does, but without a copy: the result is valid only until the next call of `seal`,
- * `sealed` or `unseal`.
- */
+/** Like `seal` without a copy: valid only until the next call of `seal`, `sealed` or `unseal`. */
 export function sealed(crypto: Crypto, key: Uint8Array, value: Uint8Array): Uint8Array {
   const bytes = scratchFor(key, value);
   const digest = digestIn(bytes, crypto, key, value);
@@ -156,15 +150,15 @@ function crcOf(key: Uint8Array, value: Uint8Array): number {
 }
 
 /**
- * Returns an entry as a store of `STATE_FORMAT_FILES` keeps it: the mark, the CRC-32 of key and value, and the value. A large value is not
- * copied. For any other value, the result is valid as long as that of `sealed`.
+ * The mark, the CRC-32 of key and value, and the value (`STATE_FORMAT_FILES`). A `FileValue` is not copied; any other
+ * result is valid as long as that of `sealed`.
  */
 export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | FileValue {
   const end = DIGEST_BYTES + key.length + value.length;
   if (value.length >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
     return { head: new Writer(DIGEST_BYTES).u32(CRC_MARK).u32(crcOf(key, value)).view(), body: value };
   }
-  // One call of zlib for key and value together is faster than two. The mark and the CRC then replace the bytes before the value.
+  // One call of zlib is faster than two. The mark and the CRC then overwrite the bytes before the value.
   scratch.set(key, DIGEST_BYTES);
   scratch.set(value, DIGEST_BYTES + key.length);
   scratchNumbers.setUint32(key.length + 4, crc32(checked.of(DIGEST_BYTES, end)));
@@ -172,18 +166,18 @@ export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | 
   return result.of(key.length, end);
 }
 
-/** Checks the digest or the CRC, and returns the value that follows it, without copying it. @throws Malformed if both are wrong */
+/** A view of the value. @throws Malformed if neither digest nor CRC matches */
 export function unseal(crypto: Crypto, key: Uint8Array, stored: Uint8Array): Uint8Array {
   if (stored.length < DIGEST_BYTES) throw new Malformed("TRUNCATED");
   const value = stored.subarray(DIGEST_BYTES);
-  // A digest can begin like the mark by chance. So if the CRC is wrong, the eight bytes may still be the right digest.
+  // A digest can begin like the mark by chance, so a wrong CRC is not yet damage.
   if (readU32(stored, 0) === CRC_MARK && readU32(stored, 4) === crcOf(key, value)) return value;
   const digest = digestIn(scratchFor(key, value), crypto, key, value);
   for (let at = 0; at < DIGEST_BYTES; at++) if (stored[at] !== digest.charCodeAt(at)) throw new Malformed("CHECKSUM");
   return value;
 }
 
-/** Runs a decoder on bytes from a state store. If the bytes are malformed, it throws STORAGE_DAMAGED. */
+/** Turns Malformed into STORAGE_DAMAGED. */
 export function orDamagedState<T>(store: StoreName, what: string, decode: () => T): T {
   try {
     return decode();
@@ -193,10 +187,7 @@ export function orDamagedState<T>(store: StoreName, what: string, decode: () => 
   }
 }
 
-/**
- * Reads all records of a range into a map from name to content. Use it only for kinds with few records.
- * @throws QuorateError STORAGE_DAMAGED
- */
+/** All records of a range by name; only for kinds with few. @throws QuorateError STORAGE_DAMAGED */
 export async function readNamed(
   options: { store: ByteStore; name: StoreName; crypto: Crypto },
   range: KeyRange,
@@ -212,12 +203,12 @@ export async function readNamed(
   return found;
 }
 
-/** Returns the format of a state whose entry `mlevel` has this value. */
+/** `level` is the value of the entry `mlevel`. */
 export function formatAt(level: Uint8Array): number {
   return level.length === 4 && readU32(level, 0) >= SPEED_LEVEL ? STATE_FORMAT_FILES : STATE_FORMAT_LEVELS;
 }
 
-/** Returns the format of the state in a store. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
+/** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
 export function formatOf(store: ByteStore, crypto: Crypto, name: StoreName): number {
   const key = entryKey(LEVEL_ENTRY);
   const stored = store.get(key);
@@ -229,7 +220,7 @@ export function encodeApplied(applied: Position, format: number): Uint8Array {
   return writer.u53(applied.timestampMs).finish();
 }
 
-/** Decodes a group record, which has the last instance of the state. @throws Malformed; QuorateError STORAGE_FORMAT */
+/** Decodes a group record. @throws Malformed; QuorateError STORAGE_FORMAT */
 export function decodeApplied(bytes: Uint8Array): Position {
   const reader = new Reader(bytes);
   const applied = readApplied(reader);
@@ -250,8 +241,8 @@ function readApplied(reader: Reader): Position {
 }
 
 /**
- * The install note: a state gets this note just before it replaces the current state, and keeps it until the next open. `applied` is the
- * last instance of the new state at that time.
+ * A state gets this note just before it replaces the current one. The next open adapts the journal to `applied`, and
+ * deletes the note.
  */
 export interface InstallNote {
   readonly applied: Position;
@@ -262,7 +253,7 @@ export function encodeInstallNote({ applied, certificate }: InstallNote, format:
   return new Writer(256).raw(encodeApplied(applied, format)).bytes(encodeCertificate(certificate)).finish();
 }
 
-/** Decodes the install note (see `InstallNote`). @throws Malformed; QuorateError STORAGE_FORMAT */
+/** @throws Malformed; QuorateError STORAGE_FORMAT */
 function decodeInstallNote(bytes: Uint8Array): InstallNote {
   const reader = new Reader(bytes);
   const applied = readApplied(reader);
@@ -271,10 +262,7 @@ function decodeInstallNote(bytes: Uint8Array): InstallNote {
   return { applied, certificate };
 }
 
-/**
- * Returns the install note of a state, or null if it has none. With this note, a new state begins to replace the current one. @throws
- * QuorateError STORAGE_DAMAGED, STORAGE_FAILED
- */
+/** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */
 export function readInstallNote(store: ByteStore, crypto: Crypto, name: StoreName): InstallNote | null {
   const stored = store.get(INSTALL_KEY);
   if (!stored) return null;

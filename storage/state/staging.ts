@@ -1,12 +1,11 @@
 /**
- * The staged state, which a transfer builds (protocol section 6, "Large gap or empty disk"). It consists of verified chunks of an
- * image. All entries of a chunk are written in one synced write, so a chunk is never incomplete. After `complete`, the staged state is a
- * state store like the current one. The key ranges of its chunks never overlap, even if a manifest is wrong. Otherwise, deleting one chunk
- * would delete entries of another.
+ * The staged state, which a transfer builds from verified chunks of an image (protocol section 6, "Large gap or empty
+ * disk"). Each chunk is written atomically. The key ranges of chunks never overlap, even if a manifest is wrong, so
+ * deleting one never deletes entries of another.
  *
- * The entries are written in key order, so that LevelDB only moves its tables and does not rewrite them. No list of the chunks is written.
- * Instead, the entries are divided into chunks again after a restart, to find out which chunks are on disk. This gives the same chunks,
- * because the end of a chunk depends only on its entries (protocol/ordering/image.ts).
+ * Entries are written in key order, so LevelDB only moves its tables. No list of chunks is stored: after a restart the
+ * entries are cut again, which gives the same chunks, because a chunk's end depends only on its entries
+ * (protocol/ordering/image.ts).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -19,10 +18,10 @@ import { WriteQueue } from "../base/write-queue.ts";
 import { entryKey, nameIn, orDamagedState, RANGE, readInstallNote, sealed, unseal } from "./records.ts";
 import { StoredState, standing } from "./state.ts";
 
-/** `retain` deletes chunks in several writes, each with about this many changes. Each write deletes whole chunks. */
+/** `retain` deletes whole chunks, in writes of about this many changes. */
 const DROP_CHANGES = 4_096;
 
-/** The size and key range of a chunk. `span` is null if the chunk has no entries. */
+/** `span` is the key range; null for a chunk without entries. */
 interface ChunkNote {
   readonly bytes: number;
   readonly span: { readonly first: string; readonly last: string } | null;
@@ -33,7 +32,6 @@ export class StoredStaging implements StagedState {
   readonly #crypto: Crypto;
   readonly #notes: Map<Digest, ChunkNote>;
   readonly #held: Map<Digest, number>;
-  /** The key ranges of the chunks on disk. */
   #spans: Spans;
   readonly #queue: WriteQueue<() => Promise<void>>;
   #state: StoredState | null = null;
@@ -54,8 +52,7 @@ export class StoredStaging implements StagedState {
   }
 
   /**
-   * Opens the staged state. Returns null if the staged state was already completed, because its entries may have changed after that, and no
-   * record says which entries.
+   * Null if the state was completed: its entries may have changed since, and no record says which.
    * @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED
    */
   static async open(store: ByteStore, crypto: Crypto): Promise<StoredStaging | null> {
@@ -67,7 +64,7 @@ export class StoredStaging implements StagedState {
     return this.#held;
   }
 
-  /** Returns the state store that `complete` made, or null if it was not called. */
+  /** What `complete` has made, or null. */
   get completed(): StoredState | null {
     return this.#state;
   }
@@ -105,7 +102,7 @@ export class StoredStaging implements StagedState {
     return this.#state as unknown as StoredState;
   }
 
-  /** True after `close`. Then another staged state may be opened. */
+  /** Then another staged state may be opened. */
   get closed(): boolean {
     return this.#closed;
   }
@@ -157,10 +154,7 @@ export class StoredStaging implements StagedState {
   }
 }
 
-/**
- * Divides the stored entries into chunks. Entries that do not form a complete chunk of an image become chunks that no image contains. The
- * transfer deletes such chunks with `retain`.
- */
+/** Entries that form no whole chunk of an image give chunks that no image has, and `retain` deletes these. */
 async function chunksIn(store: ByteStore, crypto: Crypto): Promise<Map<Digest, ChunkNote>> {
   const notes = new Map<Digest, ChunkNote>();
   const builder = new ChunkBuilder();
@@ -181,14 +175,13 @@ async function chunksIn(store: ByteStore, crypto: Crypto): Promise<Map<Digest, C
   return notes;
 }
 
-/** Returns the size and key range of a chunk. Its entries are in key order. */
 function noteOf({ bytes, entries }: StagedChunk): ChunkNote {
   const first = entries[0];
   const last = entries.at(-1);
   return { bytes, span: first && last ? { first: first[0], last: last[0] } : null };
 }
 
-/** A sorted list of key ranges that do not overlap. */
+/** Sorted, disjoint key ranges. */
 class Spans {
   readonly #spans: { readonly first: string; readonly last: string }[];
 
@@ -196,7 +189,7 @@ class Spans {
     this.#spans = [...notes].flatMap(({ span }) => span ?? []).sort((a, b) => (a.first < b.first ? -1 : 1));
   }
 
-  /** Adds the key range of a chunk. If it overlaps a range in the list, it adds nothing and returns false. */
+  /** Adds nothing and returns false if the range overlaps another. */
   add({ span }: ChunkNote): boolean {
     if (!span) return true;
     let at = 0;

@@ -1,18 +1,16 @@
 /**
- * The state store (protocol section 6) has the entries of the service, and the number of the last instance that changed them.
- * Entries are written in groups of whole instances. Each group is one atomic synced write. The store also has a few notes, which only this
- * replica uses.
+ * The state store (protocol section 6): the replicated entries, written in atomic synced groups of whole instances, and
+ * a few local notes.
  *
  * Invariants:
- * 1. The instance `applied` is written in the same atomic write as its changes.
- * 2. Every group writes a *group record*, whose key contains the number of the group, and deletes the group record of the previous group.
- *    So the store always has exactly one group record. If LevelDB loses a group between two others, the deletion in this group is lost,
- *    too, and the store has two group records.
- * 3. Every value is stored with a digest over key and value. The digest is checked whenever the value is read.
- * 4. The write with the first level above 0 also raises the format number. Releases without levels then refuse the store. Otherwise these
- *    releases would execute by the rules of level 0.
- * 5. The write with level 5 raises the format number again. From this write on, a CRC-32 takes the place of the digest of an entry, and
- *    large entries are kept in value files. The group record always has a digest, so that every release can read the format number.
+ * 1. `applied` is written atomically with its changes.
+ * 2. Every group writes a numbered *group record* and deletes that of the previous group, so there is exactly one. If
+ *    LevelDB loses a group between two others, there are two.
+ * 3. Every value has a digest of key and value, which every read checks.
+ * 4. The write with the first level above 0 raises the format number. So releases without levels, which would execute
+ *    by the rules of level 0, refuse the store.
+ * 5. The write with level 5 raises it again. From then on entries have a CRC-32 instead of the digest, and large ones
+ *    lie in value files. The group record always has a digest, so that every release can read the format number.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -61,17 +59,16 @@ interface Group {
   readonly applied: Position;
 }
 
-/** One synced write. The function `batch` returns its changes, and is called only when all earlier writes are done. */
+/** `batch` is called only when all earlier writes are done. */
 interface Write {
   batch(): Iterable<Change>;
   written(): void;
 }
 
-/** The parts from which a `StoredState` is made. */
 interface Parts {
   readonly store: ByteStore;
   readonly crypto: Crypto;
-  /** The name of the store for error messages. */
+  /** For error messages. */
   readonly name: StoreName;
   readonly group: number;
   readonly applied: Position;
@@ -98,14 +95,14 @@ async function readGroups(
 }
 
 /**
- * Returns the last instance of the state in a store, or null if the store has no group record.
- * @throws QuorateError STORAGE_DAMAGED, STORAGE_FORMAT, STORAGE_FAILED
+ * The last instance of the state, or null without a group record. @throws QuorateError STORAGE_DAMAGED, STORAGE_FORMAT,
+ * STORAGE_FAILED
  */
 export async function standing(store: ByteStore, crypto: Crypto, name: StoreName): Promise<Position | null> {
   return (await readGroups(store, crypto, name))?.applied ?? null;
 }
 
-/** Returns true if a snapshot contains this group. A snapshot that contains the newest group also contains all earlier writes. */
+/** A snapshot with the newest group has all earlier writes, too. */
 async function holdsGroup(snapshot: ByteSnapshot, group: number): Promise<boolean> {
   for await (const chunk of snapshot.chunks(RANGE.groups)) {
     if (chunk.some(([key]) => numberOf(key) === group)) return true;
@@ -122,7 +119,7 @@ export class StoredState implements StateStore {
   #group: number;
   #applied: Position;
   #queued: number;
-  /** The number of groups that wait for their write or are being written. */
+  /** Groups that are waiting or being written. */
   #inFlight = 0;
   #installNote: InstallNote | null;
   #format: number;
@@ -150,10 +147,7 @@ export class StoredState implements StateStore {
     });
   }
 
-  /**
-   * Opens a state store. If it is empty, creates a state at instance 0. @throws QuorateError STORAGE_DAMAGED, STORAGE_FORMAT,
-   * STORAGE_FAILED
-   */
+  /** An empty store gets a state at instance 0. @throws QuorateError STORAGE_DAMAGED, STORAGE_FORMAT, STORAGE_FAILED */
   static async open(store: ByteStore, options: { crypto: Crypto; genesis: Digest }): Promise<StoredState> {
     const { crypto, genesis } = options;
     const parts = { store, crypto, name: "state" } as const;
@@ -169,7 +163,7 @@ export class StoredState implements StateStore {
     return StoredState.begin(parts, { applied: { instance: 0, digest: genesis, timestampMs: 0 }, changes: [] });
   }
 
-  /** Creates a state at instance `applied` by writing group 0. The store may already have entries. */
+  /** Writes group 0. The store may already have entries. */
   static async begin(
     parts: { store: ByteStore; crypto: Crypto; name: StoreName },
     { applied, changes }: { applied: Position; changes: readonly Change[] },
@@ -189,10 +183,6 @@ export class StoredState implements StateStore {
     return this.#format;
   }
 
-  /**
-   * Returns the install note, or null if there is none. A state gets this note just before it replaces the current state. The next open
-   * adapts the journal to the new state, and then deletes the note.
-   */
   get installNote(): InstallNote | null {
     return this.#installNote;
   }
@@ -242,8 +232,8 @@ export class StoredState implements StateStore {
     const opened = (chunk: readonly Entry[]) => this.#opened(chunk);
     if (!(await holdsGroup(snapshot, group))) {
       await snapshot.close();
-      // LevelDB could not write the newest group to a table, so the snapshot does not have this group. LevelDB does not report this error,
-      // but it refuses the next write and then gives the reason. So write the group record once more, only to get this reason.
+      // LevelDB could not flush the newest group to a table. It gives the reason only at the next write, so the group
+      // record is written again to get it.
       await this.#store.write([
         [groupKey(group), seal(this.#crypto, groupKey(group), encodeApplied(applied, this.#format))],
       ]);
@@ -271,7 +261,7 @@ export class StoredState implements StateStore {
     });
   }
 
-  /** Writes a note that this state will replace the current one. It is the last write before the replacement. */
+  /** The last write before this state replaces the current one. */
   async writeInstallNote(certificate: Certificate | null): Promise<void> {
     const note = { applied: this.#applied, certificate };
     assert(this.#inFlight === 0, "a state is installed between groups");
@@ -281,7 +271,6 @@ export class StoredState implements StateStore {
     await this.#store.compact({ from: INSTALL_KEY, to: RANGE.contents.to });
   }
 
-  /** Deletes the install note. Call this when the journal was adapted to the installed state. */
   removeInstallNote(): Promise<void> {
     return this.#put(INSTALL_KEY, null, () => {
       this.#installNote = null;
@@ -311,9 +300,8 @@ export class StoredState implements StateStore {
   }
 
   /**
-   * Returns the changes of a group, each with its digest. It computes each digest only when the store asks for the next change, so that
-   * other work can run in between. The last two changes write a new group record, which says up to which instance the state has been
-   * written, and delete the previous group record.
+   * Seals each change only when the store asks for it, so that other work can run in between. The last two changes
+   * replace the group record.
    */
   *#batch({ changes, applied }: Group): Iterable<Change> {
     const level = changes.get(LEVEL_ENTRY);

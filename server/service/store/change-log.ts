@@ -1,22 +1,20 @@
 /**
- * The log of the store's changes, in the order in which they were made. Each change has a position, which is one higher than the position
- * of the change before it. Position 0 means "no change". Each change has a link to the previous change of the same key. It also has a
- * second link (a *jump*) to an older change of this key. This change is often much older. With these jumps, a search finds a version in
- * logarithmic time, even if the key has a million versions.
+ * The store's changes in order, at consecutive positions; position 0 means none. Each change links to the previous
+ * change of its key, and by a *jump* pointer to an older one, so a version is found in logarithmic time.
  *
- * This log contains only numbers, at most 26 bytes for each change. Keys and values are in the entries of the replicated state.
+ * The log has only numbers, at most 26 bytes for each change. Keys and values are in the replicated state.
  */
 import { Column, uint16, uint32 } from "./column.ts";
 
 export interface Change {
-  /** The slot (number) of the changed key (key-table.ts). */
+  /** See key-table.ts. */
   readonly slot: number;
   readonly revision: number;
-  /** The index of this change among all changes of the same revision. */
+  /** Among the changes of its revision. */
   readonly index: number;
-  /** The position of the previous change of the same key, or 0 if there is none. */
+  /** The position of the key's previous change, or 0. */
   readonly previous: number;
-  /** The length of the change's entry in bytes, below 16 MiB. */
+  /** Of the change's entry, below 16 MiB. */
   readonly bytes: number;
   readonly deletes: boolean;
 }
@@ -25,16 +23,12 @@ export interface Change {
 const REVISION_LOW = 0;
 const REVISION_HIGH = 1;
 const SLOT = 2;
-/** The distance to the previous change of the same key, or 0 if there was none. */
+/** The distances back to the key's previous change and to the target of the jump; 0 for none. */
 const PREVIOUS = 3;
-/**
- * A change may have a second link, its *jump*, to an older change of the same key. With jumps, a search skips many changes. This field
- * contains the distance to that older change, or 0 if the change has no jump.
- */
 const JUMP = 4;
 /**
- * From the lowest bit on: the rank of the change's jump (7 bits), whether the change deletes its key (1 bit), and the length of its entry.
- * A jump of rank r goes back by 2^r - 1 changes of the key.
+ * From the lowest bit on: the rank of the jump (7 bits), whether the change deletes (1 bit), and the length of its
+ * entry. A jump of rank r goes back by 2^r - 1 changes of the key.
  */
 const KIND = 5;
 const FIELDS = 6;
@@ -51,12 +45,10 @@ export class ChangeLog {
   #end = 1;
   #bytesSum = 0;
 
-  /** The position of the oldest change. */
   get start(): number {
     return this.#start;
   }
 
-  /** The position that the next new change will get. */
   get end(): number {
     return this.#end;
   }
@@ -65,7 +57,7 @@ export class ChangeLog {
     return this.#end - this.#start;
   }
 
-  /** The total length of the entries of all changes in the log, in bytes. */
+  /** The size of the entries of all its changes. */
   get bytes(): number {
     return this.#bytesSum;
   }
@@ -111,14 +103,13 @@ export class ChangeLog {
     return (this.#changes.get(at, KIND) & DELETES) !== 0;
   }
 
-  /** Returns the position of the previous change of the same key, or 0 if it is not in the log. */
+  /** 0 if the key's previous change is not in the log. */
   previous(at: number): number {
     return this.#back(at, this.#changes.get(at, PREVIOUS));
   }
 
   /**
-   * Returns the position of a key's newest change whose revision is not above `revision`, or 0 if there is none. `newest` is the position
-   * of the key's newest change.
+   * The position of a key's newest change up to `revision`, or 0. `newest` is the position of its newest change of all.
    */
   find(newest: number, revision: number): number {
     let at = newest;
@@ -129,7 +120,6 @@ export class ChangeLog {
     return at;
   }
 
-  /** Returns the position of the first change whose revision is higher than `revision`. */
   firstAbove(revision: number): number {
     let low = this.#start;
     let high = this.#end;
@@ -141,7 +131,6 @@ export class ChangeLog {
     return low;
   }
 
-  /** Removes the oldest change. */
   drop(): void {
     this.#bytesSum -= this.entryBytes(this.#start);
     this.#start += 1;
@@ -150,10 +139,9 @@ export class ChangeLog {
   }
 
   /**
-   * Finds the older change to which the jump of a new change goes. `previous` is the previous change of the same key. The jump of
-   * `previous` reaches an older change, which has a jump, too. If these two jumps have the same rank, the new jump goes to the end of the
-   * second one, and its rank is one higher. Otherwise the new jump goes to `previous`, and its rank is 1. Example: the jumps of the first
-   * changes of a key go back by 1, 1, 3, 1, 1, 3 and 7 changes. So some jumps are very long, and a search needs few steps.
+   * Skew-binary jumps. If the jump of `previous` and the next jump have the same rank, the new one spans both, with a
+   * rank one higher. Otherwise it goes to `previous`, with rank 1. So a key's first jumps go back by 1, 1, 3, 1, 1, 3
+   * and 7 changes.
    */
   #jumpFrom(previous: number): { readonly target: number; readonly rank: number } {
     const rank = this.#changes.get(previous, KIND) & RANK;

@@ -1,7 +1,6 @@
 /**
- * A growing table of numbers that is stored outside of the JavaScript heap, in pages. Each place of the table has one or more fields. The
- * fields of a place are next to each other in memory, so the processor loads them together. A field that was never set contains 0. A page
- * takes memory only after a number other than 0 was set in it.
+ * A sparse, growing table of numbers outside the JavaScript heap. The fields of a place are adjacent, for locality.
+ * Fields start as 0, and a page is allocated at its first other value.
  */
 
 type Page = Float64Array | Uint32Array | Uint16Array;
@@ -9,7 +8,7 @@ type Page = Float64Array | Uint32Array | Uint16Array;
 const PAGE = 1_024;
 const PAGE_BITS = 10;
 
-/** Returns the number of the page for a place. A shift is several times as fast as a division, but works only up to 32 bits. */
+/** A shift is several times as fast as a division, but works only up to 32 bits. */
 function pageOf(place: number): number {
   return place < 0x8000_0000 ? place >>> PAGE_BITS : Math.floor(place / PAGE);
 }
@@ -18,7 +17,7 @@ export class Column {
   readonly #newPage: (length: number) => Page;
   readonly #fields: number;
   readonly #pages: (Page | undefined)[] = [];
-  /** The number of the first page that is still in `#pages`. */
+  /** The number of the first page in `#pages`. */
   #first = 0;
 
   constructor(newPage: (length: number) => Page, fields = 1) {
@@ -43,7 +42,7 @@ export class Column {
     page[(place - number * PAGE) * this.#fields + field] = value;
   }
 
-  /** Frees all pages that contain only places below `place`. After this call, the caller must not use any place below `place`. */
+  /** Frees the pages below `place`. No lower place may be used afterwards. */
   dropBelow(place: number): void {
     const first = pageOf(place);
     if (first === this.#first) return;
@@ -52,7 +51,6 @@ export class Column {
   }
 }
 
-/** One field of a `Column`. */
 export class Field {
   readonly #column: Column;
   readonly #field: number;

@@ -1,9 +1,8 @@
 /**
- * Judges the comparisons of a transaction (docs/internals/store.md, "Transactions"). All comparisons are judged on the state before the transaction
- * changes anything.
+ * Judges the comparisons of a transaction, on the state before it (docs/internals/store.md, "Transactions").
  *
- * A comparison of a range is true if it is true for each key in the range. If a key does not exist, or if a range has no keys, three rules
- * apply: all numbers count as 0, there is no lease, and every comparison of the value is false.
+ * A comparison of a range must hold for each of its keys. For a missing key or an empty range, all numbers are 0, there
+ * is no lease, and every comparison of the value is false.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
@@ -17,18 +16,17 @@ import type { Work } from "./work.ts";
 import type { WriteOptions } from "./writes.ts";
 
 const NO_LEASE = "\0".repeat(8);
-/** The bit of the first byte that is set in negative numbers. */
 const SIGN = 0x80;
 const ABSENT = { createRevision: 0, modRevision: 0, version: 0, lease: "" } as const;
 
-/** Makes all checks of a comparison that do not depend on the state. @throws Refusal */
+/** The checks that need no state. @throws Refusal */
 export function requireComparison({ target, relation, bytes }: Comparison): void {
   const name = TARGETS[target];
   if (!name || !RELATIONS[relation]) refuse("INVALID_ARGUMENT", "a comparison has an unknown target or relation");
   if (name === "lease") requireLease(bytes);
 }
 
-/** Judges the comparisons of one transaction. The limits apply to all of them together. */
+/** The comparisons of one transaction share their limits. */
 export class Comparisons {
   readonly #view: Overlay;
   readonly #work: Work;
@@ -41,7 +39,7 @@ export class Comparisons {
     this.#level = level;
   }
 
-  /** Returns true if all these comparisons are true. @throws Refusal if they examine too many keys */
+  /** @throws Refusal if they examine too many keys */
   hold(comparisons: readonly Comparison[]): boolean {
     return comparisons.every((comparison) => this.#holds(comparison));
   }
@@ -64,10 +62,7 @@ export class Comparisons {
     return !isEmpty || holdsFor(null);
   }
 
-  /**
-   * Returns a function that judges one key. Its parameter is the key's version, or null if the key does not exist. Strings are compared
-   * byte by byte.
-   */
+  /** The judge gets null for a missing key. Strings are compared byte by byte. */
   #judgeOf({ target, relation, number, bytes }: Comparison): (version: Version | null) => boolean {
     const name = TARGETS[target] ?? "value";
     if (name === "value") {
@@ -83,10 +78,7 @@ export class Comparisons {
   }
 }
 
-/**
- * Returns a string for the id of a lease, so that these strings have the same order as the ids have as signed 64-bit numbers. As in etcd, a
- * key without a lease has the id 0.
- */
+/** Maps lease ids to strings that sort as the ids do as signed 64-bit numbers. As in etcd, no lease is the id 0. */
 function signedOrder(lease: string): string {
   const id = lease === "" ? NO_LEASE : lease;
   return String.fromCharCode(id.charCodeAt(0) ^ SIGN) + id.slice(1);

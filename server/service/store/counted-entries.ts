@@ -1,7 +1,7 @@
 /**
- * Writes the entries of the store from level 2 on. This class counts the entries, and computes the sum of the hashes of their names (mod
- * 2^32). Both numbers are stored in one more entry, the summary. With these two numbers, the store notices at a start if an entry is
- * missing, or if a deleted entry has reappeared.
+ * Writes the store's entries from level 2 on, and keeps their count and the sum of the hashes of their names (mod
+ * 2^32). Both go into the *summary*, one more entry, by which a start notices an entry that is missing or has
+ * reappeared.
  *
  * Invariant: a name is added only if it does not exist, and removed only if it exists.
  */
@@ -25,7 +25,7 @@ export class CountedEntries {
     return this.#sum;
   }
 
-  /** Counts an entry that is already in the state, without writing it. */
+  /** Counts an entry that is already in the state. */
   include(name: string): void {
     this.#count += 1;
     this.#sum = (this.#sum + hashOf(name)) >>> 0;
@@ -46,7 +46,7 @@ export class CountedEntries {
     this.#named.delete(name);
   }
 
-  /** Writes a new entry for the summary, and deletes the old one, whose name is `former`. The summary itself is not counted. */
+  /** The summary itself is not counted. */
   replaceSummary(former: string | null, name: string, value: Uint8Array): void {
     if (former !== null) this.#named.delete(former);
     this.#named.set(name, value);
@@ -59,7 +59,7 @@ export class CountedEntries {
   }
 }
 
-/** Returns the FNV-1a hash of a latin1 string. */
+/** FNV-1a. */
 function hashOf(name: string): number {
   let hash = 0x811c9dc5;
   for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);

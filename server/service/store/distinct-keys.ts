@@ -1,8 +1,7 @@
 /**
- * Refuses transactions that could change a key twice at one revision: put it twice, or put and delete it. This is the rule of levels 2 and
- * 3; single-writes.ts has that of later levels. The decision depends only on the transaction, not on the state. The two branches of a
- * transaction may change the same keys, because only one of them is executed. Two deletions may contain the same key, because the second
- * deletion does not find the key any more.
+ * The rule of levels 2 and 3 against changing a key twice in a transaction (later levels: single-writes.ts). A key must
+ * not be put twice, nor put and deleted. The two branches may change the same keys, and deletions may overlap. The
+ * state plays no part.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { rangeOfKey } from "../../../protocol/store/key-ranges.ts";
@@ -10,7 +9,6 @@ import { scanOf } from "./reads.ts";
 import { refuse } from "./refusal.ts";
 import type { Step, Transaction } from "./steps.ts";
 
-/** A range of keys that one step of a transaction may put or delete. */
 interface Write {
   readonly puts: boolean;
   readonly from: string;
@@ -24,22 +22,18 @@ interface Deletion {
 
 const NO_DELETION: Deletion = { step: -1, to: "" };
 
-/** @throws Refusal if the transaction could change a key twice */
+/** @throws Refusal */
 export function requireDistinctKeys({ success, failure }: Transaction): void {
   writesOf(success);
   writesOf(failure);
 }
 
-/**
- * Returns everything that these steps could write, in all branches of inner transactions. @throws Refusal if two of the steps could write
- * the same key
- */
+/** All that the steps could write, in all inner branches. @throws Refusal if two steps could write the same key */
 function writesOf(steps: readonly Step[]): Write[] {
   const all = steps.flatMap((step, index) => writesOfStep(step).map((write) => ({ write, step: index })));
   all.sort((a, b) => order(a.write, b.write));
-  // The transaction is refused if one step puts a key that another step deletes. For this, each put is compared with only one of the
-  // deletions before it: with `furthest`, the deletion with the highest end. If this deletion belongs to the same step as the put, the put
-  // is compared with `second`, the deletion with the highest end among the other steps.
+  // A sweep over the sorted writes. A put need only be compared with the deletion that reaches `furthest`, or, if that
+  // is of the same step, with `second`, the furthest of the other steps.
   let furthest = NO_DELETION;
   let second = NO_DELETION;
   let before: (typeof all)[number] | null = null;
@@ -83,16 +77,13 @@ function writesOfStep(step: Step): Write[] {
   }
 }
 
-/**
- * Sorts writes by their first keys. If these are equal, deletions come before puts, because each put is compared with all deletions that
- * come before it in this order.
- */
+/** Deletions come first among equal keys, because a put is compared with the deletions before it. */
 function order(a: Write, b: Write): number {
   if (a.from !== b.from) return a.from < b.from ? -1 : 1;
   return Number(a.puts) - Number(b.puts);
 }
 
-/** Returns true if `end` is greater than `other`. Both are ends of ranges, and null (no end) is the greatest. */
+/** Null (no end) is the greatest. */
 function isAbove(end: string | null, other: string | null): boolean {
   return other !== null && (end === null || end > other);
 }

@@ -1,10 +1,10 @@
 /**
- * Executes the commands that read and write keys and exist from level 2 on (docs/internals/store.md, "Reading" and "Transactions"). Other modules
- * execute the commands for leases, for watches and for the history itself.
+ * Executes transactions, and the single reads and writes that level 2 adds, through an overlay and with counted work
+ * (docs/internals/store.md, "Reading" and "Transactions").
  *
  * Invariants
- *  1. All changes of a command are written together, at the end of the command. A refused command changes nothing.
- *  2. A result depends only on the store, the command, its context and the earlier commands of the batch.
+ * 1. All changes of a command are committed together at its end. A refused command changes nothing.
+ * 2. A result depends only on the store, the command, its context and the earlier commands of the batch.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
@@ -29,14 +29,13 @@ export type KeyCommand = StoreCommandOf<"getAt" | "rangeAt" | "count" | "version
 type Sound = Exclude<KeyCommand, { type: "txn" }> | Transaction;
 
 /**
- * A transaction with at most this many operations and without reads has a small result. So it is executed even when the reply has hardly
- * any room left (`replyFull`).
+ * A transaction without reads and with so few operations has a small result, and is executed even if `replyFull` is
+ * set.
  */
 const SMALL_OPERATIONS_MAX = 4;
 
-/** Checks whether a client may use a lease for its keys. */
 export interface LeaseRights {
-  /** Returns the refusal if the client that sent this command may not put a key under this lease. Otherwise returns null. */
+  /** Null if the sender may put a key under this lease. */
   refusal(lease: string, context: ExecutionContext): StoreResultOf<"refused"> | null;
 }
 
@@ -44,7 +43,6 @@ export interface KeyCommandsOptions {
   readonly store: Store;
   readonly history: StoreHistory;
   readonly leases: LeaseRights;
-  /** The level in force. */
   readonly level: () => number;
 }
 
@@ -75,10 +73,7 @@ export class KeyCommands {
     });
   }
 
-  /**
-   * Answers a command that only reads. Returns null if the command must be ordered, because the command could write or asks for a revision
-   * that this replica has not reached.
-   */
+  /** Null if the command must be ordered: it could write, or asks for a revision that is not reached yet. */
   query(command: KeyCommand, work: Work): StoreResult | null {
     const result = answered(() => {
       const level = this.#level();
@@ -90,10 +85,7 @@ export class KeyCommands {
     return result?.type === "refused" && result.code === "FUTURE_REVISION" ? null : result;
   }
 
-  /**
-   * Returns true if the command could use more of the resource. Only keys are in memory, so a new value for an existing key does not need
-   * more memory.
-   */
+  /** Only keys are in memory, so a new value for an existing key needs none. */
   grows(command: KeyCommand, resource: Resource): boolean {
     const adds = (operation: Operation): boolean =>
       (operation.type === "put" || operation.type === "set") &&
@@ -111,7 +103,7 @@ export class KeyCommands {
   }
 }
 
-/** Makes all checks of a command that do not depend on the state. @throws Refusal if the command is invalid */
+/** @throws Refusal */
 function soundOf(command: KeyCommand, level: number): Sound {
   if (command.type === "txn") {
     const transaction = decodeTransaction(command, level);

@@ -1,25 +1,25 @@
 /**
- * The keys of the key-value service with their versions (docs/internals/store.md, "History"). Keys and revisions are in memory. Values are read from
+ * The multi-version store (docs/internals/store.md, "History"). Keys and revisions are in memory; values are read from
  * the replicated state.
  *
- * Below level 2, each key has one entry with the name `k` + key, and each write of the key replaces this entry. From level 2 on, each
- * change gets its own entry, whose name contains the revision. Entries that were written below level 2 are not converted. From level 2 on,
- * no entry is overwritten.
+ * Below level 2, a key has one entry, `k` + key, which each write replaces. From level 2 on, each change gets its own
+ * entry, named by its revision: nothing is overwritten, and earlier entries are not converted.
  *
  * Invariants from level 2 on
- * 1. The store keeps all changes with a revision above `#removed`. For each key, the store also keeps the newest version with a revision up
- *    to `#removed`, unless this version is a deletion.
- * 2. `#removed` <= `compacted` <= `#wanted` <= `revision`. The revision of the store is that of its newest change, or `compacted` if that is
- *    higher. Below level 6 it is never higher, so the newest change is never removed.
- * 3. The data in memory and the entries depend only on the history. A restart does not change them.
+ * 1. The store keeps all changes above `#removed`, and of each key the newest version up to `#removed`, unless it is a
+ *    deletion.
+ * 2. `#removed` <= `compacted` <= `#wanted` <= `revision`. The revision is that of the newest change, or `compacted` if
+ *    that is higher. Below level 6 it is never higher, so the newest change is never removed.
+ * 3. Memory and entries depend only on the history. A restart does not change them.
  *
- * A `Version` and an iterator that this class returns are valid until the next change of the store.
+ * A `Version` or an iterator is valid until the next change of the store.
  */
 import { assert, Malformed, QuorateError } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/settings.ts";
 import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
+import { numberName } from "../state.ts";
 import { Ages } from "./ages.ts";
 import { ChangeLog } from "./change-log.ts";
 import type { KeptHistory, Scan, Store, StoredChange, StoreHistory, StoreWrite, Version } from "./contract.ts";
@@ -31,7 +31,6 @@ import {
   changeName,
   KEY_SPACE,
   numberIn,
-  numberName,
   parseChangeName,
   readChangeHeader,
   readSummary,
@@ -43,41 +42,35 @@ import {
 import { KeyTable } from "./key-table.ts";
 import { Versions } from "./versions.ts";
 
-/** Below level 2, the entry with the empty key contains the revision of the store. A client's key is never empty. */
+/** Below level 2, this entry holds the revision of the store. A client's key is never empty. */
 const REVISION_KEY = "";
-/**
- * The store removes old changes from the history at the end of each batch. It removes at most about this many changes, plus twice the
- * number of changes in the batch.
- */
+/** A batch removes at most about this many old changes, plus twice as many as it has made. */
 const STEPS_MIN = 1_000;
 /**
- * The store normally removes a change only if the change is at least this old (in agreed time). It removes younger changes only if all
- * changes together are too many or too large. So a client that reads page by page, or watches keys, has time to read the changes before
- * they are removed.
+ * A younger change (in agreed time) is removed only if the history is too long or too large. So paged reads and watches
+ * have time to get it.
  */
 const REMOVED_AGE_MS_MIN = 30_000;
 /**
- * From level 4 on, the store keeps this many changes until they have the age `REMOVED_AGE_MS_MIN`, even if fewer changes should be kept.
- * One batch can delete about 77,000 keys. Without this rule, the store could remove these deletions before any watch gets them.
+ * From level 4 on, this many young changes are kept even if the limit is lower. One batch can delete about 77,000 keys,
+ * and watches must get these deletions.
  */
 const YOUNG_CHANGES_MIN = 100_000;
-/** An upper bound for the bytes of a change's entry, without its key and its value. */
+/** For a change's entry without its key and value. */
 const CHANGE_HEADER_BYTES_MAX = 64;
-/** The number of bytes before the value in an entry that was written below level 2. */
+/** Before the value, in an entry from below level 2. */
 const BASE_HEADER_BYTES = 24;
 
-/** About how many bytes an entry needs on disk beside its content. */
+/** The approximate overhead of an entry on disk. */
 const ENTRY_DISK_BYTES = 32;
 
 export interface KvStoreOptions {
   readonly state: ServiceState;
-  /** The level in force. */
   readonly level: () => number;
   /** Called for each key that is written or deleted. */
   readonly written: (key: string) => void;
 }
 
-/** The newest revision, the oldest revision that can still be read, and how much history is kept. */
 export interface HistoryState extends Retention {
   readonly revision: number;
   readonly oldest: number;
@@ -98,24 +91,15 @@ export class KvStore implements Store, StoreHistory {
   #revision = 0;
   #size = 0;
   #compacted = 0;
-  /**
-   * Clients have asked the store to remove the history before this revision (`compact`). The store does this when the revision has the age
-   * `REMOVED_AGE_MS_MIN`.
-   */
+  /** The revision that `compact` has asked for. It takes effect at the age `REMOVED_AGE_MS_MIN`. */
   #wanted = 0;
-  /** For each key, the store has removed all versions up to this revision, except the newest of them. */
+  /** Invariant 1. */
   #removed = 0;
-  /** The name of the entry with the summary, or null if there is none yet. */
+  /** The name of the summary's entry (entries.ts), or null if there is none yet. */
   #summary: string | null = null;
-  /**
-   * True if the entry with the store's summary (such as the number of entries and the oldest readable revision) must be written at the end
-   * of the batch, even if no key has changed.
-   */
+  /** The summary must be written at the end of the batch, even if no key has changed. */
   #dirty = false;
-  /**
-   * The newest revision at the end of the last batch, and the end of the log of changes at that time. From them, `endBatch` knows which
-   * changes are new.
-   */
+  /** The revision and the end of the log after the last batch. They show `endBatch` which changes are new. */
   #lastRevision = 0;
   #lastEnd = 1;
   /** The sizes of all versions that are not in the log, and of all newest versions. */
@@ -142,12 +126,10 @@ export class KvStore implements Store, StoreHistory {
     return this.#versions.founded === null ? this.#revision : this.#compacted;
   }
 
-  /** Number of keys that exist. */
   get size(): number {
     return this.#size;
   }
 
-  /** About how many bytes the store keeps in the heap. */
   get heldBytes(): number {
     return this.#keys.heldBytes;
   }
@@ -161,9 +143,7 @@ export class KvStore implements Store, StoreHistory {
     };
   }
 
-  /**
-   * Returns true if this key is in memory. This is also true for a deleted key, as long as an older version of the key can still be read.
-   */
+  /** Whether the key is in memory, as a deleted one is while an older version can be read. */
   holds(key: string): boolean {
     return this.#keys.slot(key) !== undefined;
   }
@@ -227,8 +207,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Removes the history before `revision` at the end of this batch. If `revision` is younger than `REMOVED_AGE_MS_MIN`, this happens later,
-   * when it has this age. Does nothing if an earlier call named a higher revision. Returns the oldest revision that will then be readable.
+   * Removes the history before `revision` at the end of the first batch in which it has the age `REMOVED_AGE_MS_MIN`,
+   * unless a higher revision is wanted already. Returns the oldest revision that will then be readable.
    */
   compact(revision: number): number {
     assert(revision <= this.#revision, "only what has happened can be forgotten");
@@ -250,8 +230,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * The agreed time at which the store needs the next batch, or null (`Service.wakeMs`). The store removes old changes only at the end of a
-   * batch. So it must request a batch if nothing else is ordered, for example because the memory is full and new keys are refused.
+   * See `Service.wakeMs`. Old changes are removed only at the end of a batch, so the store must ask for one if nothing
+   * else is ordered, for example because the memory is full and new keys are refused.
    */
   get wakeMs(): number | null {
     const log = this.#log;
@@ -265,20 +245,16 @@ export class KvStore implements Store, StoreHistory {
     return keptMs === 0 ? 0 : Math.min(this.#ages.passedMs(oldest) + keptMs, wantedMs ?? Number.MAX_SAFE_INTEGER);
   }
 
-  /** Sets how much history is kept. The new setting is used at the end of the batch. */
+  /** Takes effect at the end of the batch. */
   retain(retention: Retention): void {
     this.#retention = retention;
   }
 
-  /** The number of keys that have a lease. */
   get leasedKeys(): number {
     return this.#keys.leases.size;
   }
 
-  /**
-   * Access to the entries of leases, by their full names. Call `set` only with a name that does not exist, and `delete` only with a name
-   * that exists. Otherwise the number of entries in the summary would be wrong.
-   */
+  /** The entries of leases. `set` must get a new name and `delete` an existing one, or the summary counts wrong. */
   readonly named: NamedEntries = {
     get: (name) => this.#entries.get(name),
     set: (name, value) => {
@@ -292,7 +268,7 @@ export class KvStore implements Store, StoreHistory {
     },
   };
 
-  /** Removes old history, and writes the summary if it has changed. Call this at the end of each batch, after all other changes. */
+  /** Must come after all other changes of the batch. */
   endBatch({ instance, timestampMs }: { readonly instance: number; readonly timestampMs: number }): void {
     if (this.#versions.founded === null) return;
     const changes = this.#log.end - this.#lastEnd;
@@ -302,7 +278,7 @@ export class KvStore implements Store, StoreHistory {
     this.#endLast();
   }
 
-  /** Loads an entry that was written below level 2. @throws Malformed if its bytes are invalid */
+  /** Loads an entry from below level 2. @throws Malformed */
   load(key: string, value: Uint8Array): void {
     if (this.#level() >= STORE_LEVEL) this.#entries.include(KEY_SPACE + key);
     const reader = new Reader(value);
@@ -319,7 +295,7 @@ export class KvStore implements Store, StoreHistory {
     this.#size += 1;
   }
 
-  /** Loads an entry from a name space that exists only from level 2 on. @throws Malformed */
+  /** Loads an entry of the name spaces that level 2 adds. @throws Malformed */
   loadNamed(name: string, value: Uint8Array): void {
     this.#versions.founded ??= this.#revision;
     if (name.startsWith(SUMMARY_SPACE)) {
@@ -332,15 +308,15 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Checks that the summary, the last of all entries, was loaded. Must be called before each batch.
-   * @throws QuorateError STORAGE_DAMAGED if the summary is missing
+   * Must come before each batch. @throws QuorateError STORAGE_DAMAGED if the summary, the last of all entries, was not
+   * loaded
    */
   requireWhole(): void {
     if (this.#versions.founded === null || this.#summary !== null) return;
     throw new QuorateError("STORAGE_DAMAGED", "the stored state lacks the summary of the store", { store: "state" });
   }
 
-  /** Loads the entry of a change. @throws Malformed if its name or value is invalid */
+  /** @throws Malformed */
   #loadChange(name: string, value: Uint8Array): void {
     const { revision, index } = parseChangeName(name);
     if (revision < this.#revision || revision === this.#versions.founded) throw new Malformed("STORED_REVISION");
@@ -352,8 +328,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Loads the summary, and checks with it that no entry is missing. Then removes the changes up to the revision `removed` from the log in
-   * memory. These changes are not part of the history, but each is the oldest version of its key. @throws Malformed
+   * Checks that no entry is missing, and takes the changes up to `removed` out of the log: they are no history, but the
+   * oldest versions of their keys. @throws Malformed
    */
   #loadSummary(name: string, value: Uint8Array): void {
     numberIn(name);
@@ -387,7 +363,7 @@ export class KvStore implements Store, StoreHistory {
     assert(at >= this.compacted && at <= this.#revision, "only kept revisions are read");
   }
 
-  /** Writes a key below level 2. The new version replaces the old one. */
+  /** A write below level 2. */
   #replace(revision: number, { key, value }: StoreWrite): void {
     const keys = this.#keys;
     const known = keys.slot(key);
@@ -414,10 +390,7 @@ export class KvStore implements Store, StoreHistory {
     this.#state.set(key, writer.u53(createRevision).u53(revision).u53(version).raw(value).view());
   }
 
-  /**
-   * Call this before each write from level 2 on. The first call counts all entries that were written below level 2, because the summary
-   * contains the number of all entries. These entries stay as they are. Later calls do nothing.
-   */
+  /** Precedes each write from level 2 on. The first call counts the earlier entries for the summary. */
   #found(): void {
     if (this.#versions.founded !== null) return;
     this.#versions.founded = this.#revision;
@@ -425,14 +398,13 @@ export class KvStore implements Store, StoreHistory {
     this.#compacted = this.#revision;
     this.#removed = this.#revision;
     this.#endLast();
-    // If the replica has started at level 2 or later, `load` has already counted the entries.
+    // After a start at level 2 or later, `load` has counted them.
     if (this.#entries.count > 0) return;
     if (this.#state.get(REVISION_KEY)) this.#entries.include(KEY_SPACE + REVISION_KEY);
     for (const [key] of this.#keys.range({ from: "", to: null, reverse: false }))
       this.#entries.include(KEY_SPACE + key);
   }
 
-  /** Writes a change from level 2 on. Each change gets its own entry. */
   #append(revision: number, index: number, { key, value, lease }: StoreWrite): void {
     const slot = this.#keys.slot(key) ?? this.#keys.add(key);
     const version = this.#keys.versions.get(slot);
@@ -473,10 +445,7 @@ export class KvStore implements Store, StoreHistory {
     else if (keys.leases.size > 0) keys.leases.delete(slot);
   }
 
-  /**
-   * Removes the oldest revisions from the history while the history is too old, has too many changes or is too large. Only whole revisions
-   * are removed. Stops after about `stepsMax` changes.
-   */
+  /** Removes whole revisions, the oldest first, and stops after about `stepsMax` changes. */
   #removeOld(timestampMs: number, stepsMax: number): void {
     const madeBefore = (ageMs: number): number => this.#ages.before(timestampMs - ageMs, this.#revision);
     const grown = madeBefore(REMOVED_AGE_MS_MIN);
@@ -517,7 +486,6 @@ export class KvStore implements Store, StoreHistory {
     return Math.max(REMOVED_AGE_MS_MIN, this.#retention.seconds * 1000);
   }
 
-  /** Makes `revision` the oldest revision that can be read, unless the oldest one is already higher. */
   #raise(revision: number): void {
     if (revision <= this.#compacted) return;
     this.#compacted = revision;
@@ -526,8 +494,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Removes the entry of the version that the oldest change replaced, because nobody can read this version any more. If the oldest change
-   * is a deletion, its own entry is removed, too.
+   * Removes the entry of the version that the oldest change replaced, and the change's own entry if it is a deletion.
    */
   #removeReplaced(): void {
     const log = this.#log;
@@ -542,8 +509,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Removes the oldest change from the log in memory. The key table then remembers this change as the oldest version of its key. If the
-   * change is a deletion, the key has no such version.
+   * Moves the oldest change from the log to the key table, as the oldest version of its key. A deletion leaves no such
+   * version.
    */
   #rebase(): void {
     const keys = this.#keys;
@@ -560,7 +527,7 @@ export class KvStore implements Store, StoreHistory {
     else keys.changes.set(slot, 0);
   }
 
-  /** Records the size of a key's version that is not in the log. Returns by how much it has grown. */
+  /** Records the size of a key's version outside the log, and returns its growth. */
   #setBase(slot: number, bytes: number): number {
     const grown = bytes - this.#keys.baseBytes.get(slot);
     this.#keys.baseBytes.set(slot, bytes);

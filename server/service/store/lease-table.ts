@@ -2,11 +2,10 @@
  * The entries of all leases (docs/internals/store.md, "Leases"), in memory and in the replicated state.
  *
  * Invariants
- * 1. The entries depend only on the executed batches. They do not depend on how the batches were divided into groups.
- * 2. Leases are sorted by their end. Leases with the same end are sorted by id. Nothing depends on the order of a Map.
- * 3. A lease with the end `OVER` has ended and cannot be renewed. Some of its keys must still be deleted. Such leases are sorted before all
- *    others.
- * 4. No entry is overwritten: each change deletes the old entry and writes another entry with a new name.
+ * 1. The entries depend only on the executed batches, not on how these were divided into groups.
+ * 2. Leases are sorted by end, then by id. Nothing depends on the order of a Map.
+ * 3. A lease with the end `OVER` cannot be renewed, and waits for the deletion of its last keys. It sorts before all others.
+ * 4. No entry is overwritten: a change deletes the old entry and writes one with a new name.
  *
  *   o end u53, id (8 bytes)  -> owner (32 bytes), seconds u53
  *   o instance u53 -> time on the lease clock in this batch u53, time of the batch u53, number of counted ids u53,
@@ -21,38 +20,36 @@ import type { OrderedBatch, ServiceState } from "../contract.ts";
 import { deleteAll, newTree, sortedKeys } from "../sorted-tree.ts";
 import { LEASE_SPACE } from "./entries.ts";
 
-/** A lease with this end has ended and cannot be renewed. The end of every other lease is a higher number. */
+/** Invariant 3. Every other end is higher. */
 export const OVER = 0;
 const INSTANCE_BYTES = 8;
 const ID_BYTES = 8;
 const OWNER_BYTES = 32;
-/** About how many bytes one lease takes in memory. */
+/** The approximate size of a lease in memory. */
 const LEASE_BYTES = 180;
 
 /**
- * While there are leases, the service requests the next batch after this time at the latest. With a longer time between two batches that do
- * not state the elapsed time, the clock would fall behind.
+ * While there are leases, the service asks for a batch after this time at the latest. With longer gaps between batches
+ * that state no elapsed time, the clock would fall behind.
  */
 export const LEASE_STEP_MS_MAX = UNSTATED_MS_MAX;
 
-/** The data about a batch that leases need. */
 export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs" | "elapsedMs" | "cluster">;
 
-/** Writes and deletes the entries of leases by their full names. */
+/** By their full names. */
 export type LeaseEntries = Pick<ServiceState, "set" | "delete">;
 
-/** A client that has leases. */
 interface Owner {
   readonly client: Digest;
   leases: number;
 }
 
 export interface Lease {
-  /** The id of the lease: eight characters. */
+  /** Eight characters. */
   readonly id: string;
   readonly owner: Owner;
   readonly seconds: number;
-  /** The time on the lease clock at which the lease ends. */
+  /** On the lease clock. */
   readonly endMs: number;
   /** The name of the lease's entry. */
   readonly name: string;
@@ -61,7 +58,7 @@ export interface Lease {
 export class LeaseTable {
   readonly #entries: LeaseEntries;
   readonly #byId = newTree<Lease>();
-  /** The leases, sorted by their end, then by id. In this tree, the key of a lease is the name of its entry. */
+  /** By the names of their entries: by end, then by id. */
   readonly #byEnd = newTree<Lease>();
   readonly #owners = new Map<Digest, Owner>();
   readonly #writer = new Writer(64);
@@ -71,16 +68,16 @@ export class LeaseTable {
   #reservedIds = 0;
   #cluster = "\0".repeat(32) as Digest;
   #instance = 0;
-  /** The name of the entry with the lease clock, or null if there is none yet. */
+  /** The name of the clock's entry, or null if there is none yet. */
   #clockName: string | null = null;
-  /** True if the clock or the number of ids has changed in this batch. */
+  /** The clock or the number of ids has changed in this batch. */
   #changed = false;
 
   constructor(entries: LeaseEntries) {
     this.#entries = entries;
   }
 
-  /** Loads an entry whose name begins with `LEASE_SPACE`. @throws Malformed if its name or value is invalid */
+  /** @throws Malformed */
   load(name: string, value: Uint8Array): void {
     const place = new Reader(bytesOf(name.slice(LEASE_SPACE.length)));
     const reader = new Reader(value);
@@ -110,7 +107,6 @@ export class LeaseTable {
     return this.size * LEASE_BYTES;
   }
 
-  /** The current time on the lease clock. */
   get nowMs(): number {
     return this.#clock.nowMs;
   }
@@ -128,7 +124,7 @@ export class LeaseTable {
     this.#clock.beginBatch(batch, this.#changed);
   }
 
-  /** If there were leases in this batch, writes the time of the lease clock to the state. */
+  /** Stores the clock, if there were leases in this batch. */
   endBatch(): void {
     if (!this.#changed) return;
     if (this.size === 0) this.#clock.step();
@@ -151,13 +147,12 @@ export class LeaseTable {
     return this.#byId.get(id);
   }
 
-  /** The lease with the earliest end, or undefined if there is no lease. */
   get first(): Lease | undefined {
     const name = this.#byEnd.minKey();
     return name === undefined ? undefined : this.#byEnd.get(name);
   }
 
-  /** Returns the leases whose time is over, in the order of their ends: at most `max` leases. */
+  /** At most `max` expired leases, in the order of their ends. */
   due(max: number): Lease[] {
     const due: Lease[] = [];
     for (const [, lease] of this.#byEnd.entries()) {
@@ -167,17 +162,16 @@ export class LeaseTable {
     return due;
   }
 
-  /** Yields all leases with a higher id than this one, sorted by id. */
+  /** The leases with higher ids, sorted. */
   *above(id: string): Generator<Lease> {
     for (const [at, lease] of this.#byId.entries(id)) if (at !== id) yield lease;
   }
 
-  /** Returns how many leases this client has. */
   countOf(client: Digest): number {
     return this.#owners.get(client)?.leases ?? 0;
   }
 
-  /** Returns true if replicas have chosen this id, or may choose it at level 6. */
+  /** Whether replicas have chosen this id, or may choose it at level 6. */
   isOfReplicas(id: string): boolean {
     return isReserved(id) || isCounted(id, this.#countedIds);
   }
@@ -191,7 +185,7 @@ export class LeaseTable {
     return id;
   }
 
-  /** Returns null if all reserved ids are used up. Skips ids that clients chose below level 6 and still have. */
+  /** Null if all are used up. Skips ids that clients chose below level 6 and still have. */
   newReservedId(): string | null {
     while (this.#reservedIds < RESERVED_IDS) {
       const id = reservedId(this.#cluster, this.#reservedIds++);
@@ -208,7 +202,6 @@ export class LeaseTable {
     this.#write(added);
   }
 
-  /** Changes the end of a lease. */
   move(lease: Lease, endMs: number): void {
     if (lease.endMs === endMs) return;
     const { id, owner, seconds } = lease;
@@ -226,7 +219,7 @@ export class LeaseTable {
     this.#forget(lease);
   }
 
-  /** Removes these leases, which must be the ones that end first. This takes less time than to remove them one by one. */
+  /** Faster than `remove`, for the leases that end first. */
   removeFirst(leases: readonly Lease[]): void {
     for (const lease of leases) this.#forget(lease);
     deleteAll(this.#byId, sortedKeys(leases.map(({ id }) => id)));
@@ -235,7 +228,7 @@ export class LeaseTable {
     if (first && last) this.#byEnd.deleteRange(first.name, last.name, true);
   }
 
-  /** Removes a lease from everything except the two trees. */
+  /** Leaves the two trees to the caller. */
   #forget({ owner, name }: Lease): void {
     this.#entries.delete(name);
     owner.leases -= 1;
@@ -257,7 +250,6 @@ export class LeaseTable {
     this.#byEnd.set(lease.name, lease);
   }
 
-  /** Returns the name of the entry of a lease with this end and id. */
   #nameOf(endMs: number, id: string): string {
     return latin1(this.#writer.reset().rawLatin1(LEASE_SPACE).u53(endMs).rawLatin1(id).view());
   }
@@ -268,45 +260,39 @@ export class LeaseTable {
 }
 
 /**
- * The clock that decides when leases end (docs/internals/store.md, "Leases"). Each batch advances it by its elapsed time. So if the cluster stops for
- * a while, a machine is suspended or all clocks jump, a lease loses only one second of its time.
+ * The clock by which leases end. Each batch advances it by its elapsed time. So a standstill of the cluster, a
+ * suspended machine or a jump of all clocks costs a lease only one second.
  *
  * Invariants
- *  1. The clock never goes back.
- *  2. The clock stops while there is no lease. So a cluster without leases does not have to write the time of this clock to disk.
+ * 1. The clock never goes back.
+ * 2. The clock stops while there is no lease, so a cluster without leases need not store it.
  */
 class LeaseClock {
   #nowMs: number;
   #batchMs: number;
 
-  /**
-   * Creates a clock from its stored state. `nowMs` is the time on this clock in the last batch, and `batchMs` is the agreed time of that
-   * batch.
-   */
   constructor(nowMs = 0, batchMs = 0) {
     this.#nowMs = nowMs;
     this.#batchMs = batchMs;
   }
 
-  /** The time on this clock in milliseconds. It is not a time of day: only differences between two values have a meaning. */
+  /** No time of day: only differences have a meaning. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** The agreed time of the last batch. */
   get batchMs(): number {
     return this.#batchMs;
   }
 
-  /** If `runs` is false, there are no leases, and the clock stands still. */
   beginBatch(batch: Pick<Batch, "timestampMs" | "elapsedMs">, runs: boolean): void {
     if (runs) this.#nowMs += elapsedMsOf(batch, this.#batchMs);
     this.#batchMs = batch.timestampMs;
   }
 
   /**
-   * Advances the clock by one millisecond. Called when the last lease is gone, before the clock stops. So a later lease never has the same
-   * end time as an earlier one, and the names of their entries differ.
+   * For the end of the last lease, before the clock stops. So a later lease never gets the same end, and the same name,
+   * as an earlier one.
    */
   step(): void {
     this.#nowMs += 1;

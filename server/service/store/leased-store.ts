@@ -1,18 +1,18 @@
 /**
- * The store with an index of the keys under each lease (docs/internals/store.md, "Leases"). Every change of the store goes through this class, so
- * that the index stays correct.
+ * The store with an index of keys by lease (docs/internals/store.md, "Leases"). Every write of a key must go through
+ * it.
  *
- * Invariant: the index contains exactly the keys that exist and have a lease. The keys of each lease are in order.
+ * Invariant: the index has exactly the existing keys with a lease, sorted within each lease.
  */
 import { newTree, type Tree } from "../sorted-tree.ts";
 import type { Scan, Store, StoreWrite, Version } from "./contract.ts";
 
-/** About how many bytes one key takes in the index, in addition to its own bytes. */
+/** The approximate overhead of a key in the index. */
 const INDEXED_BYTES = 60;
 
 export class LeasedStore implements Store {
   readonly #store: Store;
-  /** The keys under each lease, by the id of the lease. Most leases have only one key, and these need no tree. */
+  /** By lease id. Most leases have one key, and need no tree. */
   readonly #keys = new Map<string, string | Tree<true>>();
   #size = 0;
   #keyBytes = 0;
@@ -42,7 +42,7 @@ export class LeasedStore implements Store {
   }
 
   commit(writes: readonly StoreWrite[]): number {
-    // The new leases of the keys that these writes have moved, because the same writes may put a key and then delete it.
+    // The same writes may put a key and then delete it, and the store does not show its lease in between.
     const moved = writes.length > 1 ? new Map<string, string>() : null;
     for (const { key, value, lease } of writes) {
       const before = this.#keys.size === 0 ? "" : (moved?.get(key) ?? this.#store.find(key)?.lease ?? "");
@@ -55,16 +55,13 @@ export class LeasedStore implements Store {
     return this.#store.commit(writes);
   }
 
-  /** Deletes these keys, which are all under this lease, at one revision. Returns the revision. */
+  /** Deletes keys that are all under this lease, and returns the one revision. */
   deleteUnder(lease: string, keys: readonly string[]): number {
     for (const key of keys) this.#remove(lease, key);
     return this.#store.commit(keys.map((key) => ({ key, value: null, lease: "" })));
   }
 
-  /**
-   * Builds the index after the store was loaded. `exists` says whether a lease exists. Returns false if a key has a lease that does not
-   * exist.
-   */
+  /** Builds the index after loading. False if a key has a lease that does not exist. */
   index(exists: (lease: string) => boolean): boolean {
     for (const [key, { lease }] of this.#store.scan({ from: "", to: null, reverse: false })) {
       if (lease === "") continue;
@@ -96,7 +93,6 @@ export class LeasedStore implements Store {
     if (typeof keys === "string" || keys?.isEmpty) this.#keys.delete(lease);
   }
 
-  /** Returns the keys under this lease in order, beginning with `from`. */
   keysOf(lease: string, from = ""): Iterable<string> {
     const keys = this.#keys.get(lease) ?? "";
     if (typeof keys === "string") return keys === "" || keys < from ? [] : [keys];

@@ -1,17 +1,17 @@
 /**
- * Executes the clients' commands for leases, and ends leases that were not renewed in time (docs/internals/store.md, "Leases"). When a lease ends,
- * its keys are deleted.
+ * Executes the commands for leases, and ends expired leases by deleting their keys (docs/internals/store.md, "Leases").
  *
  * Invariants
  * 1. If a key has a lease, this lease exists.
- * 2. Leases end after all requests of a batch. So a lease does not end in a batch that contains a request to renew it.
- * 3. On every replica, the same leases end at the same revisions. They end in the order of their end times, and each at a new revision.
- * 4. When a lease has begun to end, or was revoked, nobody can renew it. If some of its keys are left, they are deleted before other leases
- *    end.
- * 5. The end of leases deletes at most `ENDED_MAX` keys in one batch. A lease without keys counts as one key. If more leases have expired,
- *    the service requests the next batch immediately.
- * 6. From level 6 on, an id means one grant or one owner: an id of the replicas is never granted again, and a lease whose id a client chose
- *    exists only for this client. So a client that still uses the id of an ended lease never reaches the lease of another client.
+ * 2. Leases end after all requests of a batch, so a renewal in the same batch is in time.
+ * 3. On every replica, the same leases end at the same revisions: in the order of their end times, each at a new
+ *    revision.
+ * 4. A lease that has begun to end, or was revoked, cannot be renewed. Its remaining keys are deleted before other
+ *    leases end.
+ * 5. The end of leases deletes at most `ENDED_MAX` keys in one batch; a lease without keys counts as one. If more have
+ *    expired, the service asks for the next batch at once.
+ * 6. From level 6 on, an id means one grant or one owner: an id of the replicas is never granted again, and an id that
+ *    a client chose exists only for this client. So the id of an ended lease never reaches another client's lease.
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
@@ -35,16 +35,15 @@ import type { LeasedStore } from "./leased-store.ts";
 import { answered, refused } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
-/** How many keys the end of leases may delete in one batch. A lease without keys counts as one key. */
+/** Invariant 5. */
 export const ENDED_MAX = 2_048;
 /** How many keys of an expired lease are deleted at one revision. */
 export const ENDED_KEYS_MAX = 1_024;
-/** The greatest number of leases in one answer to the command `leases`. */
+/** Leases in one answer to the command `leases`. */
 const LISTED_MAX = 4_096;
 
 const NO_LEASE = "\0".repeat(8);
 
-/** The client that sent a command, and whether it has all rights. */
 export type Sender = Pick<ExecutionContext, "client" | "allRights">;
 
 export interface LeaseLimits {
@@ -70,7 +69,7 @@ export class Leases {
   readonly #level: () => number;
   readonly #limits: LeaseLimits;
 
-  /** By default `limits` are those of the protocol. Only tests use others. */
+  /** Only tests pass `limits`. */
   constructor(entries: LeaseEntries, store: LeasedStore, level: () => number, limits = LIMITS) {
     this.#table = new LeaseTable(entries);
     this.#store = store;
@@ -80,18 +79,17 @@ export class Leases {
 
   // ---- loading at a start
 
-  /** Returns true if this entry of the service belongs to leases. */
   static owns(name: string): boolean {
     return name.startsWith(LEASE_SPACE);
   }
 
-  /** Loads a stored entry of leases. @throws Malformed if its name or value is invalid */
+  /** @throws Malformed */
   load(name: string, value: Uint8Array): void {
     this.#table.load(name, value);
   }
 
   /**
-   * Builds the index of the keys under each lease. Call this once, after the leases and the store were loaded, and before the first batch.
+   * Builds the index of keys by lease: once, after all entries were loaded and before the first batch.
    * @throws QuorateError STORAGE_DAMAGED if a key has a lease that does not exist
    */
   loaded(): void {
@@ -109,7 +107,6 @@ export class Leases {
     this.#table.beginBatch(batch);
   }
 
-  /** Ends the leases that have expired. */
   endBatch(): void {
     let left = ENDED_MAX;
     for (let due = this.#table.due(left); due.length > 0; due = this.#table.due(left)) {
@@ -128,7 +125,7 @@ export class Leases {
     this.#table.endBatch();
   }
 
-  /** The agreed time at which leases need the next batch, or null (`Service.wakeMs`). */
+  /** See `Service.wakeMs`. */
   get wakeMs(): number | null {
     const { first, batchMs, nowMs } = this.#table;
     if (!first) return null;
@@ -136,8 +133,8 @@ export class Leases {
   }
 
   /**
-   * Deletes keys of this lease at one revision, at most `keysMax` keys. `more` is true if the lease has further keys. Before the first key
-   * is deleted, `count` is called for each key. If `count` throws because the command does too much work, no key is deleted.
+   * Deletes at most `keysMax` keys of the lease at one revision. `count` is called for each key beforehand, so nothing
+   * is deleted if it throws.
    */
   #deleteKeys(lease: Lease, keysMax: number, count = () => {}) {
     const keys: string[] = [];
@@ -156,7 +153,7 @@ export class Leases {
 
   // ---- clients' commands
 
-  /** Returns the refusal if this client may not put a key under this lease. Otherwise returns null. */
+  /** Null if the sender may use the lease. */
   refusal(lease: string, sender: Sender): ResultOf<"refused"> | null {
     const found = this.#find(lease);
     if (!found) return NOT_FOUND;
@@ -189,7 +186,7 @@ export class Leases {
     return { type: "leaseGranted", id: bytesOf(id), seconds };
   }
 
-  /** Renews all these leases. If the client may not use one of them, renews none. */
+  /** Renews all the leases, or none if the client may not use one of them. */
   keep(command: StoreCommandOf<"keepLeases">, sender: Sender): StoreResult {
     const ids = command.ids.map(latin1);
     const find = (id: string): Lease | null => {
@@ -199,7 +196,7 @@ export class Leases {
     const leases = ids.map(find);
     if (leases.some((lease) => lease && !this.#mayUse(lease, sender))) return NOT_YOURS;
     const seconds = ids.map((id) => {
-      // The same id may occur twice in `ids`, and `move` replaces the lease by a new object. So the lease must be looked up again.
+      // An id may occur twice, and `move` replaces the object, so it is looked up again.
       const lease = find(id);
       if (lease) this.#table.move(lease, this.#endAfter(lease.seconds));
       return lease?.seconds ?? 0;
@@ -249,7 +246,7 @@ export class Leases {
     return { type: "leases", leases, more: false };
   }
 
-  /** Returns the lease with this id, or null if there is none or if it has ended. */
+  /** Null also if the lease has ended. */
   #find(id: string): Lease | null {
     const lease = this.#table.get(id);
     return lease && lease.endMs !== OVER ? lease : null;
@@ -268,8 +265,8 @@ export class Leases {
   }
 
   /**
-   * Ends a lease immediately. Deletes as many of its keys as one command may delete. The other keys are deleted at the end of this batch
-   * and of the next batches. @throws Refusal if the commands of this batch have already deleted too many keys
+   * Deletes as many keys as one command may; the rest goes at the end of this and later batches.
+   * @throws Refusal if the batch has deleted too many keys
    */
   #end(id: string, work: Work): StoreResult {
     const lease = this.#table.get(id) as Lease;

@@ -1,7 +1,4 @@
-/**
- * Executes the commands that a transaction may contain, except inner transactions. Outside of a transaction they are executed in the same
- * way.
- */
+/** Executes *operations*: the commands that a transaction may contain, except inner transactions. */
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import type { OperationCommand, StoreResult } from "../../../protocol/store/store-commands.ts";
@@ -12,7 +9,7 @@ import { type WriteOptions, Writes } from "./writes.ts";
 
 export type Operation = Exclude<OperationCommand, { type: "txn" }>;
 
-/** Makes all checks of an operation that do not depend on the state. @throws Refusal */
+/** The checks that need no state. @throws Refusal */
 export function requireSound(operation: Operation, level: number): void {
   if ("key" in operation) requireKey(operation.key);
   if ("value" in operation && operation.value) requireValue(operation.value, level);
@@ -32,7 +29,7 @@ export class Operations {
     this.#writes = new Writes(view, options);
   }
 
-  /** Executes one operation and returns its result. @throws Refusal if the operation is refused */
+  /** @throws Refusal */
   execute(operation: Operation): StoreResult {
     switch (operation.type) {
       case "get":

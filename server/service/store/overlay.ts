@@ -1,11 +1,10 @@
 /**
- * The store together with the changes of one command that are not committed yet. Each operation of a transaction reads through this
- * overlay, so it sees the changes of the operations before it. Nobody else sees these changes before the commit.
+ * The store with the uncommitted changes of one command, so that each operation of a transaction sees those before it.
  *
  * Invariants
- *  1. The store does not change before `commit`.
- *  2. Every key is changed at most once, except that a key may first be put and then deleted. Transactions that would change a key in
- *     another way twice were refused before (distinct-keys.ts, single-writes.ts).
+ * 1. The store does not change before `commit`.
+ * 2. A key is changed at most once, or first put and then deleted. Other transactions were refused before
+ *    (distinct-keys.ts, single-writes.ts).
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { entriesIn, merged, newTree, type Tree } from "../sorted-tree.ts";
@@ -16,11 +15,10 @@ type Found = readonly [key: string, version: Version | null];
 export class Overlay {
   readonly #store: Store;
   readonly #history: StoreHistory;
-  /** The changes in the order in which they were made. */
   readonly #writes: StoreWrite[] = [];
-  /** For each write the new version of its key, or null if the key was deleted. */
+  /** The version that each write makes; null for a deletion. */
   readonly #versions: (Version | null)[] = [];
-  /** The new versions by key. Only the first `#indexed` writes are in this tree: `#changed` adds the others when somebody reads. */
+  /** The first `#indexed` versions by key. `#changed` adds the others lazily. */
   #index: Tree<Version | null> | null = null;
   #indexed = 0;
 
@@ -29,12 +27,12 @@ export class Overlay {
     this.#history = history;
   }
 
-  /** The revision that the changes of this overlay will get. If there are no changes, this is the newest revision of the store. */
+  /** The revision that the changes will get, or the store's if there are none. */
   get revision(): number {
     return this.#store.revision + (this.#writes.length > 0 ? 1 : 0);
   }
 
-  /** The newest revision of the store, without the changes of this overlay. A parameter `at` must not be higher than this revision. */
+  /** The store's revision, and the highest allowed `at`. */
   get committed(): number {
     return this.#store.revision;
   }
@@ -47,16 +45,13 @@ export class Overlay {
     return this.#store.compacted;
   }
 
-  /** Returns the version of a key, or null if it does not exist. Without `at`, this includes the changes of this overlay. */
+  /** Only a read without `at` sees the changes. */
   find(key: string, at?: number): Version | null {
     const changed = at === undefined ? this.#changed?.get(key) : undefined;
     return changed === undefined ? this.#store.find(key, at) : changed;
   }
 
-  /**
-   * Yields the keys of a range with their versions. If `at` is an older revision, keys that did not exist at that revision are also in the
-   * result, with the version null. So the caller can count how many keys were examined.
-   */
+  /** See `StoreHistory.scanAll`. */
   scanAll(range: Scan, at?: number): Iterable<Found> {
     const found = this.#history.scanAll(range, at);
     if (at !== undefined || !this.#changed) return found;
@@ -77,12 +72,11 @@ export class Overlay {
     return version;
   }
 
-  /** Deletes a key that exists. */
+  /** The key must exist. */
   delete(key: string): void {
     this.#change({ key, value: null, lease: "" }, null);
   }
 
-  /** Writes all changes to the store, at one new revision. Does nothing if there are no changes. */
   commit(): void {
     if (this.#writes.length > 0) this.#store.commit(this.#writes);
   }
@@ -92,7 +86,7 @@ export class Overlay {
     this.#versions.push(version);
   }
 
-  /** The new versions of all changed keys, with null for a deleted key. It is null if there are no changes. */
+  /** Null if nothing has changed. */
   get #changed(): Tree<Version | null> | null {
     if (this.#writes.length === 0) return null;
     this.#index ??= newTree();

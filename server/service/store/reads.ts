@@ -1,6 +1,6 @@
 /**
- * Reads keys, ranges and versions (docs/internals/store.md, "Reading"). Results are split into pages of limited size, and each page says where the
- * next page begins. A page may always contain one entry, even if this entry is larger than the limit. So the client can always continue.
+ * Reads keys, ranges and versions in pages of bounded size (docs/internals/store.md, "Reading"). The first entry of a
+ * page may exceed the limit, so the client always makes progress.
  */
 import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
 import { COUNTED_KEYS_MAX, PAGE_KEYS_MAX, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
@@ -12,8 +12,8 @@ import { Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
 /**
- * If a client wants only keys, the page contains no values. But the store must still read the values of older versions, so this share of
- * their size counts towards `RANGE_BYTES_MAX`.
+ * Even for keys only, the values of older versions must be read. This share of their size counts towards
+ * `RANGE_BYTES_MAX`.
  */
 const OPENED_SHARE = 1 / 16;
 
@@ -21,7 +21,7 @@ interface PageOptions {
   readonly at: number | undefined;
   readonly limit: number;
   readonly keysOnly: boolean;
-  /** How many keys may be examined for one page. */
+  /** How many keys may be examined. */
   readonly keysMax: number;
 }
 
@@ -50,8 +50,8 @@ export class Reads {
   }
 
   /**
-   * Executes the older `range` command. The result of this command has no field for the key at which the next page begins: the client
-   * continues after the last entry. So a page must not end without entries, and this command has no limit for the number of examined keys.
+   * Its result has no `next`: the client continues after the last entry. So a page must not be empty, and the examined
+   * keys have no limit.
    */
   range(command: StoreCommandOf<"range">): ResultOf<"page"> {
     const { limit, keysOnly } = command;
@@ -93,7 +93,7 @@ export class Reads {
   versions(command: StoreCommandOf<"versions">, history: StoreHistory): StoreResultOf<"versions"> {
     const { revision } = this.#view;
     const { below, keysOnly } = command;
-    // To know all versions below the revision `below`, this replica must have reached the revision `below` - 1.
+    // Only then are all versions below `below` known.
     if (below > 0) this.#requireReached(below - 1);
     const limit = entriesOf(command.limit);
     const versions: WireChange[] = [];
@@ -135,7 +135,7 @@ export class Reads {
     return { entries, next: null };
   }
 
-  /** Returns the revision at which to read, or undefined for the newest state. @throws Refusal if this revision cannot be read */
+  /** Undefined stands for the newest state. @throws Refusal if the revision cannot be read */
   #at(revision: number): number | undefined {
     if (revision === 0) return undefined;
     this.#requireReached(revision);
@@ -163,12 +163,10 @@ export class Reads {
   }
 }
 
-/** Returns the greatest number of entries in a page. `limit` is the number that the client has requested; 0 stands for the default. */
 function entriesOf(limit: number): number {
   return limit === 0 ? RANGE_ENTRIES_MAX : Math.min(limit, RANGE_ENTRIES_MAX);
 }
 
-/** Converts the range in a command to the form that the store uses. */
 export function scanOf(range: {
   readonly from: Uint8Array;
   readonly to: Uint8Array | null;

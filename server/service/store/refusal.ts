@@ -1,6 +1,6 @@
 /**
- * Refusals of the commands in this folder. If a function finds a fault in a command, it throws a `Refusal`. `answered` catches the
- * refusal and returns it as the result of the whole command. So no part of a refused command is executed.
+ * Checks and refusals that the commands share. A thrown `Refusal` becomes the result of the whole command (`answered`),
+ * of which nothing is executed.
  */
 
 import type { ErrorCode } from "../../../protocol/base/errors.ts";
@@ -21,7 +21,6 @@ export class Refusal extends Error {
   }
 }
 
-/** Calls `execute` and returns its result. If it throws a refusal, returns that refusal. */
 export function refusable<T>(execute: () => T): T | Refusal {
   try {
     return execute();
@@ -31,29 +30,25 @@ export function refusable<T>(execute: () => T): T | Refusal {
   }
 }
 
-/** Calls `execute` and returns its result. If it throws a refusal, returns the result that the client gets. */
 export function answered<T>(execute: () => T): T | StoreResult {
   const answer = refusable(execute);
   return answer instanceof Refusal ? answer.result : answer;
 }
 
-/** Returns the result of a command that is not executed. */
 export function refused(code: ErrorCode, message: string): ResultOf<"refused"> {
   return { type: "refused", code, message };
 }
 
-/** Always throws a refusal with this code and message. */
 export function refuse(code: ErrorCode, message: string): never {
   throw new Refusal(refused(code, message));
 }
 
-/** The client sends a command with this answer again, with fewer other commands. */
+/** The client sends such a command again, with fewer others. */
 export const REPLY_FULL: ResultOf<"refused"> = refused(
   "BUSY",
   "the results before this one fill the reply; ask again in a request of its own",
 );
 
-/** Returns the refusal if the bytes cannot be a key, otherwise null. */
 export function keyFault(key: Uint8Array): ResultOf<"refused"> | null {
   if (key.length === 0) return refused("KEY_EMPTY", "a key must have at least one byte");
   if (key.length > KEY_BYTES_MAX) {
@@ -62,40 +57,35 @@ export function keyFault(key: Uint8Array): ResultOf<"refused"> | null {
   return null;
 }
 
-/** Returns the refusal if the bytes are too long for a value, otherwise null. */
 export function valueFault(value: Uint8Array, level: number): ResultOf<"refused"> | null {
   const { valueBytes } = storeLimitsAt(level);
   if (value.length <= valueBytes) return null;
   return refused("VALUE_TOO_LARGE", `the value has ${value.length} bytes; at most ${valueBytes} are allowed`);
 }
 
-/** @throws Refusal if the bytes cannot be a key */
+/** @throws Refusal */
 export function requireKey(key: Uint8Array): void {
   const fault = keyFault(key);
   if (fault) throw new Refusal(fault);
 }
 
-/** @throws Refusal if the bytes are too long for a value */
+/** @throws Refusal */
 export function requireValue(value: Uint8Array, level: number): void {
   const fault = valueFault(value, level);
   if (fault) throw new Refusal(fault);
 }
 
-/** @throws Refusal if the bytes are neither the id of a lease nor empty; empty means no lease */
+/** No bytes mean no lease. @throws Refusal */
 export function requireLease(lease: Uint8Array): void {
   if (lease.length !== 0 && lease.length !== LEASE_BYTES)
     refuse("INVALID_ARGUMENT", "the id of a lease has eight bytes");
 }
 
-/**
- * Returns true if the key fulfils the condition of a write. The condition 0 means that the key must not exist. Any other number is the
- * modRevision that the key must have. Null means that there is no condition.
- */
+/** `condition` is the modRevision that the key must have, 0 if it must not exist, or null for none. */
 export function conditionHolds(condition: number | null, present: Version | null): boolean {
   return condition === null || condition === (present?.modRevision ?? 0);
 }
 
-/** Returns the answer to a write whose condition does not hold. */
 export function conflict(present: Version | null): ResultOf<"conflict"> {
   return { type: "conflict", modRevision: present?.modRevision ?? 0 };
 }

@@ -1,8 +1,7 @@
 /**
- * From level 4 on, refuses transactions that could change a key twice at one revision, by the rule of etcd. A transaction must not put a
- * key twice, and must not put and delete it. There is one exception: if an inner transaction puts a key, a later inner transaction may
- * delete it. The decision depends only on the transaction, not on the state. The two branches of a transaction may change the same keys,
- * because only one of them is executed. Two deletions may contain the same key.
+ * etcd's rule against changing a key twice in a transaction, from level 4 on. A key must not be put twice, nor put and
+ * deleted, except that a later inner transaction may delete what an earlier one has put. The two branches may change
+ * the same keys, and deletions may overlap. The state plays no part.
  *
  * Invariant: if an accepted transaction changes a key twice, it first puts the key and then deletes it.
  */
@@ -18,7 +17,7 @@ interface Writes {
   readonly deletions: KeyRangeUnion;
 }
 
-/** @throws Refusal if the transaction could change a key twice in a way that is not allowed */
+/** @throws Refusal */
 export function requireSingleWrites({ success, failure }: Transaction): void {
   writesOf(success);
   writesOf(failure);
@@ -35,8 +34,8 @@ function writesOf(steps: readonly Step[]): Writes {
       puts.add(key);
     }
   };
-  // The order of these three steps is the rule: the deletions of the steps themselves count for all puts, but the deletions of an inner
-  // transaction count only for the puts of later inner transactions and of the steps themselves.
+  // The order of these three loops is the rule: the steps' own deletions count for all puts, but those of an inner
+  // transaction only for the puts of later inner transactions and of the steps themselves.
   for (const step of steps) {
     const range = deletedBy(step);
     if (range) deletions.add(range);
@@ -56,7 +55,7 @@ function deletedBy(step: Step): KeyRange | null {
   return step.type === "deleteRange" ? scanOf(step) : null;
 }
 
-/** A set of keys that consists of ranges. Ranges that overlap or touch each other are joined, so the ranges stay sorted and separate. */
+/** A set of keys as sorted, disjoint ranges. Ranges that overlap or touch are joined. */
 class KeyRangeUnion {
   readonly #ranges: KeyRange[] = [];
 
@@ -83,7 +82,6 @@ class KeyRangeUnion {
     return range !== undefined && range.from <= key;
   }
 
-  /** Returns the index of the first range that ends at `key` or later. */
   #firstEndingFrom(key: string): number {
     let low = 0;
     let high = this.#ranges.length;

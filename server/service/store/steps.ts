@@ -1,6 +1,6 @@
 /**
- * Decodes a transaction with all its operations and inner transactions, and makes all checks that do not depend on the state. Both branches
- * are checked, also the one that will not be executed. So the result of these checks never depends on the stored data.
+ * Decodes a transaction with its inner ones, and makes the checks that need no state. They cover both branches, so
+ * their result never depends on the stored data.
  */
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
@@ -17,7 +17,6 @@ import { requireComparison } from "./comparison.ts";
 import { type Operation, requireSound } from "./operations.ts";
 import { refuse } from "./refusal.ts";
 
-/** A transaction with decoded operations. */
 export interface Transaction {
   readonly type: "transaction";
   readonly conditions: readonly Comparison[];
@@ -27,12 +26,10 @@ export interface Transaction {
 
 export type Step = Operation | Transaction;
 
-/**
- * Remembers the decoded transaction of each command, because it is needed twice: to check the client's rights, and to execute the command.
- */
+/** Each transaction is needed twice: for the client's rights, and for execution. */
 const decodedOf = new WeakMap<StoreCommandOf<"txn">, Transaction>();
 
-/** Decodes and checks a transaction. @throws Refusal if it is invalid or too large */
+/** @throws Refusal if the transaction is invalid or too large */
 export function decodeTransaction(command: StoreCommandOf<"txn">, level: number): Transaction {
   const known = decodedOf.get(command);
   if (known) return known;
@@ -45,7 +42,7 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
     conditions.forEach(requireComparison);
     const step = (bytes: Uint8Array): Step => {
       const inner = decoded(() => decodeStoreCommand(bytes));
-      // Earlier levels do not know the commands of later ones, and their answer must stay the same.
+      // A command of a later level must get the answer that older releases give.
       if (isRejection(inner) || levelOfCommand(inner) > level) return refuse("INVALID_ARGUMENT", NO_OPERATION);
       return inner.type === "txn" ? decode(inner, depth + 1) : operationOf(inner, level);
     };
@@ -56,13 +53,13 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
   return transaction;
 }
 
-/** Returns all comparisons of a transaction, including those of inner transactions in both branches. */
+/** With those of inner transactions in both branches. */
 export function comparisonsOf({ conditions, success, failure }: Transaction): Comparison[] {
   const inner = [...success, ...failure].flatMap((step) => (step.type === "transaction" ? comparisonsOf(step) : []));
   return [...conditions, ...inner];
 }
 
-/** Returns all operations of both branches, including those of inner transactions. */
+/** Of both branches, with those of inner transactions. */
 export function operationsOf({ success, failure }: Transaction): Operation[] {
   return [...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step) : [step]));
 }

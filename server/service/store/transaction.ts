@@ -2,10 +2,8 @@
  * Executes transactions (docs/internals/store.md, "Transactions").
  *
  * Invariants
- *  1. All comparisons, also those of inner transactions, are judged before the first operation. So the comparisons see the state without
- *     any change of this transaction.
- *  2. All changes are first made in an overlay. If one operation is refused, the whole transaction is refused, and the store has not
- *     changed.
+ * 1. All comparisons, also those of inner transactions, are judged before the first operation.
+ * 2. Changes go to an overlay. If one operation is refused, so is the whole transaction, and the store is unchanged.
  */
 import { REVISION_CHANGES_MAX, storeLimitsAt } from "../../../protocol/base/limits.ts";
 import { encodeStoreResult, type StoreResult, type StoreResultOf } from "../../../protocol/store/store-commands.ts";
@@ -16,17 +14,17 @@ import { refuse } from "./refusal.ts";
 import type { Transaction } from "./steps.ts";
 import type { WriteOptions } from "./writes.ts";
 
-/** An upper bound for the additional bytes around each result in the answer to a transaction. */
+/** A bound for the overhead of each result in the answer. */
 const RESULT_FRAME_BYTES = 32;
 
-/** The one branch of a transaction that will be executed, either `success` or `failure`. */
+/** The branch that the comparisons have chosen. */
 interface Branch {
   readonly type: "branch";
   readonly succeeded: boolean;
   readonly steps: readonly (Operation | Branch)[];
 }
 
-/** Executes a transaction. The overlay `view` must not contain any changes yet. @throws Refusal */
+/** `view` must have no changes yet. @throws Refusal */
 export function executeTransaction(
   transaction: Transaction,
   view: Overlay,
@@ -40,7 +38,7 @@ export function executeTransaction(
     const results = steps.map((step) => {
       const isBranch = step.type === "branch";
       const result = encodeStoreResult(isBranch ? run(step) : executed(operations, step));
-      // The result of an inner transaction is not counted again, because the results inside it were already counted.
+      // The results inside an inner transaction are counted already.
       bytes += RESULT_FRAME_BYTES + (isBranch ? 0 : result.length);
       if (isBranch) options.work.copied(result.length);
       if (bytes > txnResultsBytes) {
@@ -66,10 +64,7 @@ function branchOf({ conditions, success, failure }: Transaction, comparisons: Co
   };
 }
 
-/**
- * Executes one operation of a transaction. Outside of a transaction, an operation can end with a conflict, or do only a part of its work.
- * Here, the whole transaction is refused instead.
- */
+/** Alone, an operation may end in a conflict or do a part of its work. Here that refuses the transaction. */
 function executed(operations: Operations, operation: Operation): StoreResult {
   const result = operations.execute(operation);
   if (result.type === "conflict") {

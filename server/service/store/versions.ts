@@ -1,7 +1,6 @@
 /**
- * Finds the versions of keys and reads their entries. A version is stored in one of two places. A version with a revision up to `founded`
- * was written below level 2, and is in the entry `k` + key. A later version is in the entry of its change (entries.ts). For the newest
- * version of each key, everything except the value is also in memory.
+ * Finds and reads the versions of keys. A version up to the revision `founded` is in the entry `k` + key, a later one
+ * in the entry of its change (entries.ts). Of a key's newest version, all but the value is also in memory.
  */
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { Reader } from "../../../protocol/base/layout.ts";
@@ -18,10 +17,7 @@ const MOD_REVISION_AT = 8;
 type Content = Omit<ChangeContent, "key">;
 
 export class Versions {
-  /**
-   * The last revision that was written below level 2. This value is null until the first write from level 2 on. While it is null, all
-   * versions are in the entries `k` + key.
-   */
+  /** The last revision from below level 2. Null until the first write from level 2 on. */
   founded: number | null = null;
   readonly #state: ServiceState;
   readonly #entries: CountedEntries;
@@ -35,7 +31,7 @@ export class Versions {
     this.#log = parts.log;
   }
 
-  /** Returns the version that a key had at this revision, or null if the key did not exist. */
+  /** Null if the key did not exist at this revision. */
   at(key: string, slot: number, revision: number): Version | null {
     const newest = this.#keys.changes.get(slot);
     const modRevision = newest === 0 ? this.#keys.baseRevisions.get(slot) : this.#log.revision(newest);
@@ -46,7 +42,7 @@ export class Versions {
     return base === 0 || base > revision ? null : this.#stored(key, base, this.#keys.baseIndexes.get(slot));
   }
 
-  /** Returns the change at this position of the log. */
+  /** `at` is a position in the log. */
   change(at: number): StoredChange {
     const key = this.#keys.key(this.#log.slot(at));
     const revision = this.#log.revision(at);
@@ -54,10 +50,7 @@ export class Versions {
     return { key, revision, version };
   }
 
-  /**
-   * Returns the name of the entry that contains a version. A version that was written below level 2 is in the entry of its key. A later
-   * version is in the entry of its change.
-   */
+  /** The name of the entry that holds this version. */
   nameOf(key: string, revision: number, index: number): string {
     return this.#liesUnderKey(revision) ? KEY_SPACE + key : changeName(revision, index);
   }
@@ -85,7 +78,7 @@ export class Versions {
     return found;
   }
 
-  /** Returns the value of the newest version of a key. */
+  /** Of the key's newest version. */
   valueOf(key: string, slot: number, modRevision: number): Uint8Array {
     const newest = this.#keys.changes.get(slot);
     const index = newest === 0 ? this.#keys.baseIndexes.get(slot) : this.#log.index(newest);
@@ -96,7 +89,7 @@ export class Versions {
     return new StoredVersion(revision, () => this.#read(key, revision, index));
   }
 
-  /** Reads a version from its entry. @throws QuorateError STORAGE_DAMAGED if the entry is missing or older than expected */
+  /** @throws QuorateError STORAGE_DAMAGED if the entry is missing or older than expected */
   #read(key: string, revision: number, index: number): Content {
     if (!this.#liesUnderKey(revision)) {
       const stored = this.#entries.get(changeName(revision, index));
@@ -124,19 +117,14 @@ function damaged(what: string, key: string, modRevision: number): QuorateError {
   return new QuorateError("STORAGE_DAMAGED", message, { store: "state", key, modRevision });
 }
 
-/**
- * Returns the modRevision in an entry that was written below level 2. This function must be fast, because every read of a value calls it.
- * So it does not use a `Reader`.
- */
+/** Of an entry from below level 2. Every read of a value comes here, so it uses no `Reader`. */
 function modRevisionIn(stored: Uint8Array): number {
   let revision = 0;
   for (let at = MOD_REVISION_AT; at < MOD_REVISION_AT + 8; at++) revision = revision * 256 + (stored[at] ?? 0);
   return revision;
 }
 
-/**
- * The newest version of a key. Only its value must be read from the state. It is a plain object for speed, because every write creates one.
- */
+/** A plain object for speed, because every write creates one. */
 interface NewestVersion extends Version {
   readonly versions: Versions;
   readonly key: string;
@@ -147,7 +135,7 @@ function valueOfNewest(this: NewestVersion): Uint8Array {
   return this.versions.valueOf(this.key, this.slot, this.modRevision);
 }
 
-/** An older version of a key. Only its revision is in memory. Its entry is read when another property is used for the first time. */
+/** An older version. Its entry is read lazily, for any property but `modRevision`. */
 class StoredVersion implements Version {
   readonly isOlder = true;
   readonly modRevision: number;

@@ -1,11 +1,11 @@
 /**
- * Limits the work of all commands of one batch. The limits are necessary because a small command with a small result can cause much work.
- * The work is counted and not measured, so all replicas refuse the same commands.
+ * Limits the work of a batch, because a small command with a small result can cause much. Work is counted, not
+ * measured, so all replicas refuse the same commands.
  *
  * Invariants
- *  1. In each batch, a client may use a part of each limit, but must leave at least as much for the other clients. So one client alone can
- *     never use up a limit.
- *  2. A command gets BUSY only if it can succeed in a later batch. If a command needs more than any batch allows, it gets TXN_TOO_LARGE.
+ * 1. A client must leave at least as much of each limit as it has used in the batch. So one client never uses a limit
+ *    up.
+ * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
@@ -21,16 +21,15 @@ import {
 import type { Version } from "./contract.ts";
 import { refuse } from "./refusal.ts";
 
-/** To delete a key takes about as long as to look at this many keys. Below level 4, a deletion counts more, as it took longer. */
+/** Deleting a key takes about as long as examining this many. Levels below 4 have fixed a higher number. */
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
 
 interface Amounts {
   /** Keys that were examined in ranges. A deleted key counts as `DELETION_KEYS` more keys. */
   keys: number;
-  /** Bytes of values that were read. */
   readBytes: number;
-  /** Bytes of old values that a `set` without a value has written again. */
+  /** Old values that a `set` without a value has written again. */
   keptBytes: number;
 }
 
@@ -86,15 +85,11 @@ export class WorkMeter {
   }
 }
 
-/** Counts the work of one command. */
+/** Counts the work of one command. `look`, `remove`, `read`, `open` and `keep` throw a `Refusal` at a limit. */
 export class Work {
-  /**
-   * `#left` is the work that the commands of this batch may still do. `#used` is the work that this client's commands in the batch have
-   * done.
-   */
+  /** What the batch has left, what the client has used in it, and what this command has used. */
   readonly #left: Amounts;
   readonly #used: Amounts;
-  /** The work that this command has done. */
   readonly #own = none();
   readonly #deletionKeys: number;
   #cost = 0;
@@ -105,39 +100,38 @@ export class Work {
     this.#used = used;
   }
 
-  /** The cost of the work so far, in the unit of `REQUEST_COST`. No result depends on it, so it is not part of a level. */
+  /** In the unit of `REQUEST_COST`. No result depends on it, so it is not part of a level. */
   get cost(): number {
     return this.#cost + this.#own.readBytes / READ_BYTES_PER_COST;
   }
 
-  /** Counts one examined key. @throws Refusal if the limit is reached */
+  /** One examined key. */
   look(): void {
     this.#use("keys", 1);
     this.#cost += KEY_COST;
   }
 
-  /** Counts one entry of a page. */
+  /** One entry of a page. */
   returned(): void {
     this.#cost += ENTRY_COST;
   }
 
-  /** Counts one entry of a plain range, which no limit applies to. */
+  /** One entry of a plain range, to which no limit applies. */
   listed(): void {
     this.#cost += KEY_COST + ENTRY_COST;
   }
 
-  /** Counts the result of an inner transaction, which is encoded once more for each level. */
+  /** The result of an inner transaction, which is encoded again at each depth. */
   copied(bytes: number): void {
     this.#cost += bytes / READ_BYTES_PER_COST;
   }
 
-  /** Counts one key that will be deleted. @throws Refusal if the limit is reached */
+  /** One key that will be deleted. */
   remove(): void {
     this.#use("keys", this.#deletionKeys);
     this.#cost += COMMAND_COST;
   }
 
-  /** Reads and counts a value. @throws Refusal if the limit is reached */
   read(version: Version): Uint8Array {
     this.#use("readBytes", 0);
     const value = version.value();
@@ -145,15 +139,12 @@ export class Work {
     return value;
   }
 
-  /**
-   * Counts the entry of an older version, because the store must read the whole entry to find out its createRevision. Does nothing for the
-   * newest version of a key. Returns how many bytes were counted.
-   */
+  /** An older version costs a read of its whole entry, even without its value. Returns the counted bytes. */
   open(version: Version): number {
     return version.isOlder ? this.read(version).length : 0;
   }
 
-  /** Reads and counts the old value of a key, which a `set` without a value writes again. @throws Refusal if a limit is reached */
+  /** Reads the old value that a `set` without a value writes again. */
   keep(version: Version): Uint8Array {
     const value = this.read(version);
     this.#use("keptBytes", value.length);

@@ -1,7 +1,6 @@
 /**
- * Writes keys and deletes ranges for one command. The changes are first made in an overlay (overlay.ts). All changes of a command get the
- * same revision. The changes of one revision must fit into one frame, because a watch gets them in one answer. So this class limits the
- * changes of each command.
+ * The writes of one command, made in an overlay. They share one revision, which a watch gets in one frame, so their
+ * number and size are bounded.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
@@ -20,12 +19,10 @@ import { scanOf } from "./reads.ts";
 import { conditionHolds, conflict, Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
-/** The objects and functions that the class `Writes` uses. */
 export interface WriteOptions {
   readonly work: Work;
-  /** The level in force. */
   readonly level: number;
-  /** Returns the refusal if the client may not put a key under this lease. Otherwise returns null. */
+  /** Null if the client may put a key under this lease. */
   readonly leaseRefusal: (lease: string) => StoreResultOf<"refused"> | null;
 }
 
@@ -36,7 +33,7 @@ const DELETED_MAX_BELOW = { keys: DELETED_KEYS_MAX, bytes: DELETED_KEY_BYTES_MAX
 export class Writes {
   readonly #view: Overlay;
   readonly #options: WriteOptions;
-  /** How many keys the ranges of this command may delete, and the largest total length of these keys. */
+  /** For all ranges of the command together. `bytes` counts the keys. */
   readonly #deletedMax: { readonly keys: number; readonly bytes: number };
   #keptBytes = 0;
   #deletedKeys = 0;
@@ -48,10 +45,7 @@ export class Writes {
     this.#deletedMax = options.level >= ETCD_LEVEL ? DELETED_MAX : DELETED_MAX_BELOW;
   }
 
-  /**
-   * Writes a key. If the command has no value or no lease, the key keeps its old value or its old lease. In this case the key must exist,
-   * otherwise the result is a conflict.
-   */
+  /** A null value or lease keeps the old one. That is a conflict if the key does not exist. */
   set({ key: keyBytes, value, lease, ifRevision }: Omit<StoreCommandOf<"set">, "type">): Result {
     const key = latin1(keyBytes);
     const before = this.#view.find(key);
@@ -72,10 +66,7 @@ export class Writes {
     return { type: "deleted", revision: this.#view.revision };
   }
 
-  /**
-   * Deletes the keys of a range, but at most as many as one revision may contain. If other keys are left, `next` in the result is the first
-   * of them.
-   */
+  /** Deletes at most as many keys as one revision may contain. `next` is the first key that is left. */
   deleteRange({ from, to }: StoreCommandOf<"deleteRange">): StoreResultOf<"deletedRange"> {
     const keys: string[] = [];
     let next: string | null = null;
@@ -114,7 +105,7 @@ export class Writes {
     return value;
   }
 
-  /** Returns the id of the lease, or throws a refusal if the client may not put keys under it. */
+  /** @throws Refusal */
   #permitted(bytes: Uint8Array): string {
     const lease = latin1(bytes);
     const refusal = lease === "" ? null : this.#options.leaseRefusal(lease);

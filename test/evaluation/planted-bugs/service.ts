@@ -13,91 +13,91 @@ const WRITTEN_BUT = { put: "value === null", delete: "value !== null" } as const
 
 const CLIENT_STORE = "server/service/client-store.ts";
 const FORMER_CLIENTS = "server/service/former-clients.ts";
-const GIVING_WAY = ["test/unit/service/giving-way.test.ts", "test/unit/service/exactly-once.property.test.ts"];
+const EVICTION = ["test/unit/service/eviction.test.ts", "test/unit/service/exactly-once.property.test.ts"];
 
 /** Of the lines that bring a former client back, in the wrong order. */
 const RETURNS =
   "    const session = this.#store.returning(id, number) ?? newSession(known ?? newClient(id), number);\n";
-const GIVES_WAY = "    if (full) this.#store.giveWay(timestampMs);\n";
+const EVICTS = "    if (full) this.#store.evictClient(timestampMs);\n";
 
 export const SERVICE_BUGS: readonly Mutation[] = [
   {
     name: "executed-again-after-giving-way",
-    rule: "3, clients that give way: below the sequence with which it goes on nothing is executed",
+    rule: "3, eviction of clients: below the sequence with which it goes on nothing is executed",
     changes: [{ file: CLIENT_STORE, find: "if (same) session.base = next;", replace: "" }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "forgotten-while-it-returns",
-    rule: "3, clients that give way: who comes back is remembered until it is there",
-    changes: [{ file: CLIENT_TABLE, find: RETURNS + GIVES_WAY, replace: GIVES_WAY + RETURNS }],
+    rule: "3, eviction of clients: who comes back is remembered until it is there",
+    changes: [{ file: CLIENT_TABLE, find: RETURNS + EVICTS, replace: EVICTS + RETURNS }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "floor-ahead-of-batch-time",
-    rule: "3, clients that give way: the floor never passes batch time",
+    rule: "3, eviction of clients: the floor never passes batch time",
     changes: [{ file: FORMER_CLIENTS, find: " || first.watermark > nowMs * 1000", replace: "" }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "recently-used-gives-way",
-    rule: "3, clients that give way: whoever was not used for longest",
+    rule: "3, eviction of clients: whoever was not used for longest",
     changes: [
       { file: CLIENT_STORE, find: "this.#byUse?.add(timestampMs, client);", replace: "this.#byUse?.add(0, client);" },
     ],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "light-client-gives-way-to-heavy-ones",
-    rule: "3, clients that give way: what others leave behind costs a light client nothing",
-    changes: [{ file: CLIENT_TABLE, find: "this.#store.heavyGivesWay(", replace: "this.#store.giveWay(" }],
+    rule: "3, eviction of clients: what others leave behind costs a light client nothing",
+    changes: [{ file: CLIENT_TABLE, find: "this.#store.evictHeavyClient(", replace: "this.#store.evictClient(" }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "sessions-far-ahead-without-a-bound",
-    rule: "3, clients that give way: what has to be remembered until batch time reaches it is bounded",
+    rule: "3, eviction of clients: what has to be remembered until batch time reaches it is bounded",
     changes: [{ file: CLIENT_TABLE, find: " && !this.#store.formersFull", replace: "" }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "regular-clients-pushed-out",
-    rule: "3, clients that give way: regular ones keep their places, whatever others do",
+    rule: "3, eviction of clients: regular ones keep their places, whatever others do",
     changes: [{ file: FORMER_CLIENTS, find: "if (this.#places < regularClientsMax) {", replace: "if (false) {" }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "forgotten-without-a-trace",
-    rule: "3, clients that give way: the floor rises to the newest session of whoever is forgotten",
+    rule: "3, eviction of clients: the floor rises to the newest session of whoever is forgotten",
     changes: [{ file: FORMER_CLIENTS, find: "    this.#forget(former.watermark);\n", replace: "" }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "sessions-far-ahead-while-full",
-    rule: "3, clients that give way: with every place taken no session begins more than 70 s ahead",
+    rule: "3, eviction of clients: with every place taken no session begins more than 70 s ahead",
     changes: [{ file: CLIENT_TABLE, find: "+ sessionAheadFullMsMax * 1000", replace: "+ sessionAheadMsMax * 1000" }],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "regular-place-kept-for-ever",
-    rule: "3, clients that give way: a regular one that is not used for a day gives its place to another",
+    rule: "3, eviction of clients: a regular one that is not used for a day gives its place to another",
     changes: [
       { file: FORMER_CLIENTS, find: "if (!first || nowMs - first.lastMs <= regularIdleMsMax)", replace: "if (true)" },
     ],
     suite: "unit",
-    tests: GIVING_WAY,
+    tests: EVICTION,
   },
   {
     name: "revoked-client-keeps-its-sessions",
-    rule: "3, clients that give way: a revoked client goes on in no session it had",
+    rule: "3, eviction of clients: a revoked client goes on in no session it had",
     changes: [
       {
         file: CLIENT_TABLE,
@@ -110,8 +110,8 @@ export const SERVICE_BUGS: readonly Mutation[] = [
   },
   {
     name: "all-give-way-at-once",
-    rule: "3, clients that give way: at most 1,000 in a batch",
-    changes: [{ file: CLIENT_TABLE, find: "GIVING_WAY_MAX = 1_000", replace: "GIVING_WAY_MAX = 1_000_000" }],
+    rule: "3, eviction of clients: at most 1,000 in a batch",
+    changes: [{ file: CLIENT_TABLE, find: "EVICTED_MAX = 1_000", replace: "EVICTED_MAX = 1_000_000" }],
     suite: "unit",
     tests: ["test/unit/service/grants.test.ts"],
   },
@@ -312,11 +312,11 @@ export const SERVICE_BUGS: readonly Mutation[] = [
     rule: "3, the end of a session: ended sessions go first",
     changes: [{ file: "server/service/client-table.ts", find: "if (ends) this.#store.end(own);", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/service/giving-way.test.ts"],
+    tests: ["test/unit/service/eviction.test.ts"],
   },
   {
     name: "finished-clients-push-out-living-ones",
-    rule: "3, the end of a session: finished clients give way first",
+    rule: "3, the end of a session: finished clients are evicted first",
     changes: [
       {
         file: "server/service/client-store.ts",
@@ -325,7 +325,7 @@ export const SERVICE_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: ["test/unit/service/giving-way.test.ts"],
+    tests: ["test/unit/service/eviction.test.ts"],
   },
   {
     name: "ends-forgotten-at-a-restart",
@@ -338,13 +338,13 @@ export const SERVICE_BUGS: readonly Mutation[] = [
       },
     ],
     suite: "unit",
-    tests: ["test/unit/service/giving-way.test.ts", "test/unit/service/exactly-once.property.test.ts"],
+    tests: ["test/unit/service/eviction.test.ts", "test/unit/service/exactly-once.property.test.ts"],
   },
   {
     name: "sessions-end-below-level-6",
     rule: "3, the end of a session: from level 6 on",
     changes: [{ file: "server/service/client-table.ts", find: "this.#level() < HARDENING_LEVEL", replace: "false" }],
     suite: "unit",
-    tests: ["test/unit/service/giving-way.test.ts"],
+    tests: ["test/unit/service/eviction.test.ts"],
   },
 ];

@@ -66,7 +66,7 @@ const commandOf: fc.Arbitrary<Command> = fc.oneof(
 /** A request to be built when its batch's time is known: sessions and deadlines lie around it. */
 const specOf = fc.record({
   client: fc.constantFrom(ALICE, ALICE, ALICE, ALICE, ALICE, BOB, BOB, CAROL),
-  /** From level 1 on, where clients give way to others, there are more of them. */
+  /** From level 1 on, where clients are evicted, there are more of them. */
   another: fc.constantFrom(null, null, null, DAVE, ERIN, FRANK),
   slot: fc.constantFrom(0, 0, 0, 0, 0, 0, 1, 1, 2, 3),
   sequence: fc.constantFrom(1, 1, 2, 2, 3, 3, 4, 5, 6, 7),

@@ -344,7 +344,7 @@ describe("LIMIT", () => {
     expect([court.grant(CAROL, { read: ["a"] }), court.grant(DAVE, { read: ["a"] })]).toEqual(["executed", "REFUSED"]);
   });
 
-  test("lowered, it takes rights from nobody, and those who were not used for longest give way in the client table", () => {
+  test("lowered, it takes rights from nobody, and those who were not used for longest are evicted from the client table", () => {
     const court = new Court({ clients: "open", maxClients: 9, store: level1() });
     const session = NOW * 1000;
     for (const [index, { id }] of [CAROL, DAVE, EVE].entries()) {
@@ -356,7 +356,7 @@ describe("LIMIT", () => {
     expect(court.one(request({ client: CAROL.id, session, sequence: 2 })).status).toBe("OK");
   });
 
-  test("lowered by much, at most 1,000 clients give way in a batch", () => {
+  test("lowered by much, at most 1,000 clients are evicted in a batch", () => {
     const court = new Court({ clients: "open", maxClients: 2_000, store: level1() });
     const requests = Array.from({ length: 1_500 }, (_, index) =>
       request({ client: nodeCrypto.sha256(utf8(`client ${index}`)), session: NOW * 1000 }),

@@ -44,7 +44,7 @@ interface ModelClient {
   sessions: ModelSession[];
 }
 
-/** One that gave way to another client. */
+/** An evicted client. */
 interface ModelFormer extends Omit<ModelClient, "sessions"> {
   next: number;
 }
@@ -90,8 +90,8 @@ export class Model {
       const usedMs = former.regular ? former.lastMs : former.watermark / 1000;
       if (now - usedMs > this.limits.clientIdleMsMax) this.forget(former);
     }
-    while (this.level > 0 && this.clients.length > this.limits.maxClients) this.giveWay(now, null);
-    while (this.level > 0 && this.haveTooMuch()) this.giveWay(now, null, (client) => this.isHeavy(client));
+    while (this.level > 0 && this.clients.length > this.limits.maxClients) this.evictClient(now, null);
+    while (this.level > 0 && this.haveTooMuch()) this.evictClient(now, null, (client) => this.isHeavy(client));
     return requests.map((request) => ({
       ...(request.kind === "resolve" ? this.resolve(request, now) : this.ordered(request, now)),
     }));
@@ -153,7 +153,7 @@ export class Model {
         Object.assign(client, { sinceMs, regular, watermark: goesOn ? former.watermark - 1 : former.watermark });
         this.formers = this.formers.filter((one) => one !== former);
       }
-      if (full) this.giveWay(now, client);
+      if (full) this.evictClient(now, client);
       this.clients.push(client);
     }
     const base = goesOn ? former.next : 1;
@@ -193,7 +193,7 @@ export class Model {
   }
 
   /** Who was not used for longest makes room, and is remembered by its newest session. */
-  private giveWay(now: number, returning: ModelClient | null, may = (_: ModelClient): boolean => true): void {
+  private evictClient(now: number, returning: ModelClient | null, may = (_: ModelClient): boolean => true): void {
     this.clients.sort((a, b) => a.lastMs - b.lastMs || (a.id < b.id ? -1 : 1));
     const [{ sessions, ...client }] = this.clients.splice(this.clients.findIndex(may), 1) as [ModelClient];
     const watermark = Math.max(client.watermark, ...sessions.map((session) => session.number));

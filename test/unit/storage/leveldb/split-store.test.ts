@@ -219,7 +219,7 @@ describe("a disk that is nearly full", () => {
   beforeEach(() => store.write(keys(100).map((key) => large(key))));
 
   it("gets no rewrite until it has room again", async () => {
-    const room = vi.spyOn(ValueFiles.prototype, "hasRoom").mockResolvedValue(false);
+    const room = vi.spyOn(ValueFiles.prototype, "hasSpace").mockResolvedValue(false);
     await thinOut();
     expect(await valueFiles()).toHaveLength(10);
     room.mockRestore();

@@ -1,4 +1,4 @@
-/** Clients that give way to others from level 1 on (protocol section 3, "Eviction of clients"). */
+/** The eviction of clients from level 1 on (protocol section 3, "Eviction of clients"). */
 import { describe, expect, test } from "vitest";
 import { type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -32,7 +32,7 @@ function flood(bench: Bench, count: number, { atMs, aheadMs = 0 }: { atMs: numbe
 const reasonOf = ({ status, result }: OrderedReply) =>
   `${status} ${status === "REFUSED" ? latin1(result ?? utf8("")) : ""}`;
 
-describe("3: clients that give way", () => {
+describe("3: eviction of clients", () => {
   test("identities that each wrote once do not lock the cluster", () => {
     const bench = benchAt(1);
     flood(bench, 3, { atMs: START_MS });
@@ -57,7 +57,7 @@ describe("3: clients that give way", () => {
     expect(bench.one(request({ session })).instance).toBe(first.instance);
   });
 
-  test("who gave way goes on in its session; what was executed is not executed again", () => {
+  test("an evicted client goes on in its session; what was executed is not executed again", () => {
     const bench = benchAt(1);
     const session = START_MS * 1000;
     bench.one(request({ session }), START_MS);
@@ -73,7 +73,7 @@ describe("3: clients that give way", () => {
     expect(bench.one(request({ session, sequence: 3 })).status).toBe("OK");
   });
 
-  test("it is remembered until it is a client again, though another one gives way for it", () => {
+  test("it is remembered until it is a client again, though another one is evicted for it", () => {
     const bench = benchAt(1, { maxClients: 1, limits: { formerClientsMax: 1 } });
     const session = START_MS * 1000;
     bench.one(request({ session }), START_MS);
@@ -146,7 +146,7 @@ describe("3: clients that give way", () => {
     expect(bench.one(request({ session: START_MS * 1000, sequence: 9 })).status).toBe("SESSION_EXPIRED");
   });
 
-  test("a client that leaves much behind gives up its oldest sessions; all together give way to who is there", () => {
+  test("a client that leaves much behind gives up its oldest sessions; if all together have too much, some are evicted", () => {
     const bench = benchAt(1, { maxClients: 2, limits: { clientRecordsMax: 6, recordsMax: 0 } });
     const session = START_MS * 1000;
     for (let index = 0; index < 12; index++) {
@@ -179,7 +179,7 @@ describe("3: clients that give way", () => {
     expect(bench.one(request({ session })).instance).toBe(first.instance);
   });
 
-  test("no session begins far ahead while as many that gave way are remembered as may be", () => {
+  test("no session begins far ahead while as many evicted clients are remembered as may be", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2, recordsMax: 0, lightRecordsMax: 1 } });
     // Each has more than a light client, so that there is always a place.
     for (let second = 0; second < 9; second++) {
@@ -193,7 +193,7 @@ describe("3: clients that give way", () => {
     expect([ahead(HOUR_MS), ahead(70_000)]).toEqual(["REFUSED SESSION_AHEAD", "OK "]);
   });
 
-  test("what is remembered of those who gave way is bounded", () => {
+  test("what is remembered of evicted clients is bounded", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 5 } });
     for (let second = 0; second < 50; second++) flood(bench, 4, { atMs: START_MS + second * 1_000 });
     bench.write();

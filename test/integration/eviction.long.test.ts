@@ -7,7 +7,7 @@ import { compiled, run } from "./programs.ts";
 
 const CLIENTS = 6;
 
-test("an open cluster serves them all; those who gave way go on where they were, also after a restart", async () => {
+test("an open cluster serves them all; evicted clients go on where they were, also after a restart", async () => {
   const cluster = await TestCluster.start();
   // A new cluster is at the newest level already; then this changes nothing.
   expect((await cluster.kv(["view", "upgrade", "--yes"])).code).toBe(0);
