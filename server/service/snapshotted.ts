@@ -8,6 +8,7 @@
 import { concat, sameBytes } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { HARDENING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type {
   AccessRules,
   ExecutionContext,
@@ -34,21 +35,25 @@ export interface SnapshottedService extends Omit<Service, "load"> {
 
 /** Makes a service factory for `Replica.start` from a function that creates a service with `snapshot` and `install`. */
 export function snapshotted(create: () => SnapshottedService): ServiceFactory {
-  return (state) => new SnapshotKeeper(state, create());
+  return (state, level = () => LEVEL_NEWEST) => new SnapshotKeeper(state, create(), level);
 }
 
 class SnapshotKeeper implements Service {
   readonly #state: ServiceState;
   readonly #service: SnapshottedService;
+  readonly #level: () => number;
   /** The snapshot that the stored entries contain. */
   #stored: Uint8Array = new Uint8Array(0);
+  /** `#stored` may share its memory with the service, and so proves nothing about the entries. */
+  #shared = false;
   /** Of the snapshot that is being loaded; otherwise 0 and empty. */
   #length = 0;
   #loaded: Uint8Array[] = [];
   /** The batch may have changed the service's state. */
   #touched = false;
 
-  constructor(state: ServiceState, service: SnapshottedService) {
+  constructor(state: ServiceState, service: SnapshottedService, level: () => number) {
+    this.#level = level;
     this.#state = state;
     this.#service = service;
   }
@@ -75,13 +80,13 @@ class SnapshotKeeper implements Service {
       const fits = left > 0 && value.length === Math.min(left, CHUNK_BYTES);
       if (!fits || key !== chunkKey(this.#loaded.length)) throw new Malformed("SNAPSHOT_CHUNK");
       // `value` is valid only during this call.
-      this.#loaded.push(value.slice());
+      this.#loaded.push(new Uint8Array(value));
     }
     if (this.#length > this.#loaded.length * CHUNK_BYTES) return;
     this.#stored = concat(this.#loaded);
     this.#length = 0;
     this.#loaded = [];
-    this.#service.install(this.#stored.slice());
+    this.#service.install(new Uint8Array(this.#stored));
   }
 
   beginBatch(batch: OrderedBatch): void {
@@ -133,14 +138,18 @@ class SnapshotKeeper implements Service {
   }
 
   #store(given: Uint8Array): void {
-    const snapshot = given.slice();
+    // `slice` does not copy a Buffer, so the lower levels miss changes that a service makes to one in place.
+    const copies = this.#level() >= HARDENING_LEVEL;
+    const snapshot = copies ? new Uint8Array(given) : given.slice();
     const before = this.#stored;
-    if (sameBytes(snapshot, before)) return;
+    const rewrites = copies && this.#shared;
+    this.#shared = !copies;
+    if (!rewrites && sameBytes(snapshot, before)) return;
     const end = Math.max(snapshot.length, before.length);
     for (let at = 0; at < end; at += CHUNK_BYTES) {
       const chunk = snapshot.subarray(at, at + CHUNK_BYTES);
       if (chunk.length === 0) this.#state.delete(chunkKey(at / CHUNK_BYTES));
-      else if (!sameBytes(chunk, before.subarray(at, at + CHUNK_BYTES)))
+      else if (rewrites || !sameBytes(chunk, before.subarray(at, at + CHUNK_BYTES)))
         this.#state.set(chunkKey(at / CHUNK_BYTES), chunk);
     }
     if (snapshot.length !== before.length) this.#state.set(LENGTH_KEY, new Writer(8).u53(snapshot.length).finish());
