@@ -1,6 +1,6 @@
 /**
  * The interface of a data directory, and the replacement of its state by the staged one (docs/internals/formats.md,
- * "Installing a state"). After a crash, the next open completes or undoes it.
+ * "Staging and installing a state"). After a crash, the next open completes or undoes it.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
