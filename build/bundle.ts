@@ -62,6 +62,20 @@ const required: Plugin = {
   },
 };
 
+/** `ws` requires these modules at once, but needs them only for TLS and compression. Loading them would delay every start of `kv`. */
+const loadedOnUse: Plugin = {
+  name: "loaded-on-use",
+  setup(builder) {
+    const namespace = "loaded-on-use";
+    builder.onResolve({ filter: /^(https|tls|zlib)$/ }, ({ path, importer }) =>
+      importer.includes(join("node_modules", "ws", "lib")) ? { path, namespace } : undefined,
+    );
+    builder.onLoad({ filter: /./, namespace }, ({ path }) => ({
+      contents: `module.exports = new Proxy({}, { get: (_, name) => require("node:${path}")[name] })`,
+    }));
+  },
+};
+
 interface Bundles {
   readonly outputs: readonly string[];
   readonly inputs: readonly string[];
@@ -76,7 +90,8 @@ async function bundle(entryPoints: string[], options: BuildOptions): Promise<Bun
     bundle: true,
     format: "esm",
     logLevel: "warning",
-    define: { QUORATE_BUILD },
+    // Otherwise `ws` looks for an optional native package at each start.
+    define: { QUORATE_BUILD, "process.env.WS_NO_BUFFER_UTIL": "true" },
     ...options,
     metafile: true,
   });
@@ -121,7 +136,7 @@ const AS_SCRIPT: BuildOptions = {
   minifyWhitespace: true,
   minifySyntax: true,
   external: NATIVE,
-  plugins: [sources("bundleUrl")],
+  plugins: [sources("bundleUrl"), loadedOnUse],
   // A field is then never `undefined` before its first value, so V8 knows its type.
   tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } },
   banner: { js: '"use strict";const bundleUrl = require("node:url").pathToFileURL(__filename).href;' },
