@@ -84,9 +84,12 @@ describe("how a bug ends", () => {
   it("in a real hunt, and no bug stays behind for the next one", async () => {
     const hunter = new Hunter();
     onTestFinished(() => hunter.close());
-    const places = [{ file: "test/unit/repository/long-files.test.ts", test: "" }];
+    const places = [{ file: "test/unit/evaluation/timeline-figures.test.ts", test: "" }];
     const hunt = async (replace: string | null, silenceMs = 100_000) => {
-      const mutation = replace === null ? undefined : bug("a", "test/long-files.ts", { find: ".sort()", replace });
+      const mutation =
+        replace === null
+          ? undefined
+          : bug("a", "test/evaluation/timeline/timeline-figures.ts", { find: ".sort((a, b) => a - b)", replace });
       return (await hunter.hunt({ suite: "unit", places, silenceMs }, mutation))?.how;
     };
     expect(await hunt(".slice(1)")).toBe("test");
