@@ -20,7 +20,7 @@ import { commandOf, startProgram } from "./benchmarks.ts";
 const PARTS = [
   "peers --clients 1000,100 --value-bytes 100 --seconds 3 --warmup 3 --rounds 2",
   // One client needs long to make Node.js optimize the path of a put.
-  "peers --clients 1 --value-bytes 100 --operations put --seconds 4 --warmup 15 --rounds 1",
+  "peers --clients 1 --value-bytes 100 --operations put --seconds 4 --warmup 30 --rounds 1",
   "peers --clients 1 --value-bytes 100 --operations get --seconds 2 --warmup 3 --rounds 1",
   "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 2 --rounds 1",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
@@ -117,9 +117,7 @@ async function main(): Promise<number> {
     if (!(await measure(part))) failed.push(part[0]);
     if (interrupted.signal.aborted) return 1;
   }
-  console.log(
-    `\n${parts.length} parts in ${secondsSince(begunMs)} s; failed or missed a target: ${failed.join(", ") || "none"}`,
-  );
+  console.log(`\n${secondsSince(begunMs)} s in all; failed or missed a target: ${failed.join(", ") || "none"}`);
   return failed.length === 0 ? 0 : 1;
 }
 

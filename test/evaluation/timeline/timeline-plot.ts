@@ -3,7 +3,7 @@
  *
  *   npm run bench -- timeline-plot docs/evaluation
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Plot, plotSvg } from "./plot.ts";
@@ -15,6 +15,7 @@ const ROOM_ABOVE = 1.15;
 /** Writes timeline.csv, and timeline.svg and timeline.png from what is in it, into a folder. */
 export function writeTimeline(folder: string, timeline: EventTimeline): void {
   const csv = timelineCsv(timeline);
+  mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "timeline.csv"), csv);
   const svg = plotSvg(plotOf(parseTimelineCsv(csv)));
   writeFileSync(join(folder, "timeline.svg"), svg);
