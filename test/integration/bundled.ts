@@ -2,8 +2,8 @@
  * A program of the tests as one file of JavaScript, made anew for each test file that asks for it. `tsx` would find and compile its modules at
  * every start, which takes two seconds of CPU time instead of 0.3. Each module keeps the `import.meta.url` of its source.
  */
-import { rmSync } from "node:fs";
-import { readFile } from "node:fs/promises";
+import { hash, randomUUID } from "node:crypto";
+import { readFile, rename } from "node:fs/promises";
 import { basename } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, type Plugin } from "esbuild";
@@ -26,8 +26,9 @@ const sourceUrls: Plugin = {
 
 export async function bundled(program: URL): Promise<URL> {
   const source = fileURLToPath(program);
-  const made = new URL(`${basename(source, ".ts")}-${process.pid}.mjs`, FOLDER);
-  const outfile = fileURLToPath(made);
+  const made = new URL(`${basename(source, ".ts")}-${hash("sha256", source).slice(0, 8)}.mjs`, FOLDER);
+  // Other test files may read the bundle meanwhile, so it is replaced atomically.
+  const outfile = `${fileURLToPath(made)}.${randomUUID()}`;
   await build({
     entryPoints: [source],
     outfile,
@@ -40,6 +41,6 @@ export async function bundled(program: URL): Promise<URL> {
     plugins: [sourceUrls],
     logLevel: "warning",
   });
-  process.once("exit", () => rmSync(outfile, { force: true }));
+  await rename(outfile, made);
   return made;
 }

@@ -53,7 +53,8 @@ class AsOrdered extends BaseSequencer {
 process.env.QUORATE_LONG = "1";
 const vitest = await createVitest(
   "test",
-  { root: ROOT, watch: false, pool: "threads", maxWorkers: 1, cache: false, reporters: [reporter] },
+  // A thread cannot have options of V8.
+  { root: ROOT, watch: false, pool: "threads", execArgv: [], maxWorkers: 1, cache: false, reporters: [reporter] },
   { test: { sequence: { sequencer: AsOrdered } } },
 );
 await vitest.standalone();
