@@ -12,6 +12,7 @@ import { type BuildOptions, build, type Plugin, transform } from "esbuild";
 import { commitOf } from "./commit.ts";
 import { declare, packageAt, packagesOf } from "./contents.ts";
 import { writeDeclarations } from "./declarations.ts";
+import { withConstants, withPlainMembers } from "./faster-code.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const DIST = join(ROOT, "dist");
@@ -33,7 +34,7 @@ const PARTS = "parts";
  * Gives each module the `import.meta.url` that it would have in `dist`, so that it finds the files beside it, and
  * imports zod so that tree shaking works. `bundleUrl` is an expression for the URL of the bundle.
  */
-const sources = (bundleUrl: string): Plugin => ({
+const sources = (bundleUrl: string, change?: (text: string) => string): Plugin => ({
   name: "sources",
   setup(builder) {
     builder.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
@@ -41,7 +42,7 @@ const sources = (bundleUrl: string): Plugin => ({
       const text = (await readFile(path, "utf8"))
         .replaceAll("import.meta.url", `new URL(${JSON.stringify(`../${module}`)}, ${bundleUrl}).href`)
         .replace('import { z } from "zod"', 'import * as z from "zod"');
-      return { contents: text, loader: "ts" };
+      return { contents: change?.(text) ?? text, loader: "ts" };
     });
   },
 });
@@ -136,13 +137,23 @@ const AS_SCRIPT: BuildOptions = {
   minifyWhitespace: true,
   minifySyntax: true,
   external: NATIVE,
-  plugins: [sources("bundleUrl"), loadedOnUse],
+  plugins: [sources("bundleUrl", withPlainMembers), loadedOnUse],
   // A field is then never `undefined` before its first value, so V8 knows its type.
   tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } },
   banner: { js: '"use strict";const bundleUrl = require("node:url").pathToFileURL(__filename).href;' },
   // Only code that runs from the source files uses `import.meta`.
   logOverride: { "empty-import-meta": "silent" },
 };
+
+/** Writes the bundles of the programs. */
+async function scripts(entryPoints: string[]): Promise<Bundles> {
+  const bundles = await bundle(entryPoints, AS_SCRIPT);
+  for (const output of bundles.outputs) {
+    const path = join(ROOT, output);
+    writeFileSync(path, withConstants(readFileSync(path, "utf8")));
+  }
+  return bundles;
+}
 
 /**
  * The server's file is both a shell script and JavaScript. Its second line, `":" /*`, does nothing in a shell, which
@@ -180,7 +191,7 @@ const built = await Promise.all([
     ON_NODE,
   ),
   bundle(["cli/bench/echo-server.ts", "cli/running/guard.ts"], { ...ON_NODE, splitting: false }),
-  bundle(["cli/main.ts", "server/main.ts", "cli/etcd/api-server.ts"], AS_SCRIPT),
+  scripts(["cli/main.ts", "server/main.ts", "cli/etcd/api-server.ts"]),
   bundle(["client/browser.ts"], IN_BROWSERS),
   bundle(["cli/ui/page/main.ts", "cli/ui/page/style.css"], AS_PAGE),
 ]);

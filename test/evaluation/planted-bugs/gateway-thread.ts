@@ -37,7 +37,13 @@ export const GATEWAY_THREAD_BUGS: readonly Mutation[] = [
   {
     name: "thread-passes-changed-frames",
     rule: "2: a changed frame ends the connection",
-    changes: [{ file: RELAY, find: "payloadOf(this.cipher.open(bytes));", replace: "payloadOf(this.cipher.open(bytes)) ?? bytes;" }],
+    changes: [
+      {
+        file: RELAY,
+        find: "payloadOf(this.cipher.open(bytes));",
+        replace: "payloadOf(this.cipher.open(bytes)) ?? bytes;",
+      },
+    ],
     suite: "unit",
     tests: TESTS,
   },
