@@ -140,7 +140,7 @@ export const CRASH_MODE_BUGS: readonly Mutation[] = [
     rule: "7, crash mode: in its next view a replica waits for n-f-1 others and no more",
     changes: [{ file: REPLICA_STAGE, find: "hear: view.consulted", replace: "hear: view.rememberers" }],
     suite: "unit",
-    tests: ["test/unit/simulation/views.test.ts"],
+    tests: ["test/unit/simulation/views.long.test.ts"],
   },
   {
     name: "crash-mode-lost-journal-heard-by-fewer",

@@ -22,7 +22,7 @@ const TESTS = {
   signatures: ["test/unit/protocol/crypto/ed25519.test.ts"],
   client: ["test/unit/client/connections/views.test.ts"],
   gateway: ["test/unit/network/gateway/gateway.test.ts"],
-  world: ["test/unit/simulation/views.test.ts"],
+  world: ["test/unit/simulation/views.long.test.ts"],
   start: ["test/unit/consensus/ordering/next-view-start.test.ts"],
   voteRecovery: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
   views: ["test/unit/membership/views.test.ts"],
