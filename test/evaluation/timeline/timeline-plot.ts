@@ -1,7 +1,7 @@
 /**
  * The plot of a timeline. `npm run bench -- timeline` writes it with its data; to draw it again from those:
  *
- *   npm run bench -- timeline-plot docs/evaluation
+ *   npm run bench -- timeline-plot docs/images
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -51,6 +51,6 @@ export function plotOf({ load, bucketMs, buckets, events, levels }: EventTimelin
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  const folder = process.argv[2] ?? join("docs", "evaluation");
+  const folder = process.argv[2] ?? join("docs", "images");
   writeTimeline(folder, parseTimelineCsv(readFileSync(join(folder, "timeline.csv"), "utf8")));
 }

@@ -4,7 +4,7 @@
  * cluster to its promises: nothing acknowledged is lost, all that was recorded is linearizable, and between two events it serves as
  * much as before the first.
  *
- *   npm run bench -- timeline --quiet-seconds 12 --clients 200 --load-share 0.4 --out docs/evaluation
+ *   npm run bench -- timeline --quiet-seconds 12 --clients 200 --load-share 0.4 --out docs/images
  */
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
@@ -106,7 +106,7 @@ function optionsOf(): Options {
       "quiet-seconds": { type: "string", default: "12" },
       clients: { type: "string", default: "200" },
       "load-share": { type: "string", default: "0.4" },
-      out: { type: "string", default: "docs/evaluation" },
+      out: { type: "string", default: "docs/images" },
       json: { type: "boolean", default: false },
     },
   });
