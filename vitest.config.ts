@@ -21,8 +21,8 @@ export default defineConfig({
     testTimeout: 120_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 60_000 } },
-    // Long tests wait more, so more of them share the cores.
-    maxWorkers: LONG ? 4 : 3,
+    // A fourth worker keeps two cores busier, but slows the real processes of the other tests.
+    maxWorkers: 3,
     // Modules are loaded once for all files of a process: a fifth of the time.
     isolate: false,
     sequence: { sequencer: SlowestFirst },

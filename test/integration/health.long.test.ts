@@ -63,7 +63,7 @@ test("frozen replicas and lost disks are no quorum, and the last replica still g
   await Promise.all([2, 3].map((replica) => loseDisk(cluster, replica)));
   await Promise.all([2, 3].map((replica) => cluster.startOne(replica)));
   await expect.poll(async () => (await cluster.http(0, "/readyz")).text, SOON).toContain("4 of 4 connected, 2 voting");
-  expect(await readiness(cluster)).toEqual([503, 503, 503, 503]);
+  await expect.poll(() => readiness(cluster), SOON).toEqual([503, 503, 503, 503]);
   expect(await cluster.metric(0, "quorate_ready")).toBe(0);
   expect(await cluster.kv(["status", "--timeout", "3s"])).toMatchObject({
     code: 3,

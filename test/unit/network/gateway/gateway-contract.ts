@@ -818,6 +818,8 @@ export function gatewayContract(
       const client = await login(1);
       const connection = gateway.connectionOf(aliceId, 1);
       const frame = Buffer.alloc(1024 * 1024);
+      // A thread counts the WELCOME as read a moment after the client has it.
+      await until(() => connection?.queuedBytes === 0, "an empty queue");
       for (let round = 1; round <= 3; round++) {
         for (let index = 0; index < 4; index++) expect(connection?.send(frame)).toBe(true);
         await until(() => client.frames.length === 2 + 4 * round && connection?.queuedBytes === 0, "all read");
