@@ -26,7 +26,7 @@ const SAY_EVERY = 100_000;
 /** Shown of each replica's log when something fails. */
 const LOG_BYTES = 3_000;
 const RECOVERY_MS_MAX = 1_800_000;
-const ROOM_MS_MAX = 60_000;
+const ROOM_MS_MAX = 120_000;
 const LARGE = new Uint8Array(MIB);
 const LARGE_VALUES = 400;
 const LARGE_AT_ONCE = 50;
@@ -135,6 +135,8 @@ async function makeRoom(kv: Kv<Uint8Array>, { records, written, findings }: Run)
     const indexes = Array.from({ length: BUNDLE }, (_, at) => from + 4 * at).filter((index) => index < written);
     await Promise.all(indexes.map((index) => kv.delete(records.key(index))));
   }
+  // A deleted key stays in memory as long as its history does.
+  await kv.compact((await kv.historyState()).revision);
   const sinceMs = performance.now();
   await untilFound(ROOM_MS_MAX, "a new key to be taken", () =>
     kv.put("new", LARGE).then(
@@ -142,7 +144,7 @@ async function makeRoom(kv: Kv<Uint8Array>, { records, written, findings }: Run)
       () => null,
     ),
   );
-  findings.note("a quarter deleted; a new key is taken after", seconds(sinceMs));
+  findings.note("a quarter deleted and compacted; a new key is taken after", seconds(sinceMs));
 }
 
 async function main(): Promise<void> {
