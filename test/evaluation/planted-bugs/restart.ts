@@ -166,7 +166,7 @@ export const RESTART_BUGS: readonly Mutation[] = [
       {
         file: CATCH_UP,
         find: "if (!this.#proveByStatus(segment)) this.#requests.avoid(source);",
-        replace: "this.#port.learn(segment.batches.slice(skipped));",
+        replace: "this.#chain.learn(segment.batches.slice(skipped), null);",
       },
     ],
     suite: "targeted",

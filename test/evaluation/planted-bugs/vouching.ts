@@ -173,7 +173,7 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
       {
         file: "server/consensus/ordering/ordering.ts",
         find: "    ballot.proposal = proposal;\n",
-        replace: "    ballot.proposal = proposal;\n    this.#port.examined(proposal);\n",
+        replace: "    ballot.proposal = proposal;\n    this.#context.tell((part) => part.onExamined?.(proposal));\n",
       },
     ],
     suite: "unit",

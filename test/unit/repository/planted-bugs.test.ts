@@ -1,6 +1,7 @@
 /** The list of planted bugs keeps up with the code: each of them still applies, so that none is hunted in vain. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { transformSync } from "esbuild";
 import { describe, expect, it } from "vitest";
 import { PLANTED_BUGS } from "../../evaluation/planted-bugs/all.ts";
 import { changed } from "../../evaluation/planted-bugs/mutation.ts";
@@ -8,7 +9,7 @@ import { changed } from "../../evaluation/planted-bugs/mutation.ts";
 const root = join(import.meta.dirname, "../../..");
 
 describe("planted bugs", () => {
-  it("each changes text that occurs exactly once in the tree as it is", () => {
+  it("each changes text that occurs exactly once in the tree as it is, and leaves code that compiles", () => {
     for (const { name, changes } of PLANTED_BUGS) {
       const texts = new Map<string, string>();
       for (const change of changes) {
@@ -19,6 +20,9 @@ describe("planted bugs", () => {
         }, name).not.toThrow();
         expect(planted, name).not.toBe(text);
         texts.set(change.file, planted);
+      }
+      for (const [file, text] of texts) {
+        if (file.endsWith(".ts")) expect(() => transformSync(text, { loader: "ts" }), name).not.toThrow();
       }
     }
   });
