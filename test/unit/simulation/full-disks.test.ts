@@ -6,7 +6,7 @@ import { World } from "../../simulation/world.ts";
 import { decodeCommand } from "../service/fixtures.ts";
 
 const SECOND_US = 1_000_000;
-const WORKLOAD = { commands: 100_000, callers: 2, keys: 10, thinkUs: 200_000, burstMax: 1, readShare: 0.5 };
+const WORKLOAD = { commands: 100_000, callers: 2, keys: 10, thinkUs: 20_000, burstMax: 1, readShare: 0.5 };
 
 /** What was acknowledged of the calls made from one moment to another. */
 function typesOf(seen: readonly Acknowledged[], fromUs: number, toUs: number): Set<string> {
