@@ -14,6 +14,7 @@
  * 3. There is at most one entry per (client, session, sequence): the first one.
  * 4. A client with few pending requests does not wait longer because other clients have many.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { MUST_SIGN_MAX } from "../../../protocol/base/limits.ts";
@@ -32,7 +33,7 @@ import {
   sourceOf,
 } from "./client-queue.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
-import type { Holding } from "./holders.ts";
+import { type Holding, remember } from "./holders.ts";
 import { blamedSinceUs, type Judging, Lateness } from "./lateness.ts";
 import { OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
 import { Unseen } from "./unseen.ts";
@@ -275,8 +276,7 @@ export class RequestQueue {
   /** False if the client had to sign already. */
   mustSign(client: Digest): boolean {
     if (this.#mustSign.has(client)) return false;
-    this.#mustSign.add(client);
-    if (this.#mustSign.size > MUST_SIGN_MAX) this.#mustSign.delete(this.#mustSign.values().next().value as Digest);
+    remember(this.#mustSign, client, MUST_SIGN_MAX);
     for (const entry of this.#clients.get(client)?.entries ?? []) if (entry) this.#bar(entry);
     return true;
   }

@@ -4,7 +4,9 @@
  *
  * Invariant: with at most f liars or wrong clocks, the time in use is within the tolerance of correct clocks.
  */
+
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
+import { lowerMedian } from "./median.ts";
 
 const TELL_US = 1_000_000;
 const SILENCE_US_MAX = 10_000_000;
@@ -69,7 +71,7 @@ export class Clocks {
     }
     if (differences.length < this.#options.view.witnesses) return 0;
     // The lower median, so that all members choose the same value even if half of the clocks differ.
-    const median = differences.sort((a, b) => a - b)[Math.floor((differences.length - 1) / 2)] as number;
+    const median = lowerMedian(differences) ?? 0;
     return Math.abs(median) <= this.#options.toleranceMs ? 0 : Math.round(median);
   }
 }

@@ -19,8 +19,8 @@ export const TIME_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/consensus/state/clocks.ts",
-        find: "[Math.floor((differences.length - 1) / 2)]",
-        replace: "[differences.length - 1]",
+        find: "lowerMedian(differences) ?? 0",
+        replace: "Math.max(...differences)",
       },
     ],
     suite: "unit",
