@@ -160,8 +160,11 @@ test("with more than f disks full reads go on, and writes when there is room", a
   let last = 0;
   const writing = async (): Promise<void> => {
     // The last ones end without an answer: nobody is left to order them with.
-    const done = await Promise.allSettled(Array.from({ length: 50 }, () => kv.put("filling", "x".repeat(20_000))));
-    if (done.every((put) => put.status === "fulfilled")) last = Number((await kv.put("last", "one")).revision);
+    const [mark] = await Promise.allSettled([
+      kv.put("last", "one"),
+      ...Array.from({ length: 50 }, () => kv.put("filling", "x".repeat(20_000))),
+    ]);
+    if (mark.status === "fulfilled") last = Number(mark.value.revision);
   };
   await full(filled, 2, writing);
   await full(filled, 3, writing);
