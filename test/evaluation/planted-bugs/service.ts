@@ -220,7 +220,8 @@ export const SERVICE_BUGS: readonly Mutation[] = [
         replace: "true",
       },
     ],
-    suite: "world",
+    suite: "unit",
+    tests: ["test/unit/simulation/reads-after-start.test.ts"],
   },
   {
     name: "refused-request-proposed",

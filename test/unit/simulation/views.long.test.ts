@@ -398,6 +398,7 @@ describe("7: views change under load", () => {
     expect(core.state.heard).toBe(false);
     expect(last.replica?.executedInstance, "the journal waits, and execution for it").toBeLessThan(core.lastDecided);
     await changed(at, { type: "setAddress", id: 1, address: addressAt("x") });
+    expect(core.state.heard, "the end of the view has released the journal").toBe(true);
   });
 
   it("whose state is lost abstains in a view again that it may have voted in", async () => {
