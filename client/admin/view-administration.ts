@@ -16,9 +16,10 @@ import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
 import {
   type Change,
-  decodeReconfiguration,
+  completeReconfiguration,
   encodeInvitation,
   encodeReconfiguration,
+  readyOf,
 } from "../../protocol/membership/reconfiguration.ts";
 import {
   countersigned,
@@ -155,8 +156,8 @@ export class ViewAdministration {
    */
   async order(signed: SignedStatement): Promise<void> {
     if (signed.type !== "reconfigure") return await this.#order(signed);
-    const { change } = decodeReconfiguration(signed.body);
-    await this.#make(signed, this.preview(change, "ready" in change ? change.ready.instance : 0));
+    const { change } = completeReconfiguration(signed);
+    await this.#make(signed, this.preview(change, readyOf(change)?.instance ?? 0));
   }
 
   async #make(signed: SignedStatement, next: View): Promise<View> {

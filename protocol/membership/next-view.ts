@@ -28,7 +28,7 @@ import { faultsTolerated, type Member, memberOf, type ReplicaId, type View, view
 import {
   type Address,
   type Change,
-  decodeReconfiguration,
+  completeReconfiguration,
   type Ready,
   type Reconfiguration,
   readyStatement,
@@ -70,7 +70,7 @@ interface Parts {
   readonly administratorThreshold: number;
 }
 
-export type DecidedBatch = Pick<Batch, "instance" | "timestampMs" | "requests">;
+export type DecidedBatch = Pick<Batch, "instance" | "timestampMs" | "requests" | "attaches">;
 
 /** Any secret key serves to find public keys of small order. */
 const PROBE_SECRET = new Uint8Array(32).fill(9);
@@ -79,7 +79,7 @@ const PROBE_SECRET = new Uint8Array(32).fill(9);
 export function nextView(crypto: Crypto, view: View, batch: DecidedBatch): NextView {
   const signed = statementOf(batch);
   if (typeof signed === "string") return { refused: signed };
-  const body = decoded(() => decodeReconfiguration(signed.body));
+  const body = decoded(() => completeReconfiguration(signed));
   if (isRejection(body)) return { refused: "FORM" };
   if (body.expected !== view.digest) return { refused: "OTHER_VIEW" };
   if (batch.timestampMs > signed.notAfterMs) return { refused: "EXPIRED" };
@@ -93,16 +93,18 @@ export function nextView(crypto: Crypto, view: View, batch: DecidedBatch): NextV
 export function reconfigurationOf(batch: DecidedBatch): Reconfiguration | null {
   const signed = statementOf(batch);
   if (typeof signed === "string") return null;
-  const body = decoded(() => decodeReconfiguration(signed.body));
+  const body = decoded(() => completeReconfiguration(signed));
   return isRejection(body) ? null : body;
 }
 
-function statementOf({ requests }: DecidedBatch): SignedStatement | RefusalCode {
+function statementOf({ requests, attaches = false }: DecidedBatch): SignedStatement | RefusalCode {
   const [request] = requests;
   if (requests.length !== 1 || request?.kind !== "administer") return "FORM";
   if (request.bytes.length > LINK_BATCH_BYTES_MAX - BATCH_HEADER_BYTES - BATCH_REQUEST_HEADER_BYTES) return "SIZE";
   const signed = decoded(() => decodeSignedStatement(request.commands[0] as Uint8Array));
-  return isRejection(signed) || signed.type !== "reconfigure" ? "FORM" : signed;
+  if (isRejection(signed) || signed.type !== "reconfigure") return "FORM";
+  // Without the mark, the batch may be of a level at which these bytes are no statement.
+  return signed.attached && !attaches ? "FORM" : signed;
 }
 
 function signedByAdministrators(crypto: Crypto, view: View, signed: SignedStatement): boolean {
@@ -122,7 +124,7 @@ export function changedView(crypto: Crypto, view: View, at: { change: Change; in
   if (claim && isSmallOrder(claim.member.signKey)) return { refused: "SIGN_KEY_WEAK" };
   const made = viewWith(crypto, view, at);
   // Faults of the READY come last: a plan is previewed before its READY exists, and must show any other fault.
-  return "view" in made && claim && isSmallOrder(claim.ready.signature) ? { refused: "READY_SIGNATURE" } : made;
+  return "view" in made && claim?.ready && isSmallOrder(claim.ready.signature) ? { refused: "READY_SIGNATURE" } : made;
 }
 
 function viewWith(crypto: Crypto, view: View, at: { change: Change; instance: number }): NextView {
@@ -235,10 +237,10 @@ function sameAdministrators(view: View, change: Extract<Change, { type: "adminis
   return same && change.threshold === view.administratorThreshold;
 }
 
-/** A member that joins or gets new keys needs a recent READY, signed for the current view. */
+/** A member that joins or gets new keys needs a recent READY, signed for the current view. Only a preview lacks it. */
 function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance: number }): RefusalCode | null {
   const claim = readyClaim(view, at.change);
-  if (claim === null) return null;
+  if (!claim?.ready) return null;
   const { member, ready } = claim;
   const age = at.instance - ready.instance;
   if (age < 0 || age > READY_AGE_INSTANCES_MAX) return "READY_AGE";
@@ -248,7 +250,7 @@ function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance
 }
 
 /** Null if no member joins or gets new keys. */
-function readyClaim(view: View, change: Change): { member: Member; ready: Ready } | null {
+function readyClaim(view: View, change: Change): { member: Member; ready: Ready | null } | null {
   switch (change.type) {
     case "add":
     case "replace":

@@ -6,6 +6,7 @@ import { type Digest, latin1 } from "../base/bytes.ts";
 import { assertNever, Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, HOST_BYTES_MAX, REPLICA_ID_MAX } from "../base/limits.ts";
+import type { SignedStatement } from "../ordering/administration.ts";
 import { SIGNATURE_BYTES } from "../ordering/request.ts";
 import { type Member, type ReplicaId, writeTag } from "../ordering/view.ts";
 
@@ -23,10 +24,11 @@ export interface Ready {
   readonly signature: Uint8Array;
 }
 
+/** A `ready` of null is attached after the administrators have signed (`withReady`). That needs level 6. */
 export type Change =
-  | { readonly type: "add"; readonly member: Member; readonly ready: Ready }
+  | { readonly type: "add"; readonly member: Member; readonly ready: Ready | null }
   | { readonly type: "remove"; readonly id: ReplicaId }
-  | { readonly type: "replace"; readonly id: ReplicaId; readonly member: Member; readonly ready: Ready }
+  | { readonly type: "replace"; readonly id: ReplicaId; readonly member: Member; readonly ready: Ready | null }
   | { readonly type: "setF"; readonly f: number }
   | { readonly type: "setAddress"; readonly id: ReplicaId; readonly address: Address }
   | {
@@ -34,7 +36,7 @@ export type Change =
       readonly id: ReplicaId;
       readonly signKey: Uint8Array;
       readonly boxKey: Uint8Array;
-      readonly ready: Ready;
+      readonly ready: Ready | null;
     }
   | { readonly type: "administrators"; readonly keys: readonly Uint8Array[]; readonly threshold: number };
 export type ChangeType = Change["type"];
@@ -50,6 +52,32 @@ const CHANGE_TYPES: readonly ChangeType[] = [
   "administrators",
 ];
 
+/** Added to the type of a change whose READY is attached. */
+const AWAITS_READY = 0x80;
+
+/** Null if the change needs no READY, or awaits it. */
+export function readyOf(change: Change): Ready | null {
+  return "ready" in change ? change.ready : null;
+}
+
+export function awaitsReady(change: Change): boolean {
+  return "ready" in change && change.ready === null;
+}
+
+/** For a RECONFIGURE that `awaitsReady`. Anybody may attach a READY, but only the joining replica can make one. */
+export function withReady(signed: SignedStatement, ready: Ready): SignedStatement {
+  return { ...signed, attached: writeReady(new Writer(128), ready).finish() };
+}
+
+/** The body of a RECONFIGURE with its READY in place. @throws Malformed, also if a READY is missing or one too many */
+export function completeReconfiguration({ body, attached }: SignedStatement): Reconfiguration {
+  const signed = decodeReconfiguration(body);
+  const { change } = signed;
+  if (awaitsReady(change) !== (attached !== undefined)) throw new Malformed("CHANGE_READY");
+  if (attached === undefined || !("ready" in change)) return signed;
+  return { ...signed, change: { ...change, ready: readReady(new Reader(attached)) } };
+}
+
 /** With the digests of the view before (`expected`) and after (`resulting`), so that administrators sign both. */
 export interface Reconfiguration {
   readonly expected: Digest;
@@ -58,7 +86,8 @@ export interface Reconfiguration {
 }
 
 export function encodeReconfiguration({ expected, resulting, change }: Reconfiguration): Uint8Array {
-  const writer = new Writer(1024).rawLatin1(expected).rawLatin1(resulting).u8(CHANGE_TYPES.indexOf(change.type));
+  const type = CHANGE_TYPES.indexOf(change.type) + (awaitsReady(change) ? AWAITS_READY : 0);
+  const writer = new Writer(1024).rawLatin1(expected).rawLatin1(resulting).u8(type);
   return writeChange(writer, change).finish();
 }
 
@@ -90,25 +119,28 @@ export function decodeReconfiguration(bytes: Uint8Array): Reconfiguration {
   const reader = new Reader(bytes);
   const expected = reader.rawLatin1(32) as Digest;
   const resulting = reader.rawLatin1(32) as Digest;
-  const change = readChange(reader, CHANGE_TYPES[reader.u8()]);
+  const type = reader.u8();
+  const awaits = type >= AWAITS_READY;
+  const change = readChange(reader, CHANGE_TYPES[type % AWAITS_READY], awaits ? () => null : readReady);
+  if (awaits && !awaitsReady(change)) throw new Malformed("CHANGE_TYPE");
   reader.end();
   return { expected, resulting, change };
 }
 
-function readChange(reader: Reader, type: ChangeType | undefined): Change {
+function readChange(reader: Reader, type: ChangeType | undefined, ready: (reader: Reader) => Ready | null): Change {
   switch (type) {
     case "add":
-      return { type, member: readMember(reader), ready: readReady(reader) };
+      return { type, member: readMember(reader), ready: ready(reader) };
     case "remove":
       return { type, id: reader.u32() };
     case "replace":
-      return { type, id: reader.u32(), member: readMember(reader), ready: readReady(reader) };
+      return { type, id: reader.u32(), member: readMember(reader), ready: ready(reader) };
     case "setF":
       return { type, f: reader.u32() };
     case "setAddress":
       return { type, id: reader.u32(), address: readAddress(reader) };
     case "rotateKey":
-      return { type, id: reader.u32(), ...readKeys(reader), ready: readReady(reader) };
+      return { type, id: reader.u32(), ...readKeys(reader), ready: ready(reader) };
     case "administrators":
       return readAdministrators(reader);
     case undefined:
@@ -170,8 +202,8 @@ export function sameAddress(a: Address, b: Address): boolean {
   return a.host === b.host && samePorts;
 }
 
-function writeReady(writer: Writer, { instance, root, signature }: Ready): Writer {
-  return writer.u53(instance).rawLatin1(root).raw(signature);
+function writeReady(writer: Writer, ready: Ready | null): Writer {
+  return ready ? writer.u53(ready.instance).rawLatin1(ready.root).raw(ready.signature) : writer;
 }
 
 function readReady(reader: Reader): Ready {

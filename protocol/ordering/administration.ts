@@ -18,6 +18,8 @@ import { type Request, SIGNATURE_BYTES } from "./request.ts";
 import { type View, writeTag } from "./view.ts";
 
 const KEY_BYTES = 32;
+/** An encoded READY: instance, root and signature. */
+const ATTACHED_BYTES = 8 + 32 + SIGNATURE_BYTES;
 
 /** The first byte of a statement is 1 + the position in this list, so add only at the end. */
 export const STATEMENT_TYPES = [
@@ -51,6 +53,8 @@ export interface StatementSignature {
 /** The signatures ascend by key, each key once. */
 export interface SignedStatement extends Statement {
   readonly signatures: readonly StatementSignature[];
+  /** From level 6 on, a RECONFIGURE may be followed by a READY that the signatures do not cover (`withReady`). */
+  readonly attached?: Uint8Array;
 }
 
 export interface Administrators {
@@ -126,7 +130,8 @@ export function countersigned(
 
 /** The only command of an `administer` request. */
 export function encodeSignedStatement(signed: SignedStatement): Uint8Array {
-  return writeSignatures(writeStatement(new Writer(512), signed), signed.signatures).finish();
+  const writer = writeSignatures(writeStatement(new Writer(512), signed), signed.signatures);
+  return (signed.attached ? writer.raw(signed.attached) : writer).finish();
 }
 
 export function writeSignatures(writer: Writer, signatures: readonly StatementSignature[]): Writer {
@@ -141,9 +146,10 @@ export function decodeSignedStatement(input: Uint8Array): SignedStatement {
   const type = STATEMENT_TYPES[reader.u8() - 1];
   if (type === undefined) throw new Malformed("STATEMENT_TYPE");
   const statement = { number: reader.u53(), notAfterMs: reader.u53(), body: reader.bytes(STATEMENT_BODY_BYTES_MAX) };
-  const signatures = readSignatures(reader);
+  const signed = { type, ...statement, signatures: readSignatures(reader) };
+  if (type === "reconfigure" && reader.left === ATTACHED_BYTES) return { ...signed, attached: reader.raw(reader.left) };
   reader.end();
-  return { type, ...statement, signatures };
+  return signed;
 }
 
 /** @throws Malformed, also unless the keys ascend strictly */
@@ -174,6 +180,14 @@ export function statementTypeOf(request: Pick<Request, "kind" | "commands">): St
 /** A RECONFIGURE stands alone in its batch. Unless it is refused, a new view begins after it. */
 export function reconfigures(request: Pick<Request, "kind" | "commands">): boolean {
   return statementTypeOf(request) === "reconfigure";
+}
+
+/** A RECONFIGURE with an attached READY. It has an effect only in a batch that begins with "QBT5". */
+export function attachesReady(request: Pick<Request, "kind" | "commands">): boolean {
+  const [command] = request.commands;
+  if (command === undefined || !reconfigures(request)) return false;
+  const signed = decoded(() => decodeSignedStatement(command));
+  return !isRejection(signed) && signed.attached !== undefined;
 }
 
 export function encodeUpgrade(level: number): Uint8Array {

@@ -5,8 +5,8 @@
  * Invariants:
  * 1. The digest of a batch depends only on its bytes, not on the level or on anything else that a replica knows.
  * 2. No other bytes have the digest of a well-formed batch, not even bytes that are no batch.
- * 3. A batch with a RECONFIGURE always begins with "QBT1", because clients of every release must read it in a view
- *    link.
+ * 3. A batch with a RECONFIGURE begins with "QBT1", so that clients of every release read it in a view link. Only one
+ *    with an attached READY may begin with "QBT5".
  */
 
 import type { Digest } from "../base/bytes.ts";
@@ -14,7 +14,7 @@ import { decoded, isRejection, Malformed } from "../base/errors.ts";
 import { Reader, readU32, Writer } from "../base/layout.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCH_STATEMENTS_MAX, REQUEST_BYTES_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
-import { reconfigures, upgradeIn } from "./administration.ts";
+import { attachesReady, reconfigures, upgradeIn } from "./administration.ts";
 import { decodeRequest, type Request } from "./request.ts";
 import { writeTag } from "./view.ts";
 
@@ -28,6 +28,11 @@ const UPGRADE_MAGIC = 0x5142_5432;
 const OUTLINED_MAGIC = 0x5142_5433;
 /** "QBT4", from level 6 on: like "QBT3", with the elapsed time (u32) after the timestamp. */
 const TIMED_MAGIC = 0x5142_5434;
+/**
+ * "QBT5", from level 6 on: a RECONFIGURE with an attached READY. The mark proves the level to whoever sees only the view
+ * link.
+ */
+const ATTACHED_MAGIC = 0x5142_5435;
 /** "QBT!": the prefix with which malformed "QBT3" and "QBT4" bytes are hashed. No batch may begin with it. */
 const BROKEN_MAGIC = 0x5142_5421;
 /** The outline has the digest of each request of at least this size. Hashing a shorter one again costs little. */
@@ -53,6 +58,8 @@ export interface Batch {
   readonly outlined?: boolean | undefined;
   /** The time for which the cluster has run since the previous batch. Only "QBT4" states it. */
   readonly elapsedMs?: number | undefined;
+  /** The batch begins with "QBT5". */
+  readonly attaches?: boolean | undefined;
 }
 
 /** `lastMs` is the timestamp of the previous batch. */
@@ -68,13 +75,16 @@ export function encodeBatch(batch: {
   requests: readonly Uint8Array[];
   /** The only request is an UPGRADE. */
   upgrades?: boolean;
-  /** Writes "QBT3", unless the batch `upgrades`. */
+  /** The only request is a RECONFIGURE with an attached READY. */
+  attaches?: boolean | undefined;
+  /** Writes "QBT3", unless the batch `upgrades` or `attaches`. */
   outlined?: boolean | undefined;
   /** Turns "QBT3" into "QBT4". The other formats leave it out. */
   elapsedMs?: number | undefined;
 }): Uint8Array {
   const outlinedMagic = batch.elapsedMs === undefined ? OUTLINED_MAGIC : TIMED_MAGIC;
-  const magic = batch.upgrades ? UPGRADE_MAGIC : batch.outlined ? outlinedMagic : MAGIC;
+  const plainMagic = batch.outlined ? outlinedMagic : MAGIC;
+  const magic = batch.upgrades ? UPGRADE_MAGIC : batch.attaches ? ATTACHED_MAGIC : plainMagic;
   let bytes = BATCH_HEADER_BYTES + (magic === TIMED_MAGIC ? 4 : 0);
   for (const request of batch.requests) bytes += BATCH_REQUEST_HEADER_BYTES + request.length;
   writer.reset(bytes).u32(magic).u53(batch.instance).u53(batch.timestampMs);
@@ -114,7 +124,8 @@ export function decodeBatch(
   const reader = new Reader(bytes);
   const magic = reader.u32();
   const outlined = isOutlined(bytes);
-  if (magic !== MAGIC && magic !== UPGRADE_MAGIC && !outlined) throw new Malformed("BATCH_MAGIC");
+  const known = outlined || magic === MAGIC || magic === UPGRADE_MAGIC || magic === ATTACHED_MAGIC;
+  if (!known) throw new Malformed("BATCH_MAGIC");
   const instance = reader.u53();
   const timestampMs = reader.u53();
   const elapsedMs = magic === TIMED_MAGIC ? reader.u32() : undefined;
@@ -138,6 +149,10 @@ export function decodeBatch(
   if (magic === OUTLINED_MAGIC) return { instance, timestampMs, requests, outlined };
   if (magic === TIMED_MAGIC) return { instance, timestampMs, requests, outlined, elapsedMs };
   const [request] = requests;
+  if (magic === ATTACHED_MAGIC) {
+    if (!request || !attachesReady(request)) throw new Malformed("BATCH_RECONFIGURE");
+    return { instance, timestampMs, requests, attaches: true };
+  }
   const upgrade = request && requests.length === 1 ? upgradeIn(request) : null;
   if (upgrade === null) throw new Malformed("BATCH_UPGRADE");
   return { instance, timestampMs, requests, upgrade: upgrade.level };

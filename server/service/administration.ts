@@ -15,6 +15,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type {
@@ -72,7 +73,8 @@ export class Administration {
   /** Null if the request has no statement of the level in force. */
   statementIn(request: Request): SignedStatement | null {
     const signed = statementOf(request);
-    return signed && this.#options.level() < levelOfStatement(signed.type) ? null : signed;
+    if (signed === null) return null;
+    return this.#options.level() < (signed.attached ? HARDENING_LEVEL : levelOfStatement(signed.type)) ? null : signed;
   }
 
   execute(request: Request, place: BatchPlace): Uint8Array {

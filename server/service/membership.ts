@@ -77,7 +77,9 @@ export class Membership {
 
   #digestOf(request: Request): Digest {
     const signed = statementOf(request);
-    return signed ? this.#crypto.sha256(statementBytes(this.#view.cluster, signed)) : request.digest;
+    return signed && !signed.attached
+      ? this.#crypto.sha256(statementBytes(this.#view.cluster, signed))
+      : request.digest;
   }
 }
 

@@ -1,13 +1,17 @@
 /** What administrators order in a simulated world: changes of the view, signed and handed to every replica that runs. */
 
 import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { changedView } from "../../protocol/membership/next-view.ts";
 import {
   type Address,
   type Change,
   encodeReconfiguration,
+  type Ready,
+  readyOf,
   readyStatement,
+  withReady,
 } from "../../protocol/membership/reconfiguration.ts";
 import {
   encodeSignedStatement,
@@ -83,8 +87,11 @@ export class Administrator {
     const { view } = this;
     const made = changedView(crypto, view, { change, instance: decided + 1 });
     if ("refused" in made) throw new Error(`refused: ${made.refused}`);
-    const body = encodeReconfiguration({ expected: view.digest, resulting: made.view.digest, change });
-    this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer);
+    // From level 6 on, every second join is made as by a proposal.
+    const attached = this.#world.level >= HARDENING_LEVEL && view.id % 2 === 0 ? readyOf(change) : null;
+    const signedChange = attached && "ready" in change ? { ...change, ready: null } : change;
+    const body = encodeReconfiguration({ expected: view.digest, resulting: made.view.digest, change: signedChange });
+    this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer, attached);
   }
 
   /** The time by a clock that is right. */
@@ -98,13 +105,16 @@ export class Administrator {
     this.#hand({ type: "upgrade", ...statement }, this.#identity);
   }
 
-  #hand(statement: Statement, { signKey, signSeed }: Identity): void {
+  #hand(statement: Statement, { signKey, signSeed }: Identity, ready: Ready | null = null): void {
     const { crypto, cluster, machines } = this.#world;
     const signed = signStatement(cluster.id, statement, [{ signKey, sign: crypto.signer(signSeed) }]);
     const client = crypto.sha256(signKey);
     const numbers = { session: 1, sequence: ++this.#sequence, ackedBelow: 0, deadlineMs: 0 };
     const fields = { cluster: cluster.id, client, ...numbers, kind: "administer" } as const;
-    const request = decodeRequest(crypto, encodeRequest({ ...fields, commands: [encodeSignedStatement(signed)] }));
+    const request = decodeRequest(
+      crypto,
+      encodeRequest({ ...fields, commands: [encodeSignedStatement(ready ? withReady(signed, ready) : signed)] }),
+    );
     this.#world.issue(request);
     for (const { replica, paused } of machines)
       if (!paused) replica?.input({ type: "request", request, envelope: ENVELOPE, replier: 0 });

@@ -37,6 +37,7 @@ export interface SimulationObserver {
     /** The level that the batch's UPGRADE asks for. */
     readonly upgrade?: number | undefined;
     readonly outlined?: boolean | undefined;
+    readonly attaches?: boolean | undefined;
     readonly elapsedMs?: number | undefined;
   }): void;
   /** A correct replica executed an instance; `root` is a digest of its whole replicated state after it. */

@@ -288,7 +288,7 @@ export class CoreCluster {
   }
 
   #decided(replica: SimulatedReplica, { instance, digest, batch }: Decision): void {
-    const { requests, timestampMs, upgrade, outlined, elapsedMs } = batch;
+    const { requests, timestampMs, upgrade, outlined, elapsedMs, attaches } = batch;
     replica.toExecute.push({ instance, digest, timestampMs, requests });
     if (!this.trusted(replica.slot)) return;
     const known = this.decided.get(instance);
@@ -304,6 +304,7 @@ export class CoreCluster {
         timestampMs,
         upgrade,
         outlined,
+        attaches,
         elapsedMs,
       }),
     );

@@ -445,7 +445,7 @@ export class World {
 
   #decided(machine: Machine, effect: Extract<Effect, { type: "decide" }>): void {
     const { instance, digest, batch } = effect.decision;
-    const { requests, timestampMs, upgrade, outlined, elapsedMs } = batch;
+    const { requests, timestampMs, upgrade, outlined, elapsedMs, attaches } = batch;
     this.trace.event(
       "decide",
       machine.number,
@@ -455,7 +455,17 @@ export class World {
     );
     if (!machine.trusted) return;
     this.decided = Math.max(this.decided, instance);
-    const decided = { replica: machine.self, instance, digest, requests, timestampMs, upgrade, outlined, elapsedMs };
+    const decided = {
+      replica: machine.self,
+      instance,
+      digest,
+      requests,
+      timestampMs,
+      upgrade,
+      outlined,
+      elapsedMs,
+      attaches,
+    };
     this.#told((observer) => observer.decided?.(decided));
   }
 

@@ -5,8 +5,8 @@
  * turns, because others would blame it (leader-record.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
-import { reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
+import { FOUNDING_LEVEL, HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
+import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -118,6 +118,7 @@ export class Batching {
     const batch = encodeBatch({
       requests: requests.map((request) => request.bytes),
       upgrades: requests.some((request) => upgradeIn(request) !== null),
+      attaches: level >= HARDENING_LEVEL && requests.some(attachesReady),
       outlined: level >= SPEED_LEVEL && !requests.some(reconfigures),
       ...at,
     });

@@ -11,6 +11,7 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { nextView } from "../../../protocol/membership/next-view.ts";
 import {
   administratorsOf,
+  attachesReady,
   isAdministered,
   reconfigures,
   upgradeIn,
@@ -100,6 +101,10 @@ export function invalidity(
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
   if (batch.outlined && context.level() < SPEED_LEVEL) return reject("ignore", "PROPOSE_LEVEL");
   if (batch.elapsedMs !== undefined && context.level() < HARDENING_LEVEL) return reject("ignore", "PROPOSE_LEVEL");
+  // Without the mark the join would be refused, so a leader could prevent it and stay.
+  const attaches =
+    context.level() >= HARDENING_LEVEL && batch.requests.length === 1 && batch.requests.some(attachesReady);
+  if ((batch.attaches ?? false) !== attaches) return reject("ignore", "PROPOSE_LEVEL");
   return null;
 }
 

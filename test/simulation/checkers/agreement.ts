@@ -34,6 +34,7 @@ interface Decided {
   readonly timestampMs?: number;
   readonly upgrade?: number | undefined;
   readonly outlined?: boolean | undefined;
+  readonly attaches?: boolean | undefined;
   readonly elapsedMs?: number | undefined;
 }
 
@@ -90,7 +91,7 @@ export class AgreementChecker implements RunObserver {
   }
 
   #checkChain(event: Decided): void {
-    const { instance, digest, requests, timestampMs, upgrade, outlined, elapsedMs } = event;
+    const { instance, digest, requests, timestampMs, upgrade, outlined, elapsedMs, attaches } = event;
     if (this.#chain === null || timestampMs === undefined) return;
     const { crypto, cluster, genesis } = this.#chain;
     const previous = instance === 1 ? genesis : this.digestOf(instance - 1);
@@ -102,6 +103,7 @@ export class AgreementChecker implements RunObserver {
       requests: bytes,
       upgrades: upgrade !== undefined,
       outlined,
+      attaches,
       elapsedMs,
     });
     const batchDigest = batchDigestOf(crypto, batch);

@@ -5,7 +5,7 @@
  */
 
 import { type Digest, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
-import { SPEED_LEVEL } from "../../../protocol/base/levels.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store/store-commands.ts";
@@ -47,6 +47,7 @@ export interface DecidedInstance {
   readonly requests: readonly Request[];
   readonly upgrade?: number | undefined;
   readonly outlined?: boolean | undefined;
+  readonly attaches?: boolean | undefined;
   readonly elapsedMs?: number | undefined;
 }
 
@@ -162,14 +163,17 @@ export class Replay {
   }
 
   #execute(event: DecidedInstance): void {
-    const { instance, digest, requests, timestampMs, elapsedMs, upgrade } = event;
+    const { instance, digest, requests, timestampMs, elapsedMs, upgrade, attaches } = event;
     if (event.outlined && this.#executor.level < SPEED_LEVEL) {
       throw new Violation("agreement", `the batch of instance ${instance} begins with QBT3 below level 5`);
+    }
+    if (attaches && this.#executor.level < HARDENING_LEVEL) {
+      throw new Violation("agreement", `the batch of instance ${instance} begins with QBT5 below level 6`);
     }
     if (timestampMs === undefined) throw new Error("a decided instance without its batch's time cannot be replayed");
     this.#ran = new Map();
     const { level } = this.#executor;
-    const replies = this.#executor.execute({ instance, timestampMs, elapsedMs, requests, upgrade }, digest);
+    const replies = this.#executor.execute({ instance, timestampMs, elapsedMs, requests, upgrade, attaches }, digest);
     this.#tellChanges(null);
     for (const listener of this.#listeners) {
       listener.before?.(this.#service);

@@ -104,7 +104,7 @@ describe("what releases before this rule have accepted stays valid", () => {
     const change = world.adding(genesis, 4) as Extract<Change, { type: "add" }>;
     const made = changedView(nodeCrypto, genesis, { change, instance: 100 });
     if ("refused" in made) throw new Error(made.refused);
-    const { instance, root } = change.ready;
+    const { instance, root } = change.ready as NonNullable<typeof change.ready>;
     const { signSeed, signKey } = world.identities.get(4) as { signSeed: Uint8Array; signKey: Uint8Array };
     const statement = readyStatement(genesis.cluster, {
       view: genesis.digest,
