@@ -40,7 +40,14 @@ const statusSchema = z.object({
   /** Whether the replica takes part in ordering, and what it knows of the others. */
   votes: z.boolean().optional(),
   peers: z
-    .array(z.object({ connected: z.boolean(), votes: z.boolean().optional() }))
+    .array(
+      z.object({
+        replica: count.optional(),
+        connected: z.boolean(),
+        votes: z.boolean().optional(),
+        roundTripMs: z.number().min(0).max(60_000).nullish(),
+      }),
+    )
     .max(REPLICAS_MAX)
     .optional(),
   /** The level in force, and the newest level that the replica knows. */

@@ -4,6 +4,7 @@ import { versionText } from "../../files/version.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
+import { bytesOnDisk, millisecondsText, roundTripsIn } from "./measurements.ts";
 import {
   levelInForce,
   levelsIn,
@@ -77,6 +78,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     ...turnLines(cluster),
     ...historyLines(cluster),
     ...diskLines(cluster),
+    ...(wide ? roundTripTable(cluster) : roundTripLines(cluster)),
     ...recoveryLines(cluster),
     ...alarmLines(cluster, nowMs),
   ].map((line) => `${line}\n`);
@@ -97,16 +99,6 @@ function wideCells({ checkpoints, log, disk, watches }: ReplicaStatus): string[]
     disk ? `${formatBytes(bytesOnDisk(disk))}${disk.low ? " low" : ""}` : "-",
     String(watches ?? "-"),
   ];
-}
-
-/** Includes the old stores that `kv recover` has moved aside. */
-function bytesOnDisk({
-  journalBytes,
-  stateBytes,
-  stagingBytes = 0,
-  asideBytes = 0,
-}: NonNullable<ReplicaStatus["disk"]>): number {
-  return journalBytes + stateBytes + stagingBytes + asideBytes;
 }
 
 /** One line if all replicas that answer run the same build; during an upgrade, one for each build with its replicas. */
@@ -160,6 +152,27 @@ function diskLines({ replicas }: ClusterStatus): string[] {
   return [parts.join("; ")];
 }
 
+function roundTripLines({ replicas }: ClusterStatus): string[] {
+  const trips = roundTripsIn(replicas).sort((a, b) => a.milliseconds - b.milliseconds);
+  const [shortest, longest] = [trips[0], trips.at(-1)];
+  if (!shortest || !longest) return [];
+  const range = `${millisecondsText(shortest.milliseconds)} to ${millisecondsText(longest.milliseconds)} ms`;
+  return [`round trips: ${range} (longest from replica ${longest.from} to replica ${longest.to})`];
+}
+
+/** A row has what one replica reports. */
+function roundTripTable({ replicas }: ClusterStatus): string[] {
+  const trips = roundTripsIn(replicas);
+  if (trips.length === 0) return [];
+  const ids = replicas.map(({ replica }) => replica);
+  const cell = (from: number, to: number): string => {
+    const trip = trips.find((each) => each.from === from && each.to === to);
+    return trip ? millisecondsText(trip.milliseconds) : "-";
+  };
+  const rows = ids.map((from) => [`from ${from}`, ...ids.map((to) => cell(from, to))]);
+  return [tableText(["round trips (ms)", ...ids.map((to) => `to ${to}`)], rows).trimEnd()];
+}
+
 export function recoveryLines(cluster: ClusterStatus): string[] {
   return cluster.replicas.flatMap(({ replica, status }) =>
     status?.recovery ? [`replica ${replica}: ${recoveryText(status.recovery)}`] : [],
@@ -202,6 +215,7 @@ export function statusLines(cluster: ClusterStatus, nowMs: number): string {
 
 export function statusJson(cluster: ClusterStatus): string {
   const top = furthest(cluster);
+  const trips = roundTripsIn(cluster.replicas);
   const replicas = cluster.replicas.map(({ replica, status, problem }) => {
     if (!status) return { replica, reachable: false, state: problem };
     const { view, regency, leader, onProbation, decided, executed, revision, historyDigest } = status;
@@ -209,7 +223,8 @@ export function statusJson(cluster: ClusterStatus): string {
     const lag = top - executed;
     const { level, newest: levelNewest } = levelsIn(status);
     const where = { view, regency, leader, onProbation, decided, executed, revision, lag, level, levelNewest };
-    const more = { recovery, alarms, checkpoints, log, disk, history, watches };
+    const roundTrips = trips.flatMap(({ from, to, milliseconds }) => (from === replica ? [{ to, milliseconds }] : []));
+    const more = { roundTrips, recovery, alarms, checkpoints, log, disk, history, watches };
     const build = { version: status.version ?? null, commit: status.commit ?? null };
     return { replica, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });

@@ -65,6 +65,8 @@ export interface PeerStatus {
   readonly abstainingUntil: number | null;
   /** Bytes that wait to be sent to it. */
   readonly queuedBytes: number;
+  /** The median round-trip time of the link in the last 5 s; null without a link, or if its release cannot measure. */
+  readonly roundTripMs?: number | null;
 }
 
 /**
@@ -271,6 +273,7 @@ export class Health implements AdminRoutes {
         decided: status?.decided ?? null,
         abstainingUntil: status ? abstentionIn(status) : null,
         queuedBytes: links?.queuedBytes(id) ?? 0,
+        roundTripMs: connected.has(id) ? voters.roundTrips.milliseconds(id) : null,
       };
     });
   }

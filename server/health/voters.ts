@@ -15,6 +15,7 @@ import type { Alarm } from "../ports/alarm.ts";
 import type { CoreState } from "../replica/core.ts";
 import type { HostView, Stage } from "./host-view.ts";
 import { stateOf } from "./replica-state.ts";
+import { RoundTrips } from "./round-trips.ts";
 
 /** Longer messages are not decoded here. */
 const HEALTH_BYTES_MAX = 32;
@@ -28,6 +29,8 @@ const STUCK_TIMEOUTS = 5;
 const OTHER_FILE = "other members were started with another version of cluster.json; kv status says what differs";
 
 export class Voters {
+  /** Its messages travel with HEALTH. */
+  readonly roundTrips = new RoundTrips(() => performance.now());
   readonly #stuckMs: number;
   readonly #genesis: number;
   /** `differs`: the member was started with another cluster file, so its votes are for another history. */
@@ -48,13 +51,18 @@ export class Voters {
     return this.#alarm;
   }
 
-  /** Sees every message of another replica. True for a HEALTH, which nobody else needs. */
+  /** Sees every message of another replica. True for a HEALTH or TIMING, which nobody else needs. */
   received(from: ReplicaId, payload: Uint8Array): boolean {
     const said = this.#said.get(from);
     if (said) said.look = this.#looks;
     if (payload.length > HEALTH_BYTES_MAX) return false;
     const message = decodeMessage(payload);
-    if (isRejection(message) || message.type !== "HEALTH") return false;
+    if (isRejection(message)) return false;
+    if (message.type === "TIMING") {
+      this.roundTrips.received(from, message);
+      return true;
+    }
+    if (message.type !== "HEALTH") return false;
     const differs = message.genesis !== this.#genesis;
     this.#said.set(from, { votes: message.votes && !differs, differs, look: this.#looks });
     return true;
@@ -87,7 +95,11 @@ export class Voters {
     const { links } = stage;
     const place = replica?.place() ?? { view: 0, regency: 0 };
     const payload = encodeMessage({ type: "HEALTH", ...place, votes: this.#told, genesis: this.#genesis });
-    for (const peer of links.connected()) if (links.knows(peer, "HEALTH")) links.send(peer, payload);
+    for (const peer of links.connected()) {
+      if (links.knows(peer, "HEALTH")) links.send(peer, payload);
+      if (!links.knows(peer, "TIMING")) continue;
+      links.send(peer, encodeMessage({ type: "TIMING", ...place, ...this.roundTrips.timingFor(peer) }));
+    }
     links.flush();
   }
 

@@ -324,6 +324,7 @@ export class Core {
       case "FORWARD":
         return this.#forwarding.onForward(from, message);
       case "HEALTH": // For health/voters.ts.
+      case "TIMING":
       case "REPLY_MACS": // The driver handles this message (requests/reply-collector.ts).
         return null;
       case "CLOCK":

@@ -35,6 +35,7 @@ export function messageWords(names: Names, message: Message): string {
     case "REPLY_MACS":
       return `${type} i${message.instance}`;
     case "HEALTH":
+    case "TIMING":
       return type;
     case "CLOCK":
       return `${type} ${message.wallMs}`;

@@ -43,7 +43,8 @@ export class Metrics {
   quorum = 0;
   weakQuorum = 0;
   /** The other members of the view. */
-  peers: readonly { readonly replica: number; readonly connected: boolean }[] = [];
+  peers: readonly { readonly replica: number; readonly connected: boolean; readonly roundTripMs?: number | null }[] =
+    [];
   rotation = 0;
   leadersOnProbation = 0;
   handovers = 0;
@@ -317,6 +318,18 @@ export class Metrics {
       collect() {
         this.reset();
         for (const { replica, connected } of peers()) this.set({ replica: String(replica) }, connected ? 1 : 0);
+      },
+    });
+    new Gauge({
+      name: "quorate_replica_round_trip_seconds",
+      help: "Median round-trip time of the link to the replica in the last 5 seconds",
+      labelNames: ["replica"],
+      registers,
+      collect() {
+        this.reset();
+        for (const { replica, roundTripMs = null } of peers()) {
+          if (roundTripMs !== null) this.set({ replica: String(replica) }, roundTripMs / 1_000);
+        }
       },
     });
     const disk = this.#disk;

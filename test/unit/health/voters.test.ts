@@ -13,7 +13,7 @@ function watched() {
   const sent: [number, unknown][] = [];
   const links = {
     connected: () => [1, 2, OLD],
-    knows: (peer: number) => peer === 1 || peer === 2,
+    knows: (peer: number, type: string) => peer === 1 || (peer === 2 && type === "HEALTH"),
     send: (peer: number, payload: Uint8Array) => sent.push([peer, decodeMessage(payload)]),
     flush: () => undefined,
   } as unknown as Links;
@@ -46,7 +46,12 @@ test("a replica votes once it has told the others, and tells them when it cannot
   const { state, replica, sent, pass } = watched();
   expect(pass(0)).not.toBeNull();
   expect(pass(0.5)).toBeNull();
-  expect(sent).toMatchObject([1, 2].map((peer) => [peer, { votes: true, genesis: GENESIS }]));
+  const health = { votes: true, genesis: GENESIS };
+  expect(sent).toMatchObject([
+    [1, health],
+    [1, { type: "TIMING" }],
+    [2, health],
+  ]);
   replica.space.diskFull = true;
   expect(pass(0.5)).toContain("disk full");
   expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
@@ -65,6 +70,16 @@ test("a member counts while it says so and is not silent; one of an earlier rele
   expect(voting()).toEqual([1, OLD]);
   pass(2);
   expect(voting()).toEqual([OLD]);
+});
+
+test("the longest TIMING is measured, and goes no further", () => {
+  const { voters, sent, pass } = watched();
+  pass(0.5);
+  const [, { stampUs }] = sent[1] as [number, { stampUs: number }];
+  const most = { view: 2 ** 32 - 1, regency: 2 ** 32 - 1, stampUs: 2 ** 32 - 1 };
+  expect(voters.received(2, encodeMessage({ type: "TIMING", ...most, echoUs: 2 ** 31, heldUs: 2 ** 31 }))).toBe(true);
+  voters.received(1, encodeMessage({ type: "TIMING", ...most, echoUs: stampUs, heldUs: 0 }));
+  expect([1, 2].map((peer) => voters.roundTrips.milliseconds(peer))).toEqual([expect.any(Number), null]);
 });
 
 test("a change of the leader, or one request that waits, is no outage; leaders that decide nothing are", () => {

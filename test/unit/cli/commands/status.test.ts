@@ -131,6 +131,24 @@ describe("kv status", () => {
     expect(replicas.slice(0, 2)).toMatchObject([today, { version: "0.1.0", commit: null }]);
   });
 
+  test("round trips: the extremes in one line, every link with -o table, and only links between members", async () => {
+    const peersOf = (from: number) =>
+      [0, 1, 2, 9].map((replica) => ({ replica, connected: true, roundTripMs: 0.254 + 40 * from * replica }));
+    answer = (replica) => good(replica, replica === 3 ? {} : { peers: peersOf(replica) });
+    expect((await status()).out).toMatch(/\nround trips: 0\.25 to 80 ms \(longest from replica 2 to replica 1\)\n$/);
+    expect((await status("-o", "table")).out.trimEnd().split("\n").slice(-5)).toEqual([
+      "round trips (ms)  to 0  to 1  to 2  to 3",
+      "from 0            -     0.25  0.25  -",
+      "from 1            0.25  -     80    -",
+      "from 2            0.25  80    -     -",
+      "from 3            -     -     -     -",
+    ]);
+    expect(JSON.parse((await status("-o", "json")).out).replicas[1].roundTrips).toEqual([
+      { to: 0, milliseconds: 0.254 },
+      { to: 2, milliseconds: 80.254 },
+    ]);
+  });
+
   test("json keeps its shape", async () => {
     const { out } = await status("-o", "json");
     const parsed = JSON.parse(out);
