@@ -1,6 +1,7 @@
 /** All planted bugs, by the part of the protocol that they break. */
 import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
+import { ATTACHED_READY_BUGS } from "./attached-ready.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
 import { FOLLOWER_BUGS } from "./followers.ts";
@@ -56,6 +57,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...LEASE_BUGS,
   ...ADMINISTRATOR_BUGS,
   ...ADDRESS_BUGS,
+  ...ATTACHED_READY_BUGS,
   ...VOUCHING_BUGS,
   ...ONE_ANSWER_BUGS,
   ...STORAGE_BUGS,
