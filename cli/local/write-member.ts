@@ -40,17 +40,25 @@ export async function writeMember(options: NewMember): Promise<Member> {
   return await writeDirectory(options.directory, async (staging) => {
     const identity = newIdentity(nodeCrypto);
     const member: Member = { id, ...address, signKey: identity.signKey, boxKey: identity.boxKey };
-    const { id: cluster } = clusterOf(nodeCrypto, clusterFile);
-    writeFileSync(join(staging, "cluster.json"), clusterFileText(clusterFile), { mode: 0o644 });
-    writeFileSync(join(staging, JOIN_FILE), joinFileText({ cluster, member }), { mode: 0o644 });
-    writeFileSync(join(staging, "node.yaml"), nodeFileText(id), { mode: 0o600 });
     writeFileSync(join(staging, "replica.key"), keyFileText("replica", identity), { mode: 0o600, flag: "wx" });
-    await prepareDataDirectory({ directory: join(staging, "data"), clusterId: clusterFile.clusterId });
+    await writeJoiningFiles(staging, { clusterFile, member });
     return member;
   });
 }
 
-function nodeFileText(replica: ReplicaId): string {
+/** All that a replica needs to join, but its key. */
+export async function writeJoiningFiles(
+  directory: string,
+  { clusterFile, member, listen }: { clusterFile: ClusterFile; member: Member; listen?: NodeFile["listen"] },
+): Promise<void> {
+  const { id: cluster } = clusterOf(nodeCrypto, clusterFile);
+  writeFileSync(join(directory, "cluster.json"), clusterFileText(clusterFile), { mode: 0o644 });
+  writeFileSync(join(directory, JOIN_FILE), joinFileText({ cluster, member }), { mode: 0o644 });
+  writeFileSync(join(directory, "node.yaml"), nodeFileText(member.id, listen), { mode: 0o600 });
+  await prepareDataDirectory({ directory: join(directory, "data"), clusterId: clusterFile.clusterId });
+}
+
+function nodeFileText(replica: ReplicaId, listen: NodeFile["listen"]): string {
   const file: NodeFile = {
     format: 1,
     replica,
@@ -58,6 +66,7 @@ function nodeFileText(replica: ReplicaId): string {
     join: JOIN_FILE,
     keyFile: "replica.key",
     dataDir: "data",
+    ...(listen ? { listen } : {}),
     admin: { access: "local" },
     logLevel: "info",
     requestTimeoutMs: 1_000,

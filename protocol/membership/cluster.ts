@@ -20,6 +20,9 @@ z.config(en());
  */
 export const ORIGIN_REVISION_OFFSET = 4_294_967_296;
 
+/** In `origin`, in place of the id and root of an old cluster: this cluster begins with a charter. */
+export const NO_CLUSTER = "0".repeat(64);
+
 /** A key, id or digest. */
 export const keySchema = z.string().check(z.regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits"));
 const port = z.int().check(z.minimum(1), z.maximum(65_535));
@@ -52,14 +55,17 @@ export const clusterFileSchema = z.strictObject({
   /** How many consecutive instances each leader orders. Only for the fault model "malicious". */
   rotation: z.optional(z.int().check(z.minimum(1), z.maximum(ROTATION_MAX))),
   maxClients: z.int().check(z.minimum(1), z.maximum(CLIENTS_MAX)),
-  /** The snapshot with the first entries, from `kv init --from-snapshot`. It enters the genesis digest. */
+  /**
+   * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`. It
+   * enters the genesis digest.
+   */
   origin: z.optional(
     z.strictObject({
       /** The id of the cluster from which the snapshot was taken. `root` and `instance` belong to the state in the snapshot. */
       clusterId: keySchema,
       root: keySchema,
       instance: z.int().check(z.minimum(0), z.maximum(Number.MAX_SAFE_INTEGER)),
-      /** SHA-256 of the snapshot file. */
+      /** SHA-256 of the snapshot file, or of the charter. */
       snapshot: keySchema,
       /** Added to the store revision of the snapshot. */
       revisionOffset: z.literal(ORIGIN_REVISION_OFFSET),
@@ -133,6 +139,10 @@ export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
   if (clients !== "open") for (const client of [...clients].sort()) writer.raw(bytesOf(client));
   const clientsDigest = crypto.sha256(writer.view());
   const origin = file.origin ?? null;
+  if (origin?.clusterId === NO_CLUSTER && origin.instance !== opennessOf(file.clients)) {
+    const why = "clients: is not what the parties founded the cluster with; get cluster.json from one of them again";
+    throw new QuorateError("CONFIG_INVALID", why);
+  }
   return {
     id,
     view,
@@ -142,6 +152,14 @@ export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
     maxClients: file.maxClients,
     origin,
   };
+}
+
+/**
+ * `origin.instance` of a cluster with a charter. The digest of the clients is the same for "open" and for an empty
+ * list, so without this number one could be changed into the other under the same fingerprint.
+ */
+export function opennessOf(clients: ClusterFile["clients"]): number {
+  return clients === "open" ? 1 : 0;
 }
 
 /**

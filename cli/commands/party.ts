@@ -1,0 +1,154 @@
+/** `kv party`: parties that do not trust each other found a cluster, or join one (protocol section 11, "Founding"). */
+import { join } from "node:path";
+import { Command, Option } from "commander";
+import { hex } from "../../protocol/base/bytes.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
+import { followViews } from "../cluster/follow.ts";
+import { knownView } from "../cluster/session.ts";
+import { chooseCluster, DEFAULT_DIRECTORY, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { parseHost } from "../input/hosts.ts";
+import { integerIn } from "../input/numbers.ts";
+import { programWord } from "../input/pasted.ts";
+import { placeIn } from "../local/member-place.ts";
+import type { NewPartyFolder } from "../party/write-party.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+
+export function partyCommand(io: Io): Command {
+  return new Command("party")
+    .description("found a cluster with other parties, or change its parties")
+    .addCommand(partyInitCommand(io))
+    .addCommand(fingerprintCommand(io))
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "A party is an organisation with one replica, one administrator's key and one client. Its secret keys never leave it.\n" +
+          "To found a cluster, each party runs kv party init, sends its party file to all others, runs kv party found, and\n" +
+          "compares the fingerprint with each other party.",
+        examples: ["kv party init alice --host q.alice.example --dir q", "kv party fingerprint"],
+      }),
+    );
+}
+
+interface PartyInitOptions {
+  readonly host: string;
+  readonly dir: string;
+  readonly basePort: number;
+  readonly join?: true;
+  readonly id?: number;
+  readonly replaces?: number;
+}
+
+function partyInitCommand(io: Io): Command {
+  const id = (flags: string, text: string): Option =>
+    new Option(flags, `with --join: ${text}`).argParser(integerIn({ min: 0, max: 65_535 }));
+  return new Command("init")
+    .description("create the keys of a party, and the public file that it sends to the others")
+    .argument("<name>", "name of the party: up to 32 characters from a-z, 0-9 and -")
+    .requiredOption("--host <host>", "where the other parties and all clients reach this party's replica", parseHost)
+    .option("--dir <dir>", "directory to create", DEFAULT_DIRECTORY)
+    .addOption(
+      new Option("--base-port <port>", "port for clients; the next one is for replicas, and the next one for admin HTTP")
+        .argParser(integerIn({ min: 1, max: 65_533 }))
+        .default(7_000),
+    )
+    .option("--join", "join the running cluster of --cluster instead of founding one")
+    .addOption(id("--id <id>", "id of the new replica (default: the next unused id)"))
+    .addOption(id("--replaces <id>", "id of the replica whose address the new one takes over"))
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The command writes the secret keys replica.key, admin.key and client.key into DIR, and the public NAME.party.json.\n" +
+          "Only the party file leaves DIR. admin.key may be moved to a machine without a connection at once.\n" +
+          "Others must reach the first two ports. The admin port listens on 127.0.0.1.\n" +
+          "--join also writes cluster.json, node.yaml, join.json and data, so that kv-server can start at once. Ids rise: if two\n" +
+          "parties wait to join, the second needs a higher --id.",
+        json:
+          '{"directory","name","partyFile","keys":{"replica","admin","client"}} with the signing keys and the id of the client; ' +
+          'with --join also "replica" and "fingerprint"',
+        examples: [
+          "kv party init alice --host q.alice.example --dir q",
+          "kv party init erin --host q.erin.example --dir erin --join --cluster cluster.json",
+        ],
+      }),
+    )
+    .action((name: string, options: PartyInitOptions, command: Command) =>
+      initParty(io, globalsOf(command), name, options),
+    );
+}
+
+async function initParty(io: Io, globals: Globals, name: string, options: PartyInitOptions): Promise<void> {
+  const format = requireFormat(globals, ["simple", "json"]);
+  const { dir, host, basePort, replaces } = options;
+  const address = { host, clientPort: basePort, peerPort: basePort + 1, adminPort: basePort + 2 };
+  let joins: NewPartyFolder["joins"] = null;
+  if (options.join) {
+    const choice = chooseCluster(globals);
+    await followViews(globals, io, choice);
+    joins = { clusterFile: choice.file, id: placeIn(await knownView(choice), { id: options.id, address, replaces }) };
+  } else if (options.id !== undefined || replaces !== undefined) {
+    throw usageError("--id and --replaces can be used only with --join");
+  }
+  const { writeParty } = await import("../party/write-party.ts");
+  const { PARTY_FILE_SUFFIX, partyNamedKeys } = await import("../../protocol/governance/party-file.ts");
+  const party = await writeParty({ directory: dir, name, address, joins });
+  const partyFile = join(dir, name + PARTY_FILE_SUFFIX);
+  const [replica, admin, client] = partyNamedKeys(nodeCrypto, party).map(hex);
+  const joined = joins && { replica: joins.id, fingerprint: await fingerprintText(joins.clusterFile) };
+  if (format === "json") {
+    const created = { directory: dir, name, partyFile, keys: { replica, admin, client }, ...joined };
+    return await writeOut(io, `${JSON.stringify(created)}\n`);
+  }
+  const kv = programWord("kv", io);
+  const sent = name + PARTY_FILE_SUFFIX;
+  const steps = joined
+    ? [
+        `compare the fingerprint of the cluster with its parties: ${joined.fingerprint}`,
+        `start the replica, which will have the id ${joined.replica}:`,
+        `  ${programWord("kv-server", io)} --config ${shellPath(join(dir, "node.yaml"))}`,
+        `send ${partyFile} to one party, which runs one of:`,
+        `  kv party add ${sent} --propose`,
+        `  kv party replace NAME ${sent} --propose`,
+        "each party that approves must hear these from you, and find them in the proposal:",
+        `  replica key  ${replica}`,
+        `  admin key    ${admin}`,
+        `  client id    ${client}`,
+      ]
+    : [
+        `send ${partyFile} to each other party; it has no secret. When you have their files:`,
+        `  ${kv} party found --dir ${shellPath(dir)} *${PARTY_FILE_SUFFIX}`,
+      ];
+  await writeOut(io, [`created ${dir}: party ${name} at ${hostPort(host, basePort)}`, ...steps, ""].join("\n"));
+}
+
+async function fingerprintText(file: ClusterFile): Promise<string> {
+  const { fingerprintOf } = await import("../../protocol/governance/charter.ts");
+  return fingerprintOf(clusterOf(nodeCrypto, file));
+}
+
+function fingerprintCommand(io: Io): Command {
+  return new Command("fingerprint")
+    .description("print the fingerprint of the cluster file, to compare it with the parties")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The fingerprint covers the whole cluster file, and through it the charter. It stays the same when members change.\n" +
+          "Compare all digits, by a way that nobody else controls, such as a call. The command needs no key and no connection.",
+        json: '{"fingerprint","clusterId"}',
+        examples: ["kv party fingerprint", "kv party fingerprint --cluster cluster.json"],
+      }),
+    )
+    .action(async (_: unknown, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json"]);
+      const { file } = chooseCluster(globals);
+      const fingerprint = await fingerprintText(file);
+      await writeOut(io, `${format === "json" ? JSON.stringify({ fingerprint, clusterId: file.clusterId }) : fingerprint}\n`);
+    });
+}

@@ -1,0 +1,58 @@
+/**
+ * Writes the folder of a new party, all or nothing: its three secret keys (mode 0600), which never leave it, and its
+ * public party file. A party that joins also gets what its replica needs to start.
+ */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import {
+  byRole,
+  PARTY_FILE_SUFFIX,
+  PARTY_NAME,
+  PARTY_NAME_RULE,
+  type Party,
+  partyFileText,
+  partyMember,
+  ROLES,
+  signPartyFile,
+  verifiedParty,
+} from "../../protocol/governance/party-file.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import { type Address, isAddress } from "../../protocol/membership/reconfiguration.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { writeDirectory } from "../local/new-directory.ts";
+import { writeJoiningFiles } from "../local/write-member.ts";
+
+/** Other parties need only the ports for clients and replicas. */
+export const PARTY_LISTEN = { adminHost: "127.0.0.1" } as const;
+
+export interface NewPartyFolder {
+  readonly directory: string;
+  readonly name: string;
+  readonly address: Address;
+  /** Null for a party that will found a cluster. */
+  readonly joins: { readonly clusterFile: ClusterFile; readonly id: ReplicaId } | null;
+}
+
+/** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
+export async function writeParty({ directory, name, address, joins }: NewPartyFolder): Promise<Party> {
+  if (!PARTY_NAME.test(name)) throw new QuorateError("INVALID_ARGUMENT", `the name of a party ${PARTY_NAME_RULE}`);
+  if (!isAddress(address)) throw new QuorateError("INVALID_ARGUMENT", `"${address.host}" is no host name or address`);
+  const identities = byRole(() => newIdentity(nodeCrypto));
+  const place = joins ? { join: { clusterId: joins.clusterFile.clusterId, replica: joins.id } } : {};
+  const file = signPartyFile(nodeCrypto, { name, level: LEVEL_NEWEST, address, ...place }, identities);
+  const party = verifiedParty(nodeCrypto, file, name);
+  await writeDirectory(directory, async (staging) => {
+    for (const role of ROLES) {
+      writeFileSync(join(staging, `${role}.key`), keyFileText(role, identities[role]), { mode: 0o600, flush: true });
+    }
+    writeFileSync(join(staging, name + PARTY_FILE_SUFFIX), partyFileText(file), { mode: 0o644, flush: true });
+    if (!joins) return;
+    const member = partyMember(party, joins.id);
+    await writeJoiningFiles(staging, { clusterFile: joins.clusterFile, member, listen: PARTY_LISTEN });
+  });
+  return party;
+}

@@ -1,0 +1,27 @@
+/** Reads a party file that another party sent, however a mail program or an editor saved it. */
+import { QuorateError } from "../base/errors.ts";
+import type { Crypto } from "../crypto/contract.ts";
+import { PARTY_FILE_BYTES_MAX, type Party, partyFileSchema, verifiedParty } from "../governance/party-file.ts";
+import { firstIssue } from "../membership/cluster.ts";
+import { jsonFileText } from "./file-text.ts";
+import { hostFault } from "./host-name.ts";
+import { jsonFaults, quoted, settingFault } from "./json-text.ts";
+
+/** Verifies the signatures. `name` names the file in messages. @throws QuorateError CONFIG_INVALID */
+export function partyFrom(crypto: Crypto, bytes: Uint8Array, name: string): Party {
+  const invalid = (why: string): QuorateError =>
+    new QuorateError("CONFIG_INVALID", `${name} ${why}; it must be the NAME.party.json that kv party init wrote`, {
+      name,
+    });
+  if (bytes.length > PARTY_FILE_BYTES_MAX) throw invalid(`has more than ${PARTY_FILE_BYTES_MAX} bytes`);
+  const text = jsonFileText(bytes, invalid);
+  // A person would read the first value, and this program the second.
+  const { repeated } = jsonFaults(text);
+  if (repeated !== null) throw invalid(`has ${quoted(repeated)} twice`);
+  const parsed = partyFileSchema.safeParse(JSON.parse(text), { error: settingFault });
+  if (!parsed.success) throw invalid(`is no party file (${firstIssue(parsed.error)})`);
+  const party = verifiedParty(crypto, parsed.data, name);
+  const fault = hostFault(party.address.host);
+  if (fault !== null) throw invalid(`has a host that nobody can reach (${fault})`);
+  return party;
+}

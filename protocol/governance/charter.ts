@@ -1,0 +1,165 @@
+/**
+ * The *charter*: the party files and settings with which several parties found a cluster (protocol section 11,
+ * "Founding"). Each party writes it for itself, and all get the same bytes.
+ *
+ * Invariants:
+ * 1. The cluster file and the first state follow from the charter alone, and from the snapshot that it names.
+ * 2. The cluster file has the charter's SHA-256, so equal fingerprints prove equal charters.
+ * 3. No name, key or address belongs to two parties.
+ */
+import * as z from "zod/mini";
+import { type Digest, fromHex, hex, latin1, utf8 } from "../base/bytes.ts";
+import { QuorateError } from "../base/errors.ts";
+import { Writer } from "../base/layout.ts";
+import { ADMINISTRATORS_MAX } from "../base/limits.ts";
+import type { Crypto } from "../crypto/contract.ts";
+import {
+  type Cluster,
+  type ClusterFile,
+  clusterFileSchema,
+  keySchema,
+  NO_CLUSTER,
+  ORIGIN_REVISION_OFFSET,
+  opennessOf,
+} from "../membership/cluster.ts";
+import { addressUsed } from "../membership/next-view.ts";
+import { writeTag } from "../ordering/view.ts";
+import { keyMarks, type Party, partyFileSchema } from "./party-file.ts";
+
+/** Beside the cluster file. */
+export const CHARTER_FILE = "charter.json";
+/** Each party is an administrator. */
+export const PARTIES_MAX = ADMINISTRATORS_MAX;
+/** 160 bits. A liar may try many party files until two charters have one fingerprint; that takes 2^80 tries. */
+const FINGERPRINT_DIGITS = 40;
+
+const count = z.int().check(z.minimum(0));
+const { mode, f, signedRequests, rotation, maxClients } = clusterFileSchema.shape;
+
+const charterSchema = z.strictObject({
+  format: z.literal(1),
+  settings: z.strictObject({
+    level: count,
+    mode,
+    f,
+    threshold: count,
+    faultModel: z.enum(["plain", "malicious"]),
+    rotation,
+    signedRequests,
+    maxClients,
+    /** What each party's client may write; it reads everything. With "none" it has no rights, with "open" everybody has all. */
+    clients: z.enum(["own", "all", "none", "open"]),
+  }),
+  /** Sorted by name. A party's position is the id of its replica. */
+  parties: z.array(partyFileSchema),
+  /** The file whose keys and values the cluster begins with, and what the parties accepted about it. */
+  snapshot: z.optional(
+    z.strictObject({
+      sha256: keySchema,
+      clusterId: keySchema,
+      instance: count,
+      root: keySchema,
+      unproven: z.boolean(),
+      formerView: z.boolean(),
+    }),
+  ),
+  /** What is taken over from the snapshot's cluster. Bytes are hexadecimal, and lists are sorted by client id. */
+  kept: z.optional(
+    z.strictObject({
+      /** The ids of the clients that have all rights without a grant. */
+      clients: z.array(keySchema),
+      /** The bodies of GRANTs. */
+      grants: z.array(z.string()),
+      names: z.array(z.strictObject({ key: keySchema, name: z.string() })),
+      history: z.strictObject({ seconds: count, changes: count, bytes: count }),
+      clientsMustEncrypt: z.boolean(),
+    }),
+  ),
+});
+export type Charter = z.infer<typeof charterSchema>;
+export type CharterSettings = Charter["settings"];
+
+/** Whether `kv party found` made the cluster. */
+export function isChartered({ origin }: Pick<ClusterFile | Cluster, "origin">): boolean {
+  return origin?.clusterId === NO_CLUSTER;
+}
+
+/** The order of `parties` does not matter. @throws QuorateError INVALID_ARGUMENT */
+export function charterOf(
+  crypto: Crypto,
+  parties: readonly Party[],
+  rest: Pick<Charter, "settings" | "snapshot" | "kept">,
+): Charter {
+  const sorted = [...parties].sort((a, b) => (a.name < b.name ? -1 : 1));
+  requireDistinct(crypto, sorted);
+  return { format: 1, ...rest, parties: sorted.map(({ file }) => file) };
+}
+
+function requireDistinct(crypto: Crypto, parties: readonly Party[]): void {
+  const wrong = (why: string): QuorateError => new QuorateError("INVALID_ARGUMENT", why);
+  if (parties.length > PARTIES_MAX) throw wrong(`a cluster has at most ${PARTIES_MAX} parties, not ${parties.length}`);
+  const place = ({ address }: Party) => ({ ...address, host: address.host.toLowerCase() });
+  const owners = new Map<string, string>();
+  for (const [at, party] of parties.entries()) {
+    const { name } = party;
+    if (party.file.join) {
+      throw wrong(`the party file of ${name} was made with --join; to found a cluster, make one without that option`);
+    }
+    for (const other of parties.slice(0, at)) {
+      if (other.name === name) throw wrong(`two different party files have the name ${name}; ask ${name} which is right`);
+      if (!addressUsed([place(other)], place(party))) continue;
+      const todo = "one of them must run kv party init again, with another --host or --base-port";
+      throw wrong(`${other.name} and ${name} use the same port at ${party.address.host}; ${todo}`);
+    }
+    for (const mark of keyMarks(crypto, party)) {
+      const owner = owners.get(mark);
+      if (owner) throw wrong(`${owner} and ${name} list the same key, so one copied it; ask both for their files again`);
+      owners.set(mark, name);
+    }
+  }
+}
+
+/** Canonical: the schema fixes the order of all fields. */
+export function charterText(charter: Charter): string {
+  return `${JSON.stringify(charterSchema.parse(charter), null, 2)}\n`;
+}
+
+/** Null if the JSON has another form. */
+export function charterIn(json: unknown): Charter | null {
+  return charterSchema.safeParse(json).data ?? null;
+}
+
+export function charteredClusterFile(crypto: Crypto, charter: Charter): ClusterFile {
+  const { settings, parties, kept } = charter;
+  const { mode, f, signedRequests, faultModel, rotation, maxClients } = settings;
+  const digest = crypto.sha256(utf8(charterText(charter)));
+  const tagged = writeTag(new Writer(128), "quorate/charter/1", latin1(fromHex(NO_CLUSTER)) as Digest);
+  const clients = settings.clients === "open" ? "open" : (kept?.clients ?? []);
+  return {
+    format: 1,
+    clusterId: hex(crypto.sha256(tagged.rawLatin1(digest).view())),
+    mode,
+    f,
+    members: parties.map(({ address, keys }, id) => ({ id, ...address, ...keys.replica })),
+    administrators: parties.map(({ keys }) => keys.admin.signKey),
+    administratorThreshold: settings.threshold,
+    clients,
+    signedRequests,
+    ...(faultModel === "malicious" ? { faultModel, rotation } : {}),
+    maxClients,
+    origin: {
+      clusterId: NO_CLUSTER,
+      root: NO_CLUSTER,
+      instance: opennessOf(clients),
+      snapshot: hex(digest),
+      revisionOffset: ORIGIN_REVISION_OFFSET,
+    },
+  };
+}
+
+/** In groups of four digits, to be read aloud. */
+export function fingerprintOf({ genesis }: Pick<Cluster, "genesis">): string {
+  return hex(genesis)
+    .slice(0, FINGERPRINT_DIGITS)
+    .replace(/(.{4})(?!$)/g, "$1 ");
+}
