@@ -1,16 +1,16 @@
 /**
  * Signs and sends the administrators' statements about clients and settings (protocol section 2, "Rights"). Replicas
- * execute a statement only if its number is higher than that of the newest one, so each call asks for that number
- * first.
+ * execute a statement only if its number is higher than that of earlier ones, so each call first asks for the highest.
  */
 
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { ENCRYPTION_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { ENCRYPTION_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { CLIENTS_MAX, HISTORY_LIMITS, UPGRADE_VALID_MS } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { type Identity, PUBLIC_KEYS_BYTES } from "../../protocol/crypto/identity.ts";
+import { encodeNaming, isName, NAME_RULE } from "../../protocol/governance/names.ts";
 import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import { encodeUpgrade, type StatementType, signStatement } from "../../protocol/ordering/administration.ts";
@@ -45,7 +45,7 @@ import {
 const VALID_MS = 60_000;
 const TIMEOUT_MS = 5_000;
 const ATTEMPTS_MAX = 8;
-/** Higher than every client's id. The list from here on is empty, but names the number of the newest statement. */
+/** Higher than every client's id. The list from here on is empty, but names the highest number of a statement. */
 const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
 
 /** The rights of a client. An empty prefix stands for every key. */
@@ -227,8 +227,9 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * @internal Sets the limits that `next` derives from those in force. The statement gets the very next number, so the cluster refuses it
-   * if any other came in between. Then `next` is asked again.
+   * @internal Sets the limits that `next` derives from those in force. The statement gets the very next number, so the
+   * cluster refuses it if other limits were signed and set in between. Then `next` is asked again. From level 6 on, a
+   * proposal with a lower number that is finished in between goes unnoticed, and is replaced.
    */
   async changeHistory(next: () => Promise<HistoryLimits>): Promise<HistoryLimits> {
     for (let attempt = 1; ; attempt++) {
@@ -258,6 +259,19 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
+   * Names a member's or an administrator's signing key, or a client's id; each is 64 hexadecimal digits. A name is
+   * `party` or `party/label`, each of 1 to 32 characters from `a-z`, `0-9` and `-`. An empty name deletes it.
+   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if there are 100,000 names already
+   * @example
+   * ```ts
+   * await administration.name(clientId, "bob/app");
+   * ```
+   */
+  async name(key: string, name: string, options: CallOptions = {}): Promise<void> {
+    await this.#orderNewer("name", { body: namingBody(key, name), tooLow: levelTooLow(HARDENING_LEVEL) }, options);
+  }
+
+  /**
    * Lists the founding clients and all clients with a grant, in the order of their ids.
    * @throws the errors of `grant`
    */
@@ -266,7 +280,7 @@ export class Administration implements AsyncDisposable {
     let after: string | null = null;
     for (;;) {
       const page: Listing = await this.#page(after, options);
-      for (const client of page.clients) clients.push(shown(client, page.nowMs));
+      for (const client of page.clients) clients.push(clientRightsOf(client, page.nowMs));
       if (page.next === null) return { open: page.open, clients };
       after = latin1(page.next);
     }
@@ -362,6 +376,18 @@ export function revocationBody(id: string): Uint8Array {
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
+export function namingBody(key: string, name: string): Uint8Array {
+  if (!/^[0-9a-f]{64}$/.test(key)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "a name belongs to a signing key or a client id of 64 hexadecimal digits",
+    );
+  }
+  if (name !== "" && !isName(name)) throw new QuorateError("INVALID_ARGUMENT", NAME_RULE);
+  return encodeNaming({ key: fromHex(key), name });
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
 export function limitBody(maxClients: number): Uint8Array {
   if (!Number.isInteger(maxClients) || maxClients < 1 || maxClients > CLIENTS_MAX) {
     throw new QuorateError("INVALID_ARGUMENT", `there may be from 1 to ${CLIENTS_MAX} clients`);
@@ -380,7 +406,7 @@ export function historyBody({ seconds, changes, bytes }: HistoryLimits): Uint8Ar
   return encodeRetention(limits);
 }
 
-function shown(client: ListedClient, nowMs: number): ClientRights {
+export function clientRightsOf(client: ListedClient, nowMs: number): ClientRights {
   const id = hex(client.id);
   switch (client.type) {
     case "founding":

@@ -3,8 +3,8 @@
  * view sign the cluster id, type, number, not-after time and body. A statement is ordered like any request, and checked
  * when it is executed.
  *
- * Numbers must rise, so a late or replayed statement cannot undo a later one: an old GRANT cannot give back what a
- * REVOKE took.
+ * Numbers must rise, from level 6 on within each subject. So a late or replayed statement cannot undo a later one: an
+ * old GRANT cannot give back what a REVOKE took.
  */
 import type { Digest } from "../base/bytes.ts";
 import { latin1 } from "../base/bytes.ts";
@@ -32,6 +32,7 @@ export const STATEMENT_TYPES = [
   "limit",
   "history",
   "encryption",
+  "name",
 ] as const;
 export type StatementType = (typeof STATEMENT_TYPES)[number];
 
@@ -70,6 +71,10 @@ export function administratorsOf(view: View): Administrators {
 export function statementBytes(cluster: Digest, statement: Statement): Uint8Array {
   const writer = writeTag(new Writer(256), "quorate/administer/1", cluster);
   return writeStatement(writer, statement).finish();
+}
+
+export function statementDigest(crypto: Pick<Crypto, "sha256">, cluster: Digest, statement: Statement): Digest {
+  return crypto.sha256(statementBytes(cluster, statement));
 }
 
 function writeStatement(writer: Writer, { type, number, notAfterMs, body }: Statement): Writer {

@@ -94,7 +94,7 @@ export type ListedClient = Infer<typeof listedSchema>;
 const listingSchema = record({
   /** Every client may do everything, and the other fields have no meaning. */
   open: bool,
-  /** Of the newest processed statement. The next one needs a higher number. */
+  /** The highest that a statement has used up. Any statement with a higher one is new. */
   number: u53,
   /** The time of the batch with the LIST. Grants that expire at or before it have ended. */
   nowMs: u53,

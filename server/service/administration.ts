@@ -3,10 +3,16 @@
  * agreed time, and that they are new. Every replica checks with the same implementation and the same administrators, so
  * the results are equal.
  *
+ * A statement is new if its number is above the *floor*, and above that of its subject's newest entry in the record
+ * (protocol section 11). Below level 6 there is no record, and every statement raises the floor.
+ *
  * Invariants:
- * 1. A statement is executed at most once, because the numbers of executed statements rise.
- * 2. No statement is executed after one with a higher number.
- * 3. The newest executed statement gets the same answer again, so a client can ask for a lost reply.
+ * 1. The number that a subject's statements must exceed never falls: the floor only rises, and is at least the number
+ *    of every entry that was cut from the record.
+ * 2. A statement that is carried out raises this number to its own. So it takes effect at most once, and never after
+ *    one of its subject with a higher number. Only statements without any effect are exempt (`usesUpNumber`).
+ * 3. The statements in the record, and the one that set the floor, get the same answer again. So a client can ask for a
+ *    lost reply.
  *
  * Statements bypass the client table. Any client may send one: the signatures show that it is genuine, and its number
  * that it is new.
@@ -18,6 +24,7 @@ import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { subjectOf } from "../../protocol/governance/record.ts";
 import type {
   AdministrationResult,
   Administrators,
@@ -27,26 +34,21 @@ import type {
 import {
   administrationRefused,
   decodeSignedStatement,
+  decodeUpgrade,
   encodeAdministrationResult,
   isAdministered,
-  statementBytes,
+  statementDigest,
 } from "../../protocol/ordering/administration.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { BatchPlace } from "./client-records.ts";
+import type { Judged, StatementRecord } from "./record.ts";
 import { levelOfStatement } from "./settings.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 
 export const ADMINISTRATION_KEY = `${META_SPACE}administration`;
 
-/** Gets a statement that has passed all checks. Its number is used up even if it is refused here. */
+/** Gets a statement that has passed all checks. */
 export type CarryOut = (statement: Statement, place: BatchPlace) => AdministrationResult;
-
-/** The newest executed statement. A LIST does not count, because it changes nothing. */
-interface Judged {
-  readonly number: number;
-  readonly digest: Digest;
-  readonly result: Uint8Array;
-}
 
 export interface AdministrationOptions {
   readonly crypto: Crypto;
@@ -54,20 +56,31 @@ export interface AdministrationOptions {
   readonly administrators: () => Administrators;
   readonly carryOut: CarryOut;
   readonly level: () => number;
+  readonly record: StatementRecord;
 }
 
 export class Administration {
   readonly #options: AdministrationOptions;
-  #newest: Judged | null = null;
+  #floor: Judged | null = null;
   #dirty = false;
 
   constructor(options: AdministrationOptions) {
     this.#options = options;
   }
 
-  /** Of the newest executed statement, or 0. */
+  /** The highest number that a statement has used up, or 0. */
   get number(): number {
-    return this.#newest?.number ?? 0;
+    return Math.max(this.#floor?.number ?? 0, this.#options.record.highest);
+  }
+
+  /** Null until a statement has set it. */
+  get floor(): number | null {
+    return this.#floor?.number ?? null;
+  }
+
+  /** The result of a statement that has used up its number, as long as it is remembered. */
+  resultOf(statement: Digest): Uint8Array | null {
+    return this.#options.record.resultOf(statement) ?? (this.#floor?.digest === statement ? this.#floor.result : null);
   }
 
   /** Null if the request has no statement of the level in force. */
@@ -92,11 +105,26 @@ export class Administration {
     if (known) return known;
     const refusal = this.#untimely(signed, place.timestampMs);
     if (refusal) return answer(refusal);
-    const result = answer(this.#options.carryOut(signed, place));
-    if (signed.type === "list") return result;
-    this.#newest = { number: signed.number, digest: this.#digestOf(signed), result };
+    const result = this.#options.carryOut(signed, place);
+    if (usesUpNumber(signed, result, this.#options.level())) this.#useUp(signed, result, place);
+    return answer(result);
+  }
+
+  #useUp(statement: SignedStatement, result: AdministrationResult, { instance, timestampMs }: BatchPlace): void {
+    const { record, level } = this.#options;
+    if (level() < HARDENING_LEVEL) {
+      this.#raiseFloor({ number: statement.number, digest: this.#digestOf(statement), result: answer(result) });
+      // The state after the UPGRADE to level 6 is of that level, so its record can begin with this statement.
+      const upgraded = statement.type === "upgrade" && result.type === "executed";
+      if (!upgraded || decodeUpgrade(statement.body) < HARDENING_LEVEL) return;
+    }
+    for (const cut of record.append({ instance, timestampMs, statement, result })) this.#raiseFloor(cut);
+  }
+
+  #raiseFloor(judged: Judged): void {
+    if (this.#floor !== null && judged.number <= this.#floor.number) return;
+    this.#floor = judged;
     this.#dirty = true;
-    return result;
   }
 
   /**
@@ -109,8 +137,8 @@ export class Administration {
   }
 
   /**
-   * The answer to a statement whose number is not above the newest executed one; null if it must be ordered. The answer
-   * changes only to `overtaken`, when a newer statement is executed. Changes nothing.
+   * The answer to a statement that is not new; null if it must be ordered. The answer changes only to `overtaken`, when
+   * the statement is forgotten. Changes nothing.
    */
   lookup(request: Request): Uint8Array | null {
     const signed = this.statementIn(request);
@@ -124,24 +152,25 @@ export class Administration {
     const digest = reader.rawLatin1(32) as Digest;
     const result = Uint8Array.from(reader.bytes(STATEMENT_BODY_BYTES_MAX));
     reader.end();
-    this.#newest = { number, digest, result };
+    this.#floor = { number, digest, result };
   }
 
   writeChanges(state: ReplicatedState): void {
-    if (!this.#dirty || this.#newest === null) return;
-    const { number, digest, result } = this.#newest;
+    if (!this.#dirty || this.#floor === null) return;
+    const { number, digest, result } = this.#floor;
     state.set(ADMINISTRATION_KEY, new Writer(256).u53(number).rawLatin1(digest).bytes(result).view());
     this.#dirty = false;
   }
 
   #digestOf(statement: Statement): Digest {
-    return this.#options.crypto.sha256(statementBytes(this.#options.cluster, statement));
+    return statementDigest(this.#options.crypto, this.#options.cluster, statement);
   }
 
   #settled(signed: SignedStatement): Uint8Array | null {
-    const newest = this.#newest;
-    if (newest === null || signed.type === "list" || signed.number > newest.number) return null;
-    return this.#digestOf(signed) === newest.digest ? newest.result : OVERTAKEN;
+    if (signed.type === "list") return null;
+    const { crypto, record } = this.#options;
+    const used = Math.max(this.floor ?? -1, record.numberOf(subjectOf(crypto, signed)) ?? -1);
+    return signed.number > used ? null : (this.resultOf(this.#digestOf(signed)) ?? OVERTAKEN);
   }
 
   #untimely({ type, number, notAfterMs }: Statement, nowMs: number): AdministrationResult | null {
@@ -155,6 +184,15 @@ export class Administration {
     }
     return null;
   }
+}
+
+/**
+ * A refusal uses up the number too, so a REVOKE cancels a GRANT that is still on its way. But from level 6 on, whoever
+ * sends an UPGRADE too early, or has an invitation ordered, spoils nothing.
+ */
+function usesUpNumber({ type }: Statement, result: AdministrationResult, level: number): boolean {
+  if (type === "list") return false;
+  return level < HARDENING_LEVEL || result.type === "executed" || (type !== "upgrade" && type !== "invite");
 }
 
 const answer = (result: AdministrationResult): Uint8Array => new Uint8Array(encodeAdministrationResult(result));

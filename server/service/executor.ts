@@ -13,11 +13,12 @@ import {
   Malformed,
   QuorateError,
 } from "../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, HARDENING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
+import { RECORD_LIMITS, type RecordLimits } from "../../protocol/governance/record.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   type AdministrationResult,
@@ -41,8 +42,19 @@ import type { Resource, Service, ServiceFactory, ServiceSpaceUse, StoredState } 
 import { Grants, mayDoAll, mayReadAll, permits } from "./grants.ts";
 import { Level } from "./level.ts";
 import { Membership, VIEW_KEY } from "./membership.ts";
+import { Names } from "./names.ts";
+import { StatementRecord } from "./record.ts";
 import { SETTINGS, Setting } from "./settings.ts";
-import { type Changes, GRANT_SPACE, isStoreEntry, ReplicatedState, SERVICE_SPACE, ServiceSpace } from "./state.ts";
+import {
+  type Changes,
+  GRANT_SPACE,
+  isStoreEntry,
+  NAME_SPACE,
+  RECORD_SPACE,
+  ReplicatedState,
+  SERVICE_SPACE,
+  ServiceSpace,
+} from "./state.ts";
 import type { StoreHistory } from "./store/contract.ts";
 
 const MIB = 1024 * 1024;
@@ -91,7 +103,7 @@ export interface ExecutorOptions extends Founding {
   /** For the cache of values, and once more for a cache inside the service. */
   readonly cacheBytesMax?: number | undefined;
   /** Only for tests. They must be the same on every replica. */
-  readonly limits?: Partial<Omit<ClientTableLimits, "maxClients">> | undefined;
+  readonly limits?: (Partial<Omit<ClientTableLimits, "maxClients">> & { readonly record?: RecordLimits }) | undefined;
   /** Only for tests: the newest level that can be executed. */
   readonly levelNewest?: number;
 }
@@ -130,6 +142,8 @@ export class Executor {
   readonly #clients: ClientTable;
   readonly #administration: Administration;
   readonly #grants: Grants;
+  readonly #names: Names;
+  readonly #record: StatementRecord;
   readonly #membership: Membership;
   readonly #service: Service;
   readonly #settings: {
@@ -160,12 +174,15 @@ export class Executor {
     const limits = { ...CLIENT_TABLE_LIMITS, ...options.limits };
     this.#clients = new ClientTable({ crypto, limits, maxClients, level });
     this.#membership = new Membership(crypto, options.view);
+    this.#names = new Names(this.#state);
+    this.#record = new StatementRecord({ crypto, cluster, state: this.#state, limits: limits.record ?? RECORD_LIMITS });
     this.#administration = new Administration({
       crypto,
       cluster,
       administrators: () => administratorsOf(this.#membership.view),
       carryOut: (statement, place) => this.#carryOut(statement, place),
       level,
+      record: this.#record,
     });
     this.#grants = new Grants({ crypto, clients: options.clients, maxClients });
     this.#service = options.service(new ServiceSpace(this.#state), level);
@@ -202,8 +219,11 @@ export class Executor {
   }
 
   #loadOwn(key: string, value: Uint8Array): void {
+    const level = this.#level.inForce;
     const single = this.#singles.get(key);
-    if (single && this.#level.inForce >= single.level) single.part.load(value);
+    if (single && level >= single.level) single.part.load(value);
+    else if (level >= HARDENING_LEVEL && key.startsWith(RECORD_SPACE)) this.#record.load(key, value);
+    else if (level >= HARDENING_LEVEL && key.startsWith(NAME_SPACE)) this.#names.load(key, value);
     else this.#clients.load(key, value);
   }
 
@@ -262,6 +282,18 @@ export class Executor {
 
   get grants(): Grants {
     return this.#grants;
+  }
+
+  get names(): Pick<Names, "get" | "all"> {
+    return this.#names;
+  }
+
+  get record(): Pick<StatementRecord, "first" | "next" | "numberOf" | "read"> {
+    return this.#record;
+  }
+
+  get statements(): Pick<Administration, "number" | "floor" | "resultOf"> {
+    return this.#administration;
   }
 
   /** Whether the client has any rights at `atMs`, or at the time of the last batch if that is later. */
@@ -408,9 +440,9 @@ export class Executor {
     return this.#service.wakeMs ?? null;
   }
 
-  /** 0 if the service does not report it. */
+  /** Of the heap, roughly. A service that does not report its share counts as 0. */
   get heldBytes(): number {
-    return this.#service.heldBytes ?? 0;
+    return (this.#service.heldBytes ?? 0) + this.#names.heldBytes + this.#record.heldBytes;
   }
 
   get space(): ServiceSpaceUse | null {
@@ -517,6 +549,8 @@ export class Executor {
         if (type === "history" && !this.#service.retain)
           return administrationRefused("REFUSED", "this service keeps no history");
         return this.#settings[type].change(body, this.#level.inForce);
+      case "name":
+        return this.#names.change(body);
       case "list":
         return this.#grants.list(body, { nowMs, number: this.#administration.number });
       case "invite":

@@ -128,7 +128,7 @@ export class Grants {
     return { result: EXECUTED, client };
   }
 
-  /** One page of clients, by id. `number` is that of the newest executed statement. */
+  /** One page of clients, by id. `number` is the highest that a statement has used up. */
   list(body: Uint8Array, now: { nowMs: number; number: number }): AdministrationResult {
     const after = decoded(() => decodeListing(body));
     if (isRejection(after)) return administrationRefused("INVALID_ARGUMENT", "the bytes are no client id");
@@ -166,7 +166,7 @@ export class Grants {
       const held = this.#records.get(id);
       if (held === undefined) state.delete(GRANT_SPACE + id);
       else if (held === null) state.set(GRANT_SPACE + id, Uint8Array.of(REVOKED));
-      else state.set(GRANT_SPACE + id, new Uint8Array([GRANTED, ...encodeGrant(held)]));
+      else state.set(GRANT_SPACE + id, storedGrant(held));
     }
     this.#changed.clear();
   }
@@ -223,6 +223,11 @@ export class Grants {
 
 const OPEN_CLUSTER =
   "this cluster is open: everybody may do everything; rights need a cluster made with --clients listed";
+
+/** The value of a granted client's entry. */
+export function storedGrant(grant: Grant): Uint8Array {
+  return new Uint8Array([GRANTED, ...encodeGrant(grant)]);
+}
 
 function expired({ expiresMs }: Grant, nowMs: number): boolean {
   return expiresMs !== 0 && nowMs >= expiresMs;

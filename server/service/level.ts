@@ -59,7 +59,7 @@ export class Level {
 
   writeChanges(state: ReplicatedState): void {
     if (!this.#dirty) return;
-    state.set(LEVEL_ENTRY, new Writer(4).u32(this.#inForce).view());
+    state.set(LEVEL_ENTRY, encodeLevel(this.#inForce));
     this.#dirty = false;
   }
 }
@@ -75,6 +75,10 @@ export function storedLevel(stored: StoredState): number {
     const message = "the stored state holds a level that was never written; rebuild it from the journal or from peers";
     throw new QuorateError("STORAGE_DAMAGED", message, { store: "state" }, cause);
   }
+}
+
+export function encodeLevel(level: number): Uint8Array {
+  return new Writer(4).u32(level).finish();
 }
 
 /** @throws Malformed */

@@ -14,7 +14,7 @@ import { nextView, reconfigurationResult } from "../../protocol/membership/next-
 import {
   type AdministrationResult,
   encodeAdministrationResult,
-  statementBytes,
+  statementDigest,
 } from "../../protocol/ordering/administration.ts";
 import type { Batch } from "../../protocol/ordering/batch.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
@@ -77,9 +77,7 @@ export class Membership {
 
   #digestOf(request: Request): Digest {
     const signed = statementOf(request);
-    return signed && !signed.attached
-      ? this.#crypto.sha256(statementBytes(this.#view.cluster, signed))
-      : request.digest;
+    return signed && !signed.attached ? statementDigest(this.#crypto, this.#view.cluster, signed) : request.digest;
   }
 }
 

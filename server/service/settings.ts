@@ -7,6 +7,7 @@ import {
   ENCRYPTION_LEVEL,
   ETCD_LEVEL,
   FOUNDING_LEVEL,
+  HARDENING_LEVEL,
   REPAIRS_LEVEL,
   STORE_LEVEL,
 } from "../../protocol/base/levels.ts";
@@ -27,7 +28,7 @@ import {
 } from "../../protocol/ordering/settings.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 
-interface Definition<T> {
+export interface Definition<T> {
   readonly entry: string;
   /** Below this level, neither the statement nor the entry exists. */
   readonly level: number;
@@ -78,6 +79,7 @@ function retentionFault(retention: Retention, level: number): string | null {
 
 /** The level that introduced a type of statement. */
 export function levelOfStatement(type: StatementType): number {
+  if (type === "name") return HARDENING_LEVEL;
   const definitions: Partial<Record<StatementType, { readonly level: number }>> = SETTINGS;
   return definitions[type]?.level ?? FOUNDING_LEVEL;
 }

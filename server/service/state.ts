@@ -16,6 +16,9 @@ export const CLIENT_SPACE = "c";
 /** Executed sequences, with their cached replies. */
 export const SEQUENCE_SPACE = "q";
 export const GRANT_SPACE = "g";
+/** The two name spaces that level 6 adds. */
+export const RECORD_SPACE = "a";
+export const NAME_SPACE = "n";
 /** Single values, such as the floor of the client table, the view and the level. */
 export const META_SPACE = "m";
 
@@ -77,7 +80,7 @@ export class ReplicatedState {
     assert(group, "a group became durable that was not taken");
     if (this.#cache.isEmpty) return;
     for (const [key, value] of group) {
-      // Only the service reads single keys, so only its values are cached. The client table is wholly in memory.
+      // Of the other entries only those of the record are read from here, and they never change.
       if (!key.startsWith(SERVICE_SPACE) && !isStoreEntry(key)) continue;
       if (value) this.#cache.refresh(key, value);
       else this.#cache.delete(key);

@@ -1,0 +1,52 @@
+/**
+ * The names of members, administrators and clients (protocol section 11). A name belongs to a signing key or a client
+ * id, and several may have the same. So it is shown with the beginning of its key, never alone.
+ */
+import { bytesOf, hex, latin1 } from "../base/bytes.ts";
+import { Malformed } from "../base/errors.ts";
+import { Reader, Writer } from "../base/layout.ts";
+
+export const NAMES_MAX = 100_000;
+export const NAMED_KEY_BYTES = 32;
+export const NAME_LENGTH_MAX = 65;
+/** For messages that refuse a name. */
+export const NAME_RULE = "a name is PARTY or PARTY/LABEL, each of 1 to 32 characters from a-z, 0-9 and -";
+const NAME = /^[a-z0-9-]{1,32}(?:\/[a-z0-9-]{1,32})?$/;
+const SHOWN_DIGITS = 8;
+
+/** The body of a NAME statement. */
+export interface Naming {
+  /** The Ed25519 key of a member or an administrator, or the id of a client. */
+  readonly key: Uint8Array;
+  /** Empty to delete the name. */
+  readonly name: string;
+}
+
+export function isName(text: string): boolean {
+  return NAME.test(text);
+}
+
+/** The part before the slash. */
+export function partyOf(name: string): string {
+  return name.split("/")[0] as string;
+}
+
+/** `bob/app (7f3a09c1)`, or only the digits if there is no name. `key` is bytes or hexadecimal digits. */
+export function shownName(name: string | null | undefined, key: Uint8Array | string): string {
+  const digits = (typeof key === "string" ? key : hex(key)).slice(0, SHOWN_DIGITS);
+  return name ? `${name} (${digits})` : digits;
+}
+
+export function encodeNaming({ key, name }: Naming): Uint8Array {
+  return new Writer(128).raw(key).raw(bytesOf(name)).finish();
+}
+
+/** @throws Malformed */
+export function decodeNaming(body: Uint8Array): Naming {
+  const reader = new Reader(body);
+  const key = reader.raw(NAMED_KEY_BYTES);
+  if (reader.left > NAME_LENGTH_MAX) throw new Malformed("NAME");
+  const name = latin1(reader.raw(reader.left));
+  if (name !== "" && !isName(name)) throw new Malformed("NAME");
+  return { key, name };
+}

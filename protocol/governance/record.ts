@@ -1,0 +1,70 @@
+/**
+ * The *record* and the *subjects* of statements (protocol section 11). From level 6 on, numbers must rise only within a
+ * subject, so statements about different things do not void each other. The record has the statements that have used up
+ * their numbers, in the order of execution.
+ */
+import { latin1 } from "../base/bytes.ts";
+import { Reader, Writer } from "../base/layout.ts";
+import { STATEMENT_BODY_BYTES_MAX } from "../base/limits.ts";
+import type { Crypto } from "../crypto/contract.ts";
+import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../crypto/identity.ts";
+import {
+  type AdministrationResult,
+  decodeAdministrationResult,
+  decodeSignedStatement,
+  encodeAdministrationResult,
+  encodeSignedStatement,
+  type SignedStatement,
+  type Statement,
+} from "../ordering/administration.ts";
+import { NAMED_KEY_BYTES } from "./names.ts";
+
+/** Beyond either, the oldest entry is cut. */
+export interface RecordLimits {
+  readonly entriesMax: number;
+  /** Of the encoded entries. */
+  readonly bytesMax: number;
+}
+
+export const RECORD_LIMITS: RecordLimits = { entriesMax: 100_000, bytesMax: 64 * 1024 * 1024 };
+/** A body, with room for the signatures and the result. */
+export const RECORD_ENTRY_BYTES_MAX = STATEMENT_BODY_BYTES_MAX + 8 * 1024;
+const CLIENT_ID_BYTES = 32;
+
+export interface RecordEntry {
+  readonly instance: number;
+  /** Agreed time, in milliseconds since 1970. */
+  readonly timestampMs: number;
+  readonly statement: SignedStatement;
+  /** `executed` or `refused`. */
+  readonly result: AdministrationResult;
+}
+
+export function encodeRecordEntry({ instance, timestampMs, statement, result }: RecordEntry): Uint8Array {
+  const writer = new Writer(512).u53(instance).u53(timestampMs);
+  return writer.bytes(encodeSignedStatement(statement)).bytes(encodeAdministrationResult(result)).finish();
+}
+
+/** The statement shares the memory of `input`. @throws Malformed */
+export function decodeRecordEntry(input: Uint8Array): RecordEntry {
+  const reader = new Reader(input);
+  const instance = reader.u53();
+  const timestampMs = reader.u53();
+  const statement = decodeSignedStatement(reader.bytes(RECORD_ENTRY_BYTES_MAX));
+  const result = decodeAdministrationResult(reader.bytes(RECORD_ENTRY_BYTES_MAX));
+  reader.end();
+  return { instance, timestampMs, statement, result };
+}
+
+/**
+ * The client of a GRANT or REVOKE, the key of a NAME, and otherwise the type; also if the body is too short to say
+ * more. The result is only good for comparing.
+ */
+export function subjectOf(crypto: Crypto, { type, body }: Pick<Statement, "type" | "body">): string {
+  if (type === "grant" && body.length >= PUBLIC_KEYS_BYTES) {
+    return `c${clientIdOf(crypto, publicKeysFrom(body.subarray(0, PUBLIC_KEYS_BYTES)))}`;
+  }
+  if (type === "revoke" && body.length === CLIENT_ID_BYTES) return `c${latin1(body)}`;
+  if (type === "name" && body.length >= NAMED_KEY_BYTES) return `n${latin1(body.subarray(0, NAMED_KEY_BYTES))}`;
+  return type;
+}

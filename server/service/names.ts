@@ -1,0 +1,61 @@
+/**
+ * The replicated names of keys and clients (protocol section 11). They exist from level 6 on, and are all in memory.
+ *
+ *   n key  -> the name
+ */
+import { bytesOf, latin1, latin1Part } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
+import { decodeNaming, isName, NAMED_KEY_BYTES, NAMES_MAX } from "../../protocol/governance/names.ts";
+import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
+import { NAME_SPACE, type ReplicatedState } from "./state.ts";
+
+/** Of the heap, roughly. */
+const HELD_BYTES_EACH = 160;
+
+export class Names {
+  readonly #state: Pick<ReplicatedState, "set" | "delete">;
+  readonly #names = new Map<string, string>();
+
+  constructor(state: Pick<ReplicatedState, "set" | "delete">) {
+    this.#state = state;
+  }
+
+  /** `key` is a signing key or a client id, in latin1. */
+  get(key: string): string | null {
+    return this.#names.get(key) ?? null;
+  }
+
+  /** By key, in no certain order. */
+  get all(): ReadonlyMap<string, string> {
+    return this.#names;
+  }
+
+  get heldBytes(): number {
+    return this.#names.size * HELD_BYTES_EACH;
+  }
+
+  /** Carries out the NAME with this body. */
+  change(body: Uint8Array): AdministrationResult {
+    const naming = decoded(() => decodeNaming(body));
+    if (isRejection(naming)) return administrationRefused("INVALID_ARGUMENT", `the bytes are no name (${naming.code})`);
+    const key = latin1(naming.key);
+    if (naming.name === "") {
+      if (this.#names.delete(key)) this.#state.delete(NAME_SPACE + key);
+      return { type: "executed" };
+    }
+    if (this.#names.size >= NAMES_MAX && !this.#names.has(key)) {
+      return administrationRefused("REFUSED", `there are ${NAMES_MAX} names already; delete one first`);
+    }
+    this.#names.set(key, naming.name);
+    this.#state.set(NAME_SPACE + key, bytesOf(naming.name));
+    return { type: "executed" };
+  }
+
+  /** @throws Malformed */
+  load(entry: string, value: Uint8Array): void {
+    const key = latin1Part(entry, NAME_SPACE.length);
+    const name = latin1(value);
+    if (key.length !== NAMED_KEY_BYTES || !isName(name)) throw new Malformed("STORED_NAME");
+    this.#names.set(key, name);
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * The record of statements that have used up their numbers (protocol section 11). Its entries stay on disk; memory has
+ * only their results and the subjects' numbers.
+ *
+ * Invariants:
+ * 1. The entries have consecutive *positions*, from `first` to below `next`. The newest entry is never cut.
+ * 2. Within a subject, numbers rise with the position. The caller sees to that.
+ * 3. Everything in memory follows from the entries, so it is the same after a restart or a state transfer.
+ *
+ *   a u53 position  -> see `encodeRecordEntry`
+ */
+import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
+import { assert, Malformed, QuorateError } from "../../protocol/base/errors.ts";
+import { Reader } from "../../protocol/base/layout.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import {
+  decodeRecordEntry,
+  encodeRecordEntry,
+  type RecordEntry,
+  type RecordLimits,
+  subjectOf,
+} from "../../protocol/governance/record.ts";
+import { encodeAdministrationResult, statementDigest } from "../../protocol/ordering/administration.ts";
+import { numberName, RECORD_SPACE, type ReplicatedState } from "./state.ts";
+
+/** Of the heap, roughly. */
+const HELD_BYTES_EACH = 240;
+/** Nearly all entries share this result. */
+const EXECUTED = new Uint8Array(encodeAdministrationResult({ type: "executed" }));
+
+/** A statement that has used up its number. */
+export interface Judged {
+  readonly number: number;
+  readonly digest: Digest;
+  readonly result: Uint8Array;
+}
+
+export interface RecordOptions {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly state: Pick<ReplicatedState, "get" | "set" | "delete">;
+  readonly limits: RecordLimits;
+}
+
+export class StatementRecord {
+  readonly #options: RecordOptions;
+  readonly #results = new Map<Digest, Uint8Array>();
+  readonly #numbers = new Map<string, number>();
+  #first = 0;
+  #next = 0;
+  #bytes = 0;
+  #highest = 0;
+
+  constructor(options: RecordOptions) {
+    this.#options = options;
+  }
+
+  /** The position of the oldest entry, which is also how many were cut. */
+  get first(): number {
+    return this.#first;
+  }
+
+  get next(): number {
+    return this.#next;
+  }
+
+  /** Of all entries, or 0. It may be that of an entry that was cut since the start. */
+  get highest(): number {
+    return this.#highest;
+  }
+
+  get heldBytes(): number {
+    return this.#results.size * HELD_BYTES_EACH;
+  }
+
+  /** Of the subject's newest entry, if it has one. */
+  numberOf(subject: string): number | undefined {
+    return this.#numbers.get(subject);
+  }
+
+  resultOf(statement: Digest): Uint8Array | undefined {
+    return this.#results.get(statement);
+  }
+
+  /** The encoded entry. @throws QuorateError STORAGE_DAMAGED */
+  read(position: number): Uint8Array {
+    assert(position >= this.#first && position < this.#next, "only entries of the record are read");
+    const value = this.#options.state.get(RECORD_SPACE + numberName(position));
+    if (value) return value;
+    const message = "the stored state lacks an entry of the record; rebuild it from the journal or from peers";
+    throw new QuorateError("STORAGE_DAMAGED", message, { store: "state" });
+  }
+
+  /** Returns the statements that were cut to make room. The record no longer stops their repetition. */
+  append(entry: RecordEntry): Judged[] {
+    const { state, limits } = this.#options;
+    const value = encodeRecordEntry(entry);
+    state.set(RECORD_SPACE + numberName(this.#next), value);
+    this.#index(entry, value.length);
+    const cut: Judged[] = [];
+    while (this.#size > 1 && (this.#size > limits.entriesMax || this.#bytes > limits.bytesMax)) cut.push(this.#cut());
+    return cut;
+  }
+
+  /** @throws Malformed, also if an entry is missing before this one */
+  load(key: string, value: Uint8Array): void {
+    const reader = new Reader(bytesOf(key.slice(RECORD_SPACE.length)));
+    const position = reader.u53();
+    reader.end();
+    if (this.#size === 0) {
+      this.#first = position;
+      this.#next = position;
+    }
+    if (position !== this.#next) throw new Malformed("STORED_RECORD");
+    this.#index(decodeRecordEntry(value), value.length);
+  }
+
+  get #size(): number {
+    return this.#next - this.#first;
+  }
+
+  #index(entry: RecordEntry, bytes: number): void {
+    const { number, digest, result } = this.#judged(entry);
+    this.#results.set(digest, result);
+    this.#numbers.set(subjectOf(this.#options.crypto, entry.statement), number);
+    this.#highest = Math.max(this.#highest, number);
+    this.#bytes += bytes;
+    this.#next++;
+  }
+
+  #cut(): Judged {
+    const value = this.read(this.#first);
+    const entry = decodeRecordEntry(value);
+    const judged = this.#judged(entry);
+    const subject = subjectOf(this.#options.crypto, entry.statement);
+    this.#results.delete(judged.digest);
+    if (this.#numbers.get(subject) === judged.number) this.#numbers.delete(subject);
+    this.#bytes -= value.length;
+    this.#options.state.delete(RECORD_SPACE + numberName(this.#first++));
+    return judged;
+  }
+
+  #judged({ statement, result }: RecordEntry): Judged {
+    const { crypto, cluster } = this.#options;
+    return {
+      number: statement.number,
+      digest: statementDigest(crypto, cluster, statement),
+      result: result.type === "executed" ? EXECUTED : new Uint8Array(encodeAdministrationResult(result)),
+    };
+  }
+}
