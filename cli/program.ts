@@ -21,6 +21,7 @@ import { exportCommand, importCommand } from "./commands/import.ts";
 import { initCommand } from "./commands/init.ts";
 import { leaseCommand } from "./commands/lease.ts";
 import { lockCommand } from "./commands/lock.ts";
+import { partyCommand } from "./commands/party.ts";
 import { casCommand, putCommand } from "./commands/put.ts";
 import { rangeCommand } from "./commands/range.ts";
 import { recoverCommand } from "./commands/recover.ts";
@@ -69,6 +70,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
   });
   const verbs = [
     initCommand(io),
+    partyCommand(io),
     devCommand(io),
     putCommand(io),
     getCommand(io, end),

@@ -8,7 +8,14 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
 import { knownView } from "../cluster/session.ts";
-import { chooseCluster, DEFAULT_DIRECTORY, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import {
+  chooseCluster,
+  DEFAULT_DIRECTORY,
+  type Globals,
+  globalsOf,
+  helpTail,
+  requireFormat,
+} from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord } from "../input/pasted.ts";
@@ -52,7 +59,10 @@ function partyInitCommand(io: Io): Command {
     .requiredOption("--host <host>", "where the other parties and all clients reach this party's replica", parseHost)
     .option("--dir <dir>", "directory to create", DEFAULT_DIRECTORY)
     .addOption(
-      new Option("--base-port <port>", "port for clients; the next one is for replicas, and the next one for admin HTTP")
+      new Option(
+        "--base-port <port>",
+        "port for clients; the next one is for replicas, and the next one for admin HTTP",
+      )
         .argParser(integerIn({ min: 1, max: 65_533 }))
         .default(7_000),
     )
@@ -149,6 +159,9 @@ function fingerprintCommand(io: Io): Command {
       const format = requireFormat(globals, ["simple", "json"]);
       const { file } = chooseCluster(globals);
       const fingerprint = await fingerprintText(file);
-      await writeOut(io, `${format === "json" ? JSON.stringify({ fingerprint, clusterId: file.clusterId }) : fingerprint}\n`);
+      await writeOut(
+        io,
+        `${format === "json" ? JSON.stringify({ fingerprint, clusterId: file.clusterId }) : fingerprint}\n`,
+      );
     });
 }

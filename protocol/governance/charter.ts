@@ -106,14 +106,16 @@ function requireDistinct(crypto: Crypto, parties: readonly Party[]): void {
       throw wrong(`the party file of ${name} was made with --join; to found a cluster, make one without that option`);
     }
     for (const other of parties.slice(0, at)) {
-      if (other.name === name) throw wrong(`two different party files have the name ${name}; ask ${name} which is right`);
+      if (other.name === name)
+        throw wrong(`two different party files have the name ${name}; ask ${name} which is right`);
       if (!addressUsed([place(other)], place(party))) continue;
       const todo = "one of them must run kv party init again, with another --host or --base-port";
       throw wrong(`${other.name} and ${name} use the same port at ${party.address.host}; ${todo}`);
     }
     for (const mark of keyMarks(crypto, party)) {
       const owner = owners.get(mark);
-      if (owner) throw wrong(`${owner} and ${name} list the same key, so one copied it; ask both for their files again`);
+      if (owner)
+        throw wrong(`${owner} and ${name} list the same key, so one copied it; ask both for their files again`);
       owners.set(mark, name);
     }
   }

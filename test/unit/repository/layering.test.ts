@@ -106,6 +106,7 @@ const subFolders: Record<string, readonly string[]> = {
   cli: [
     "commands",
     "ui",
+    "party",
     "import",
     "etcd",
     "bench",
