@@ -7,8 +7,8 @@
 import { ConflictError, type Entry, type Kv, type Put, UnknownOutcomeError } from "../../../client/browser.ts";
 import { button, make, set, write } from "./dom.ts";
 import { bytesIn, charactersOf, LABELS, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
+import { VersionsView } from "./versions-view.ts";
 
-const VERSIONS = 8;
 const READ_AGAIN_MS = 1_000;
 const LATE = "The cluster has not answered in time. The change may still happen, so look at the key again later.";
 
@@ -61,7 +61,7 @@ export class EntryView {
     make("label", { for: "mine" }, "Your text, not saved"),
     this.#mine,
   );
-  readonly #versions = make("ol", { class: "versions" });
+  readonly #versions: VersionsView | null;
   #key: Uint8Array | null;
   #base: Base = { revision: 0n, lease: null };
   #form: Shown["form"] = "text";
@@ -76,6 +76,7 @@ export class EntryView {
     this.#kv = kv;
     this.#key = key;
     this.#context = context;
+    this.#versions = key && new VersionsView(kv, key);
     const title = key ? make("h2", { class: "key" }, lineOf(key, 4_096)) : make("h2", {}, "New key");
     const form = make(
       "form",
@@ -92,7 +93,7 @@ export class EntryView {
       event.preventDefault();
       void this.#write();
     });
-    this.element = make("section", { class: "entry" }, title, this.#about, form, this.#versions);
+    this.element = make("section", { class: "entry" }, title, this.#about, form, this.#versions?.element ?? null);
     if (key) {
       // Text that was typed before the first read would be based on no version.
       this.#value.readOnly = true;
@@ -152,7 +153,7 @@ export class EntryView {
       if (this.#edited && !isTyped) this.#mine.value += `${this.#mine.value && "\n\n"}${this.#value.value}`;
       this.#show(entry);
       this.#noteTyped();
-      await this.#readVersions(key);
+      await this.#readVersions();
     } catch (error) {
       this.#tell((error as Error).message);
     }
@@ -184,23 +185,13 @@ export class EntryView {
     write(this.#about, `revision ${modRevision} · version ${version} · ${sizeText(value.length)}${part}`);
   }
 
-  async #readVersions(key: Uint8Array): Promise<void> {
-    const rows: HTMLElement[] = [];
-    for await (const version of this.#kv.history(key, { limit: VERSIONS })) {
+  /** Only the versions say which lease the key has. */
+  async #readVersions(): Promise<void> {
+    for (const version of (await this.#versions?.read()) ?? []) {
       if (version.type === "put" && version.revision === this.#base.revision) {
         this.#base = { revision: version.revision, lease: version.lease };
       }
-      const value = version.type === "put" ? lineOf(version.value, 60) || "(empty)" : "deleted";
-      rows.push(
-        make(
-          "li",
-          {},
-          make("span", { class: "revision" }, String(version.revision)),
-          make("span", { class: "value" }, value),
-        ),
-      );
     }
-    this.#versions.replaceChildren(...(rows.length > 1 ? rows : []));
   }
 
   /** Reads the key, and again after each change. */

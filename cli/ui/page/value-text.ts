@@ -2,8 +2,8 @@
 
 /** A longer binary value is cut off, and cannot be edited. */
 export const HEX_BYTES_MAX = 4_096;
-/** Bytes in a row: few enough for a phone. */
-const ROW = 8;
+/** Few enough for a phone. */
+export const ROW_BYTES = 8;
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -54,11 +54,11 @@ export function shownValue(bytes: Uint8Array): Shown {
   }
   const rows: string[] = [];
   const end = Math.min(bytes.length, HEX_BYTES_MAX);
-  for (let at = 0; at < end; at += ROW) rows.push(hexOf(bytes.subarray(at, Math.min(at + ROW, end))));
+  for (let at = 0; at < end; at += ROW_BYTES) rows.push(hexOf(bytes.subarray(at, Math.min(at + ROW_BYTES, end))));
   return { form: "hex", text: rows.join("\n"), complete: end === bytes.length };
 }
 
-function hexOf(bytes: Uint8Array): string {
+export function hexOf(bytes: Uint8Array): string {
   return [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
 }
 
@@ -66,8 +66,8 @@ function hexOf(bytes: Uint8Array): string {
 export function charactersOf(bytes: Uint8Array): string {
   const rows: string[] = [];
   const end = Math.min(bytes.length, HEX_BYTES_MAX);
-  for (let at = 0; at < end; at += ROW) {
-    const row = bytes.subarray(at, Math.min(at + ROW, end));
+  for (let at = 0; at < end; at += ROW_BYTES) {
+    const row = bytes.subarray(at, Math.min(at + ROW_BYTES, end));
     rows.push([...row].map((byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : "·")).join(""));
   }
   return rows.join("\n");
@@ -88,6 +88,13 @@ export function lineOf(bytes: Uint8Array, charactersMax = 200): string {
   const text = textIn(start) ?? (start.length < bytes.length ? textIn(withoutCutCharacter(start)) : null);
   const line = text === null ? escaped(start) : text.replace(/\r\n?|\n/g, "⏎").replaceAll("\t", " ");
   return line.length > charactersMax || start.length < bytes.length ? `${line.slice(0, charactersMax)}…` : line;
+}
+
+/** Shows what would be invisible, or would turn the direction of the text around it. */
+export function visibleText(text: string): string {
+  return text.replace(/[^\P{Cc}\t]|[\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
+    character === "\r" ? CR_SIGN : `\\u{${character.codePointAt(0)?.toString(16)}}`,
+  );
 }
 
 /** Removes the beginning of a character whose end was cut off. */
