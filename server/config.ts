@@ -3,8 +3,7 @@
  * 2) and its cluster file.
  *
  * Every problem is one `QuorateError`, whose one line says what to do. Unknown settings are errors, and so is a key
- * file that other users can read. Precedence: command line, environment (`QUORATE_LOG_LEVEL`, `QUORATE_DATA_DIR`),
- * file, default.
+ * file that other users can read. Precedence: command line, environment variable, file, default.
  */
 
 import { existsSync, readFileSync, statSync } from "node:fs";
@@ -18,9 +17,17 @@ import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/erro
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/base/limits.ts";
 import { clusterFileFrom, fileText, jsonFileText } from "../protocol/config/file-text.ts";
 import { typingFault } from "../protocol/config/host-name.ts";
-import { settingFault } from "../protocol/config/json-text.ts";
+import { quoted, settingFault } from "../protocol/config/json-text.ts";
 import { parseJoinFile } from "../protocol/config/member-file.ts";
 import { keysFrom } from "../protocol/config/node-keys.ts";
+import {
+  type Environment,
+  settingsOf,
+  unknownVariables,
+  valueFrom,
+  variableOf,
+  withSetting,
+} from "../protocol/config/setting-variables.ts";
 import type { Identity, Role } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import {
@@ -113,6 +120,11 @@ export const nodeFileSchema = z.strictObject({
 });
 export type NodeFile = z.input<typeof nodeFileSchema>;
 
+/** Every setting of `node.yaml`, with its environment variable. */
+export const SETTINGS = settingsOf(nodeFileSchema);
+/** What `kv init` would have written, for a replica without a file. */
+const WITHOUT_FILE = { format: 1, admin: {} };
+
 /** The ports come from the view. */
 export interface ListenAddresses {
   readonly host: string;
@@ -124,6 +136,7 @@ export interface ListenAddresses {
 
 /** The configuration of a replica, checked, with all defaults and absolute paths (docs/reference/configuration.md). */
 export interface ServerConfig {
+  /** Of node.yaml; empty if all settings come from environment variables. */
   readonly file: string;
   readonly replica: ReplicaId;
   readonly member: Member;
@@ -152,34 +165,48 @@ export interface ServerConfig {
   readonly diskReserveBytes: number;
   readonly checkpointPeriod: number;
   readonly batch: { readonly requestsMax: number; readonly bytesMax: number };
+  /** About environment variables that look like settings and are none. */
+  readonly warnings?: readonly string[];
 }
 
 /** Settings that override `node.yaml`. `flags`, from the command line, override `env`. */
 export interface ConfigOverrides {
   readonly flags?: { readonly logLevel?: string; readonly dataDir?: string };
   /** Default: `process.env`. */
-  readonly env?: Readonly<Record<string, string | undefined>>;
+  readonly env?: Environment;
+}
+
+/** The settings from all sources, checked; the files that they name are not read yet. */
+export interface NodeSettings {
+  /** Of node.yaml, or empty. */
+  readonly file: string;
+  readonly node: z.output<typeof nodeFileSchema>;
+  /** The flag or variable of each setting that one of them gave. */
+  readonly sources: ReadonlyMap<string, string>;
+  readonly warnings: readonly string[];
+  /** Makes the path in a setting absolute. */
+  beside(other: string): string;
 }
 
 /**
  * Reads and checks one replica's configuration; changes nothing on disk.
+ * @param file node.yaml, or null if environment variables give the settings
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID, REPLICA_RETIRED
  */
-export function loadServerConfig(file: string, overrides: ConfigOverrides = {}): ServerConfig {
-  const name = resolve(file);
-  const node = parseNodeFile(fileText(readConfigBytes(name, "a replica's node.yaml, as kv init writes it")), name);
-  const beside = (other: string): string => resolve(dirname(name), other);
+export function loadServerConfig(file: string | null, overrides: ConfigOverrides = {}): ServerConfig {
+  const settings = readSettings(file, overrides);
+  const { node, beside, sources } = settings;
   const clusterPath = beside(node.cluster);
-  const clusterFile = readClusterFile(clusterPath);
+  const clusterFile = naming(sources.get("cluster"), () => readClusterFile(clusterPath));
   const cluster = clusterOf(nodeCrypto, clusterFile);
-  const member = memberOf(cluster.view, node.replica) ?? joining(node, { cluster, clusterPath, name, beside });
+  const member = memberOf(cluster.view, node.replica) ?? joining(settings, cluster);
   const addresses = readAddresses(`${clusterPath}${ADDRESSES_SUFFIX}`, cluster.view);
   const keyPath = beside(node.keyFile);
-  const identity = replicaIdentity(keyPath, member, clusterPath);
-  const { logLevel, dataDir } = chooseSettings(node, overrides, { name, beside });
+  const identity = naming(sources.get("keyFile"), () => replicaIdentity(keyPath, member, clusterPath));
+  const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin?.tokenFile, beside));
   const hosts = { listenHost: node.listen.host ?? null, listenAdminHost: node.listen.adminHost ?? null };
   return {
-    file: name,
+    file: settings.file,
     replica: node.replica,
     member,
     clusterPath,
@@ -188,18 +215,78 @@ export function loadServerConfig(file: string, overrides: ConfigOverrides = {}):
     addresses,
     keyPath,
     identity,
-    dataDir,
+    dataDir: beside(node.dataDir),
     ...hosts,
     listen: listenOf(addresses ? reachedAt(addresses, cluster.view, member) : member, hosts),
-    admin: node.admin ? { access: node.admin.access, token: tokenOf(node.admin.tokenFile, beside) } : null,
+    admin: node.admin ? { access: node.admin.access, token } : null,
     tls: node.tls ? { certFile: beside(node.tls.certFile), keyFile: beside(node.tls.keyFile) } : null,
-    logLevel,
+    logLevel: node.logLevel,
     workers: node.workers,
     requestTimeoutMs: node.requestTimeoutMs,
     diskReserveBytes: node.diskReserveBytes,
     checkpointPeriod: node.checkpointPeriod,
     batch: node.batch,
+    warnings: settings.warnings,
   };
+}
+
+/** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, naming the flag, the variable or the setting in the file */
+export function readSettings(
+  file: string | null,
+  { flags = {}, env = process.env }: ConfigOverrides = {},
+): NodeSettings {
+  const name = file === null ? "" : resolve(file);
+  let fields: unknown =
+    file === null
+      ? WITHOUT_FILE
+      : fieldsIn(fileText(readConfigBytes(name, "a replica's node.yaml, as kv init writes it")), name);
+  const flagged: Record<string, [flag: string, text: string | undefined]> = {
+    logLevel: ["--log-level", flags.logLevel],
+    dataDir: ["dataDir", flags.dataDir],
+  };
+  const sources = new Map<string, string>();
+  for (const setting of SETTINGS) {
+    const flag = flagged[setting.name];
+    const [source, text] = flag?.[1] === undefined ? [setting.variable, env[setting.variable]] : flag;
+    if (text === undefined) continue;
+    if (text === "" && source === setting.variable) {
+      throw new QuorateError("CONFIG_INVALID", `${source} is empty; unset it or give it a value`);
+    }
+    sources.set(setting.name, source);
+    fields = withSetting(fields, setting.name, setting.schema === path ? resolve(text) : valueFrom(text, setting));
+  }
+  const warnings = unknownVariables(env, SETTINGS);
+  const parsed = nodeFileSchema.safeParse(fields, { error: settingFault, reportInput: true });
+  if (!parsed.success) throw refusal(parsed.error, { file: name, sources, warnings });
+  return { file: name, node: parsed.data, sources, warnings, beside: (other) => resolve(dirname(name), other) };
+}
+
+function refusal(error: z.ZodError, { file, sources, warnings }: Omit<NodeSettings, "node" | "beside">): QuorateError {
+  const [issue] = error.issues;
+  const setting = issue?.path.join(".") ?? "";
+  const source = sources.get(setting);
+  if (issue && source !== undefined) {
+    const isChoice = issue.code === "invalid_value" && issue.values.length > 1;
+    return invalid(
+      source,
+      isChoice ? `${quoted(issue.input)} is not one of ${issue.values.join(", ")}` : issue.message,
+    );
+  }
+  // A misspelt variable is the likely reason for a missing setting.
+  const hints = issue?.input === undefined ? warnings.map((warning) => `; ${warning}`).join("") : "";
+  if (file !== "") return invalid(file, `${firstIssue(error)}${hints}`);
+  const why = `${variableOf(setting)} is not set; set it, or name a node.yaml with --config${hints}`;
+  return new QuorateError("CONFIG_MISSING", why, { name: variableOf(setting) });
+}
+
+/** Puts the variable that named a file before an error about this file. */
+function naming<T>(source: string | undefined, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (source === undefined || !(error instanceof QuorateError)) throw error;
+    throw new QuorateError(error.code, `${source}: ${error.message}`, error.detail, error);
+  }
 }
 
 /**
@@ -252,19 +339,19 @@ export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConf
 }
 
 /** The member that a replica outside the cluster file is to become, from its join.json. */
-function joining(
-  node: z.output<typeof nodeFileSchema>,
-  at: { cluster: Cluster; clusterPath: string; name: string; beside: (other: string) => string },
-): Member {
-  const { cluster, clusterPath, name, beside } = at;
+function joining({ node, beside, sources, file: nodeFile }: NodeSettings, cluster: Cluster): Member {
+  const clusterPath = beside(node.cluster);
+  const name = sources.get("replica") ?? nodeFile;
   if (node.join === undefined) {
     const ids = cluster.view.members.map(({ id }) => id).join(", ");
     throw invalid(name, `replica: ${node.replica} is no member of ${clusterPath}, which has ${ids}`);
   }
   const file = beside(node.join);
-  const joins = parseJoinFile(
-    jsonFileText(readConfigBytes(file, "the join.json that kv init --join wrote"), (why) => invalid(file, why)),
-    file,
+  const joins = naming(sources.get("join"), () =>
+    parseJoinFile(
+      jsonFileText(readConfigBytes(file, "the join.json that kv init --join wrote"), (why) => invalid(file, why)),
+      file,
+    ),
   );
   if (joins.cluster !== cluster.id) throw invalid(file, `it is for another cluster than ${clusterPath}`);
   if (joins.member.id !== node.replica) throw invalid(name, `replica: ${node.replica} is not the one of ${file}`);
@@ -273,6 +360,13 @@ function joining(
 
 /** @throws QuorateError CONFIG_INVALID, naming the line or the setting */
 export function parseNodeFile(text: string, name: string): z.output<typeof nodeFileSchema> {
+  const parsed = nodeFileSchema.safeParse(fieldsIn(text, name), { error: settingFault });
+  if (!parsed.success) throw invalid(name, firstIssue(parsed.error));
+  return parsed.data;
+}
+
+/** @throws QuorateError CONFIG_INVALID, naming the line */
+function fieldsIn(text: string, name: string): object {
   // YAML takes a non-breaking space as part of the name or value beside it, where nobody would notice it.
   const space = text.split("\n").findIndex((line) => /^[^#]*\u00a0/.test(line));
   if (space >= 0) throw invalid(name, `line ${space + 1} has a non-breaking space; type a plain one`);
@@ -289,9 +383,7 @@ export function parseNodeFile(text: string, name: string): z.output<typeof nodeF
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw invalid(name, "must hold settings such as `replica: 0`; kv init writes a complete one");
   }
-  const parsed = nodeFileSchema.safeParse(value, { error: settingFault });
-  if (!parsed.success) throw invalid(name, firstIssue(parsed.error));
-  return parsed.data;
+  return value;
 }
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
@@ -348,24 +440,6 @@ function refuseRetired(keyPath: string, replica: ReplicaId): void {
   const why = `replica ${replica} was removed from the cluster and its keys ${keyPath} were erased; its id is never used again`;
   const todo = "make a new replica, with an id of its own: kv init --join";
   throw new QuorateError("REPLICA_RETIRED", `${why}; ${todo}`, { file: keyPath, replica });
-}
-
-function chooseSettings(
-  node: { logLevel: LogLevel; dataDir: string },
-  overrides: ConfigOverrides,
-  file: { name: string; beside: (other: string) => string },
-): { logLevel: LogLevel; dataDir: string } {
-  const { flags = {}, env = process.env } = overrides;
-  const level = flags.logLevel ?? env.QUORATE_LOG_LEVEL ?? node.logLevel;
-  const logLevel = LOG_LEVELS.find((known) => known === level);
-  if (!logLevel) {
-    const source = flags.logLevel === undefined ? "QUORATE_LOG_LEVEL" : "--log-level";
-    throw new QuorateError("CONFIG_INVALID", `${source}: "${level}" is not one of ${LOG_LEVELS.join(", ")}`);
-  }
-  const outside = flags.dataDir ?? env.QUORATE_DATA_DIR;
-  if (outside === "")
-    throw new QuorateError("CONFIG_INVALID", "QUORATE_DATA_DIR is empty; unset it or name a directory");
-  return { logLevel, dataDir: outside === undefined ? file.beside(node.dataDir) : resolve(outside) };
 }
 
 function unreadableKey(file: string, cause: unknown): QuorateError {

@@ -12,7 +12,7 @@ import { Command, CommanderError } from "commander";
 import { BUILD, versionText } from "../files/version.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { memberOf } from "../protocol/ordering/view.ts";
-import { loadServerConfig, newestViewBeside } from "./config.ts";
+import { loadServerConfig, newestViewBeside, SETTINGS } from "./config.ts";
 import { serve } from "./library.ts";
 import { checkCertificate } from "./network/gateway/certificate.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
@@ -20,6 +20,7 @@ import { collectLessOften } from "./replica/garbage-limit.ts";
 import { kvService } from "./service/kv-service.ts";
 
 const EXIT_USAGE = 2;
+const CONFIG_HELP = "the replica's node.yaml; without it, environment variables give all settings";
 let served = false;
 
 function complain(error: unknown): number {
@@ -28,10 +29,10 @@ function complain(error: unknown): number {
   return exitCodeOf(error);
 }
 
-async function run(options: { config: string; logLevel?: string }): Promise<number> {
+async function run(options: { config?: string; logLevel?: string }): Promise<number> {
   collectLessOften();
   const flags = options.logLevel === undefined ? {} : { logLevel: options.logLevel };
-  const code = await serve({ config: loadServerConfig(options.config, { flags }), service: kvService });
+  const code = await serve({ config: loadServerConfig(options.config ?? null, { flags }), service: kvService });
   served = true;
   return code;
 }
@@ -41,7 +42,7 @@ function program(done: (code: number) => void): Command {
     .description("Runs one replica of a Quorate cluster in the foreground.")
     .version(versionText(BUILD))
     .exitOverride()
-    .requiredOption("--config <file>", "the replica's node.yaml")
+    .option("--config <file>", CONFIG_HELP)
     .option("--log-level <level>", "trace, debug, info, warn, error, fatal or silent")
     .addHelpText(
       "after",
@@ -49,9 +50,10 @@ function program(done: (code: number) => void): Command {
 Also:
   kv-server config validate --config <file>  reads node.yaml and what it names, says what is wrong, and changes nothing
 
+Each setting of node.yaml has a variable, which wins over the file:
+${SETTINGS.map(({ name, variable }) => `  ${variable.padEnd(28)} ${name}`).join("\n")}
+
 Environment:
-  QUORATE_LOG_LEVEL            like --log-level, which wins; wins over logLevel in node.yaml
-  QUORATE_DATA_DIR             the data directory; wins over dataDir in node.yaml
   QUORATE_HEAP_MIB             the heap for keys, in MiB; by default three quarters of the machine's or container's memory
                                beyond 256 MiB
   QUORATE_REPLICAS_HERE        how many replicas share that memory
@@ -62,7 +64,7 @@ Examples:
   kv-server --config .kv/replica-0/node.yaml
   kv-server config validate --config .kv/replica-0/node.yaml`,
     )
-    .action(async (options: { config: string; logLevel?: string }) => done(await run(options)));
+    .action(async (options: { config?: string; logLevel?: string }) => done(await run(options)));
   return command;
 }
 
@@ -70,13 +72,16 @@ function configProgram(): Command {
   const validate = new Command("validate")
     .description("Says what a start would say about the files, and changes nothing.")
     .exitOverride()
-    .requiredOption("--config <file>", "the replica's node.yaml")
-    .action(({ config: file }: { config: string }) => {
-      const config = loadServerConfig(file);
+    .option("--config <file>", CONFIG_HELP)
+    .action(({ config: file }: { config?: string }) => {
+      const config = loadServerConfig(file ?? null);
+      for (const warning of config.warnings ?? []) process.stderr.write(`kv-server: warning: ${warning}\n`);
       if (config.tls) checkCertificate(config.tls, Date.now());
       const view = newestViewBeside(config);
       const place = memberOf(view, config.replica) ? `of ${view.n}, f=${view.f}` : `(no member of view ${view.id})`;
-      process.stdout.write(`${config.file} is valid: replica ${config.replica} ${place}, data in ${config.dataDir}\n`);
+      process.stdout.write(
+        `${config.file || "the environment"} is valid: replica ${config.replica} ${place}, data in ${config.dataDir}\n`,
+      );
     });
   return new Command("kv-server config").description("Looks at a configuration.").exitOverride().addCommand(validate);
 }

@@ -49,7 +49,7 @@ interface InitCommandOptions extends InitOptions {
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
-  readonly rotateKey?: string;
+  readonly rotateKey?: string | true;
 }
 
 /** A replica that joins takes these settings from its cluster. */
@@ -154,7 +154,10 @@ export function initCommand(io: Io): Command {
         "with --join: id of the replica that the new one will replace (kv view replace); it may use the same address",
       ).argParser(integerIn({ min: 0, max: 65_535 })),
     )
-    .option("--rotate-key <node.yaml>", "create new keys for this replica; kv view rotate-key then puts them in force")
+    .option(
+      "--rotate-key [node.yaml]",
+      "create new keys for this replica, or for the one that QUORATE_ variables describe; kv view rotate-key then puts them in force",
+    )
     .addHelpText(
       "after",
       helpTail({
@@ -245,9 +248,9 @@ async function prepareMember(
 }
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT */
-async function prepareKeys(io: Io, globals: Globals, nodeFile: string): Promise<void> {
+async function prepareKeys(io: Io, globals: Globals, nodeFile: string | true): Promise<void> {
   const { writeNextKeys } = await import("../local/write-member.ts");
-  const { replica, keyFile, rotationFile } = writeNextKeys(nodeFile);
+  const { replica, keyFile, rotationFile } = writeNextKeys(nodeFile === true ? null : nodeFile, io.env);
   if (globals.output === "json") {
     return await writeOut(io, `${JSON.stringify({ replica, keyFile, rotation: rotationFile })}\n`);
   }

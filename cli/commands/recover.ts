@@ -16,7 +16,10 @@ export function recoverCommand(io: Io): Command {
         .argParser(integerIn({ min: 0, max: 65_535 }))
         .makeOptionMandatory(),
     )
-    .option("--config <file>", "its node.yaml (default: replica-N/node.yaml beside the cluster file)")
+    .option(
+      "--config <file>",
+      "its node.yaml (default: none if QUORATE_ variables describe the replica, or else the one beside the cluster file)",
+    )
     .option("--yes", "do not ask for confirmation")
     .option("--force", "with --yes: continue even if the other replicas are not a quorum")
     .option("--wait", "wait until you have started the replica and it votes again")

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline/promises";
 import { setTimeout as pause } from "node:timers/promises";
+import { describesReplica } from "../../protocol/config/setting-variables.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -38,17 +39,19 @@ export interface RecoverOptions {
 /** @throws CommandExit, QuorateError CONFIG_*, KEY_FILE_*, STORAGE_LOCKED */
 export async function recoverReplica(io: Io, globals: Globals, options: RecoverOptions): Promise<void> {
   const format = requireFormat(globals, ["simple", "json"]);
-  const chosen = options.config === undefined ? chooseCluster(globals) : namedCluster(globals);
-  const file = options.config ?? join(dirname(chosen?.path ?? ""), `replica-${options.replica}`, "node.yaml");
+  const besideCluster = options.config === undefined && !describesReplica(io.env);
+  const chosen = besideCluster ? chooseCluster(globals) : namedCluster(globals);
+  const file = besideCluster ? nodeFileIn(dirname(chosen?.path ?? ""), options.replica) : (options.config ?? null);
   const config = loadServerConfig(file, { env: io.env });
   if (config.replica !== options.replica) {
-    throw usageError(`${file} belongs to replica ${config.replica}, not to replica ${options.replica}`);
+    const source = io.env.QUORATE_REPLICA === undefined ? file : "QUORATE_REPLICA";
+    throw usageError(`${source} belongs to replica ${config.replica}, not to replica ${options.replica}`);
   }
   const chain = await newestChain(globals, io, { config, named: chosen });
   const admin = adminOf(config, chain);
   await refuseRunning(config, admin);
   if (storesIn(config.dataDir).length === 0) {
-    const start = `${programWord("kv-server", io)} --config ${shellPath(file)}`;
+    const start = startCommand(io, file ?? "");
     throw usageError(`${config.dataDir} contains no data; start the replica, and it fetches everything: ${start}`);
   }
   const shortage = await shortageWithout(config, chain);
@@ -64,6 +67,16 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
       : asideText(io, config, aside);
   await writeOut(io, text);
   if (options.wait) await untilVoting(io, { config, admin, waitMs: globals.timeout ?? Number.POSITIVE_INFINITY });
+}
+
+/** `kv init` makes a folder for each replica; the folder of a party or of a joining replica has only one. */
+function nodeFileIn(directory: string, replica: number): string {
+  const [ofMany, only] = [join(directory, `replica-${replica}`, "node.yaml"), join(directory, "node.yaml")];
+  return !existsSync(ofMany) && existsSync(only) ? only : ofMany;
+}
+
+function startCommand(io: Io, file: string): string {
+  return `${programWord("kv-server", io)}${file === "" ? "" : ` --config ${shellPath(file)}`}`;
 }
 
 /** The newer of the two verified chains of views: beside the replica's cluster file, and beside the named one. */
@@ -168,7 +181,7 @@ function asideText(io: Io, { replica, file }: ServerConfig, { path, moved }: Set
   return [
     `replica ${replica}: ${moved.join(", ")} moved to ${path}`,
     "start it now; it fetches everything from the others (kv status --watch shows its progress):",
-    `  ${programWord("kv-server", io)} --config ${shellPath(file)}`,
+    `  ${startCommand(io, file)}`,
     "when it votes again, and you do not need the old data any more:",
     `  rm -r ${shellPath(path)}`,
     "",

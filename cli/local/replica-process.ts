@@ -9,6 +9,7 @@ import { closeSync, openSync, readFileSync } from "node:fs";
 import { delimiter, dirname } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { OWN_VARIABLES } from "../../protocol/config/setting-variables.ts";
 
 export const STOP_GRACE_MS = 10_000;
 
@@ -70,6 +71,8 @@ export function startReplica(options: {
       env: {
         QUORATE_REPLICAS_HERE: String(options.replicasHere ?? 1),
         ...process.env,
+        // Each replica must keep its own id, key and data.
+        ...Object.fromEntries(OWN_VARIABLES.map((name) => [name, undefined])),
         // The replica runs on the same node as this process.
         PATH: `${dirname(process.execPath)}${delimiter}${process.env.PATH ?? ""}`,
         QUORATE_STOP_ON_STDIN_END: "1",

@@ -4,19 +4,19 @@
  * keys are never overwritten.
  */
 
-import { readFileSync, writeFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { stringify as yamlText } from "yaml";
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { fileText } from "../../protocol/config/file-text.ts";
 import { joinFileText, rotationFileText } from "../../protocol/config/member-file.ts";
+import type { Environment } from "../../protocol/config/setting-variables.ts";
 import { keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterFileText, clusterOf } from "../../protocol/membership/cluster.ts";
 import { type Address, isAddress } from "../../protocol/membership/reconfiguration.ts";
 import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
-import { type NodeFile, parseNodeFile, prepareDataDirectory, readClusterFile } from "../../server/config.ts";
+import { type NodeFile, prepareDataDirectory, readClusterFile, readSettings } from "../../server/config.ts";
 import { NEXT_KEY_SUFFIX } from "../../server/process/replica-keys.ts";
 import { writeDirectory } from "./new-directory.ts";
 import { giveToOwnerOf } from "./owner.ts";
@@ -81,15 +81,14 @@ export interface NextKeys {
 }
 
 /**
- * Must run on the replica's machine.
+ * Must run on the replica's machine. Without a `nodeFile`, the public file goes beside the key.
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT (the keys exist already)
  */
-export function writeNextKeys(nodeFile: string): NextKeys {
-  const node = parseNodeFile(readText(nodeFile), nodeFile);
-  const beside = (path: string): string => resolve(dirname(nodeFile), path);
+export function writeNextKeys(nodeFile: string | null, env: Environment): NextKeys {
+  const { node, beside } = readSettings(nodeFile, { env });
   const { id: cluster } = clusterOf(nodeCrypto, readClusterFile(beside(node.cluster)));
   const keyFile = `${beside(node.keyFile)}${NEXT_KEY_SUFFIX}`;
-  const rotationFile = beside(ROTATION_FILE);
+  const rotationFile = nodeFile === null ? join(dirname(keyFile), ROTATION_FILE) : beside(ROTATION_FILE);
   const identity = newIdentity(nodeCrypto);
   try {
     writeFileSync(keyFile, keyFileText("replica", identity), { mode: 0o600, flag: "wx" });
@@ -104,13 +103,4 @@ export function writeNextKeys(nodeFile: string): NextKeys {
   giveToOwnerOf(dirname(keyFile), [keyFile]);
   giveToOwnerOf(dirname(rotationFile), [rotationFile]);
   return { replica: node.replica, keyFile, rotationFile };
-}
-
-function readText(file: string): string {
-  try {
-    return fileText(readFileSync(file));
-  } catch (cause) {
-    const message = `${file} cannot be read ${systemCause(cause)}; name the node.yaml of the replica whose keys you want to change`;
-    throw new QuorateError("CONFIG_MISSING", message, { file }, cause);
-  }
 }

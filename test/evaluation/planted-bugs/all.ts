@@ -3,6 +3,7 @@ import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
 import { ATTACHED_READY_BUGS } from "./attached-ready.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
+import { DEPLOYMENT_BUGS } from "./deployment.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
 import { FOLLOWER_BUGS } from "./followers.ts";
 import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
@@ -58,6 +59,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...ADMINISTRATOR_BUGS,
   ...ADDRESS_BUGS,
   ...ATTACHED_READY_BUGS,
+  ...DEPLOYMENT_BUGS,
   ...VOUCHING_BUGS,
   ...ONE_ANSWER_BUGS,
   ...STORAGE_BUGS,

@@ -87,7 +87,7 @@ function exportsOf({ sdk }: ReleasedPrograms): string[] {
 function flagsOf({ command, text }: Help): string[] {
   const options = sectionOf(text, "Options").flatMap((option) => {
     const [head = ""] = option.split("  ");
-    const value = head.includes("<") ? " VALUE" : "";
+    const value = /[<[]/.test(head) ? " VALUE" : "";
     const names = head.match(/(?<![\w<[])--?[a-z][\w-]*/g) ?? [];
     const choices = /choices: ((?:"\w+"(?:, )?)+)/.exec(option.replace(/\s+/g, " "))?.[1]?.match(/\w+/g) ?? [];
     return names.flatMap((name) => [`${name}${value}`, ...choices.map((choice) => `${name} ${choice}`)]);

@@ -1,0 +1,102 @@
+/**
+ * Gives every setting of a schema an environment variable: QUORATE_ and the setting's path in capitals, with "_" between
+ * its words. So `listen.adminHost` is QUORATE_LISTEN_ADMIN_HOST.
+ */
+import type { z } from "zod";
+import { quoted } from "./json-text.ts";
+
+const PREFIX = "QUORATE_";
+/** Variables of kv-server that are no settings of node.yaml. */
+const OTHER_VARIABLES = ["HEAP_MIB", "REPLICAS_HERE", "STOP_ON_STDIN_END"].map((name) => `${PREFIX}${name}`);
+/** The tests set these, and the replicas that they start inherit them. */
+const OF_THE_TESTS = /^QUORATE_(?:LONG|DIST|RECORD|RECORDING|TEST_\w+)$/;
+/** Kubernetes sets these in every pod, for each Service whose name begins with "quorate". */
+const OF_A_SERVICE =
+  /_SERVICE_(?:HOST|PORT(?:_\w+)?)=|_PORT=(?:tcp|udp|sctp):\/\/|_PORT_\d+_(?:TCP|UDP|SCTP)(?:_[A-Z]+)?=/;
+const TYPING_ERRORS_MAX = 2;
+const REQUIRED = ["replica", "cluster", "keyFile", "dataDir"];
+/** These say which replica is meant, so no two replicas can share them. */
+export const OWN_VARIABLES: readonly string[] = [...REQUIRED, "join"].map(variableOf);
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface Setting {
+  /** For example "listen.adminHost". */
+  readonly name: string;
+  readonly variable: string;
+  /** Without its default. */
+  readonly schema: z.core.$ZodType;
+}
+
+export function settingsOf(schema: z.core.$ZodType, within: readonly string[] = []): Setting[] {
+  const { def } = (schema as z.core.$ZodTypes)._zod;
+  if ("innerType" in def) return settingsOf(def.innerType, within);
+  if (def.type === "object") {
+    return Object.entries(def.shape).flatMap(([field, inner]) => settingsOf(inner, [...within, field]));
+  }
+  const name = within.join(".");
+  return [{ name, variable: variableOf(name), schema }];
+}
+
+export function variableOf(setting: string): string {
+  return `${PREFIX}${setting.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
+}
+
+/** Whether the environment has all that a replica needs to start without a file. */
+export function describesReplica(env: Environment): boolean {
+  return REQUIRED.every((setting) => env[variableOf(setting)] !== undefined);
+}
+
+/** What a variable's text means for its setting. The schema has yet to check it. */
+export function valueFrom(text: string, { schema }: Setting): string | number {
+  const { def } = (schema as z.core.$ZodTypes)._zod;
+  const isNumber = def.type === "number" || (def.type === "literal" && typeof def.values[0] === "number");
+  return isNumber && /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) : text;
+}
+
+/** A copy of `fields` with this value. A group of settings that is no object stays, for the schema to refuse. */
+export function withSetting(fields: unknown, name: string, value: unknown): unknown {
+  const group = fields ?? {};
+  if (typeof group !== "object" || Array.isArray(group)) return group;
+  const [field = "", ...rest] = name.split(".");
+  const former = (group as Record<string, unknown>)[field];
+  return { ...group, [field]: rest.length === 0 ? value : withSetting(former, rest.join("."), value) };
+}
+
+/** One line for each variable that looks like a setting and is none. */
+export function unknownVariables(env: Environment, settings: readonly Setting[]): string[] {
+  const known = [...settings.map(({ variable }) => variable), ...OTHER_VARIABLES];
+  return Object.keys(env)
+    .filter((name) => env[name] !== undefined && !known.includes(name) && !OF_THE_TESTS.test(name))
+    .filter((name) => !OF_A_SERVICE.test(`${name}=${env[name]}`))
+    .sort()
+    .flatMap((name) => {
+      const meant = closest(name, known);
+      if (meant === null && !name.startsWith(PREFIX)) return [];
+      const todo = meant === null ? "kv-server --help lists the variables" : `did you mean ${meant}?`;
+      return [`the variable ${/^\w+$/.test(name) ? name : quoted(name)} is no setting and is ignored; ${todo}`];
+    });
+}
+
+function closest(name: string, known: readonly string[]): string | null {
+  const letters = (text: string): string => text.toUpperCase().replace(/[^A-Z0-9]/g, "");
+  const typed = letters(name);
+  const near = known
+    .filter((other) => Math.abs(letters(other).length - typed.length) <= TYPING_ERRORS_MAX)
+    .map((other) => ({ other, errors: editDistance(typed, letters(other)) }))
+    .filter(({ errors }) => errors <= TYPING_ERRORS_MAX);
+  return near.sort((a, b) => a.errors - b.errors)[0]?.other ?? null;
+}
+
+function editDistance(from: string, to: string): number {
+  let row = Array.from({ length: to.length + 1 }, (_, length) => length);
+  for (const [at, letter] of [...from].entries()) {
+    const next = [at + 1];
+    for (const [column, other] of [...to].entries()) {
+      const replaced = (row[column] ?? 0) + (letter === other ? 0 : 1);
+      next.push(Math.min(replaced, (row[column + 1] ?? 0) + 1, (next[column] ?? 0) + 1));
+    }
+    row = next;
+  }
+  return row[to.length] ?? 0;
+}

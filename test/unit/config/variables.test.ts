@@ -1,0 +1,150 @@
+/** Settings from environment variables: their names, what wins, and that every message names the variable. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, relative } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { writeCluster } from "../../../cli/local/write-cluster.ts";
+import { writeNextKeys } from "../../../cli/local/write-member.ts";
+import { describesReplica } from "../../../protocol/config/setting-variables.ts";
+import { loadServerConfig, readSettings, SETTINGS } from "../../../server/config.ts";
+
+const top = mkdtempSync(join(tmpdir(), "quorate-variables-"));
+const folder = join(top, "cluster");
+const file = join(folder, "replica-1", "node.yaml");
+const own = {
+  QUORATE_REPLICA: "2",
+  QUORATE_CLUSTER: join(folder, "cluster.json"),
+  QUORATE_KEY_FILE: join(folder, "replica-2", "replica.key"),
+  QUORATE_DATA_DIR: join(folder, "replica-2", "data"),
+};
+
+beforeAll(async () => {
+  const options = { replicas: 4, hosts: ["127.0.0.1"], basePort: 7_000, signedRequests: false };
+  await writeCluster({ directory: folder, clients: "open", ...options });
+});
+afterAll(() => rmSync(top, { recursive: true, force: true }));
+
+describe("variables", () => {
+  test("give every setting, and win over the file", () => {
+    const env = {
+      QUORATE_FORMAT: "1",
+      QUORATE_REPLICA: "3",
+      QUORATE_CLUSTER: "/c",
+      QUORATE_JOIN: "/j",
+      QUORATE_KEY_FILE: "/k",
+      QUORATE_DATA_DIR: "/d",
+      QUORATE_LISTEN_HOST: "::",
+      QUORATE_LISTEN_ADMIN_HOST: "10.0.0.1",
+      QUORATE_ADMIN_ACCESS: "all",
+      QUORATE_ADMIN_TOKEN_FILE: "/t",
+      QUORATE_TLS_CERT_FILE: "/tc",
+      QUORATE_TLS_KEY_FILE: "/tk",
+      QUORATE_LOG_LEVEL: "warn",
+      QUORATE_WORKERS: "2",
+      QUORATE_REQUEST_TIMEOUT_MS: "5000",
+      QUORATE_DISK_RESERVE_BYTES: "0",
+      QUORATE_CHECKPOINT_PERIOD: "128",
+      QUORATE_BATCH_REQUESTS_MAX: "7",
+      QUORATE_BATCH_BYTES_MAX: "2048",
+    };
+    expect(SETTINGS.map(({ variable }) => variable)).toEqual(Object.keys(env));
+    expect(readSettings(file, { env }).node).toEqual({
+      ...{ format: 1, replica: 3, cluster: "/c", join: "/j", keyFile: "/k", dataDir: "/d", logLevel: "warn" },
+      ...{ workers: 2, requestTimeoutMs: 5_000, diskReserveBytes: 0, checkpointPeriod: 128 },
+      listen: { host: "::", adminHost: "10.0.0.1" },
+      admin: { access: "all", tokenFile: "/t" },
+      tls: { certFile: "/tc", keyFile: "/tk" },
+      batch: { requestsMax: 7, bytesMax: 2_048 },
+    });
+  });
+
+  test("leave the other settings of their group as the file has them", () => {
+    const other = join(folder, "replica-1", "other.yaml");
+    writeFileSync(other, `${readFileSync(file, "utf8")}listen: { host: 10.0.0.1, adminHost: 127.0.0.1 }\n`);
+    const { listen } = loadServerConfig(other, { env: { QUORATE_LISTEN_ADMIN_HOST: "0.0.0.0" } });
+    expect(listen).toMatchObject({ host: "10.0.0.1", adminHost: "0.0.0.0" });
+  });
+
+  test("name paths from the working directory, not from the file", () => {
+    const env = { QUORATE_DATA_DIR: relative(process.cwd(), own.QUORATE_DATA_DIR), QUORATE_JOIN: "12" };
+    const { node } = readSettings(file, { env });
+    expect([node.dataDir, node.join]).toEqual([own.QUORATE_DATA_DIR, join(process.cwd(), "12")]);
+  });
+
+  test("are enough without a file, and the admin port then asks others for a key", () => {
+    expect(loadServerConfig(null, { env: own })).toMatchObject({
+      file: "",
+      replica: 2,
+      dataDir: own.QUORATE_DATA_DIR,
+      admin: { access: "local", token: null },
+      warnings: [],
+    });
+    expect([describesReplica(own), describesReplica({ ...own, QUORATE_CLUSTER: undefined })]).toEqual([true, false]);
+  });
+
+  test("tell kv init --rotate-key where the key is", () => {
+    expect(writeNextKeys(null, own)).toEqual({
+      replica: 2,
+      keyFile: `${own.QUORATE_KEY_FILE}.next`,
+      rotationFile: join(folder, "replica-2", "rotate.json"),
+    });
+  });
+
+  test.each([
+    ["QUORATE_WORKERS", "many", /must be of type number, not "many"/],
+    ["QUORATE_WORKERS", "2\r", /not "2\\r"/],
+    ["QUORATE_WORKERS", "1.5", /int/],
+    ["QUORATE_WORKERS", "65", /64/],
+    ["QUORATE_WORKERS", "", /is empty/],
+    ["QUORATE_FORMAT", "2", /must be 1/],
+    ["QUORATE_ADMIN_ACCESS", "none", /"none" is not one of local, all/],
+    ["QUORATE_LISTEN_HOST", "10.0.0.1:7000", /write 10\.0\.0\.1 alone/],
+    ["QUORATE_REPLICA", "9", /9 is no member/],
+    ["QUORATE_CLUSTER", join(top, "none"), /does not exist/],
+    ["QUORATE_KEY_FILE", join(top, "none"), /does not exist/],
+    ["QUORATE_ADMIN_TOKEN_FILE", join(top, "none"), /does not exist/],
+  ])("%s=%j is refused by name", (variable, text, why) => {
+    const load = () => loadServerConfig(file, { env: { [variable]: text } });
+    expect(load).toThrow(new RegExp(`^${variable}\\b.*${why.source}`));
+  });
+
+  test("that are missing are named, with the misspelt one", () => {
+    const { QUORATE_KEY_FILE, ...others } = own;
+    expect(() => loadServerConfig(null, { env: { ...others, QUORATE_KEYFILE: QUORATE_KEY_FILE } })).toThrow(
+      /^QUORATE_KEY_FILE is not set; .*QUORATE_KEYFILE is no setting/,
+    );
+    expect(() => loadServerConfig(null, { env: { ...own, QUORATE_TLS_CERT_FILE: "c" } })).toThrow(
+      /^QUORATE_TLS_KEY_FILE is not set/,
+    );
+  });
+
+  test.each([
+    ["QUORATE_LOG_LEVL", "did you mean QUORATE_LOG_LEVEL?"],
+    ["QUORATE_LISTEN_ADMINHOST", "did you mean QUORATE_LISTEN_ADMIN_HOST?"],
+    ["QUORATE_HEAP_MB", "did you mean QUORATE_HEAP_MIB?"],
+    ["QOURATE_WORKERS", "did you mean QUORATE_WORKERS?"],
+    ["quorate_workers", "did you mean QUORATE_WORKERS?"],
+    ["QUORATE_PORT", "kv-server --help lists the variables"],
+  ])("%s gets a warning", (variable, todo) => {
+    const { warnings, workers } = loadServerConfig(file, { env: { [variable]: "7" } });
+    expect([warnings, workers]).toEqual([[`the variable ${variable} is no setting and is ignored; ${todo}`], 0]);
+  });
+
+  test("of Kubernetes, kv and the launcher change nothing, and get no warning", () => {
+    const services = ["QUORATE", "QUORATE_CLUSTER", "QUORATE_LISTEN", "QUORATE_REPLICA_0"].flatMap((name) => [
+      [`${name}_SERVICE_HOST`, "10.0.0.9"],
+      [`${name}_SERVICE_PORT`, "7000"],
+      [`${name}_SERVICE_PORT_CLIENT_0`, "7000"],
+      [`${name}_PORT`, "tcp://10.0.0.9:7000"],
+      ...["", "_PROTO", "_PORT", "_ADDR"].map((part) => [`${name}_PORT_7000_TCP${part}`, "tcp"]),
+    ]);
+    const others = { KV_CLUSTER: "x", QUORATE_HEAP_MIB: "300", QUORATE_REPLICAS_HERE: "4", PATH: "/bin" };
+    const env = { ...Object.fromEntries(services), ...others, QUORATE_STOP_ON_STDIN_END: "1" };
+    expect(loadServerConfig(file, { env })).toEqual(loadServerConfig(file, { env: {} }));
+  });
+
+  test("are all in the reference", () => {
+    const page = readFileSync(join(import.meta.dirname, "../../../docs/reference/configuration.md"), "utf8");
+    expect(SETTINGS.filter(({ name }) => !page.includes(`\`${name}\``))).toEqual([]);
+  });
+});
