@@ -3,6 +3,7 @@
 import { Command } from "commander";
 import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
+import { planOf } from "../../client/governance/plan.ts";
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
@@ -34,8 +35,8 @@ import { printable, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 import { administrationOf, ask, handedOnText } from "../view/change.ts";
 import { readOrderFile, writeOrderFile } from "../view/order-file.ts";
-import { planOf, planText } from "../view/plan.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
+import { planText } from "../view/text.ts";
 import { encryptionText } from "./client-encryption.ts";
 import { historyLimitsText } from "./retention.ts";
 
@@ -135,7 +136,7 @@ function textOf(known: KnownAddresses, { type, body }: SignedStatement, path: st
       const made = decoded(() => decodeReconfiguration(body));
       if (isRejection(made)) throw unreadable;
       if (made.expected !== known.chain.newest.digest) throw outdated(path);
-      return planText(planOf(nodeCrypto, known, made.change));
+      return planText(planOf(nodeCrypto, known.chain.newest, made.change));
     }
     case "grant": {
       const grant = decoded(() => decodeGrant(body));

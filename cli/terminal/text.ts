@@ -1,6 +1,8 @@
 /** Bytes, sizes and tables as text that is safe for a terminal. */
 import { textOf } from "../../protocol/base/bytes.ts";
 
+export { timeText } from "../../client/base/text.ts";
+
 /**
  * One line that cannot move the cursor; different bytes give different texts. Bytes that are not UTF-8 become `\xNN`.
  */
@@ -74,10 +76,4 @@ export function formatBytes(bytes: number): string {
   let unit = 0;
   for (; value >= 1023.95 && unit < UNITS.length - 1; unit++) value /= 1024;
   return `${value.toFixed(1)} ${UNITS[unit]}`;
-}
-
-/** ISO 8601, or the number itself if it is too large for a `Date`. */
-export function timeText(ms: number): string {
-  const date = new Date(ms);
-  return Number.isNaN(date.getTime()) ? `${ms}` : date.toISOString();
 }

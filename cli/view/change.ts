@@ -3,10 +3,11 @@
 import { createInterface } from "node:readline/promises";
 import { Command } from "commander";
 import type { ViewAdministration } from "../../client/admin/view-administration.ts";
+import { type Plan, planOf } from "../../client/governance/plan.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { reachedView } from "../../protocol/membership/address-list.ts";
+import { reachedMembers, reachedView } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { Change, Ready } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
@@ -29,8 +30,7 @@ import { type Format, type Io, type Network, writeOut } from "../terminal/io.ts"
 import { lineOn } from "../terminal/progress.ts";
 import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
-import { type Plan, planOf, planText } from "./plan.ts";
-import { viewText } from "./text.ts";
+import { planText, viewText } from "./text.ts";
 
 const VALID_MS = 10 * 60_000;
 const WAIT_MS = 10 * 60_000;
@@ -49,14 +49,12 @@ export interface ChangeOptions {
 /** What the user wants, as a function of the current view. */
 export interface Intent {
   /** `ready` is the replica's READY, if the change needs one. */
-  change(view: View, ready: Ready): Change;
+  change(view: View, ready: Ready | null): Change;
   /** The member that signs the READY, with the keys and address that it will have. Null if no READY is needed. */
   readonly joins: ((view: View) => Member) | null;
   /** The replica must fetch the state before it signs the READY. */
   readonly invited: boolean;
 }
-
-const NO_READY: Ready = { instance: 0, root: "\0".repeat(32), signature: new Uint8Array(64) };
 
 export function changeCommand(name: string, description: string, examples: readonly string[]): Command {
   return new Command(name)
@@ -123,7 +121,7 @@ export async function applied(
   });
   const planned = (): Plan => {
     const { view } = administration;
-    return planOf(nodeCrypto, administration.known, intent.change(view, NO_READY));
+    return planOf(nodeCrypto, view, intent.change(view, null), reachedMembers(administration.known));
   };
   try {
     let plan = planned();
@@ -145,11 +143,11 @@ export async function applied(
     await replan();
     const change = intent.change(administration.view, ready);
     if (signOnly !== undefined) {
-      const signed = administration.signed(change, ready.instance);
+      const signed = administration.signed(change, ready?.instance ?? 0);
       writeOrderFile(signOnly, administration.view.cluster, { type: "statement", signed });
       return await writeOut(io, handedOnText(signOnly, administration.view, { ...signed, io, globals }));
     }
-    const next = await administration.reconfigure(change, ready.instance);
+    const next = await administration.reconfigure(change, ready?.instance ?? 0);
     await writeOut(io, format === "json" ? planJson(plan, true) : appliedText(next, format));
   } finally {
     await administration.close();
@@ -205,10 +203,10 @@ async function readyFor(
     /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
     replan(): Promise<void>;
   },
-): Promise<Ready> {
+): Promise<Ready | null> {
   const { administration, network, intent, waitMs, replan } = options;
   const { joins, invited } = intent;
-  if (!joins) return NO_READY;
+  if (!joins) return null;
   const { readiness } = await import("./readiness.ts");
   const { requireLevel } = await import("./levels.ts");
   const line = lineOn(io);

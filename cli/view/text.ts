@@ -1,6 +1,7 @@
-/** Formats a view for `kv view`. */
+/** Formats a view, and the plan of a change, for `kv view`. */
 
 import type { ReplicaState } from "../../client/connections/replicas.ts";
+import type { Plan, Sizes } from "../../client/governance/plan.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { tableText } from "../terminal/text.ts";
@@ -55,4 +56,15 @@ export function viewJson(view: View, { states, levels, plainClients }: Observed)
   const keys = administrators.map(hex);
   const clients = { plainClients: plainClientsJson(plainClients) };
   return `${JSON.stringify({ ...shown, administrators: { keys, threshold }, members, ...clients })}\n`;
+}
+
+export function planText(plan: Plan): string {
+  const { before, after } = plan;
+  const row = (what: string, field: keyof Sizes): string[] => [what, `${before[field]}`, `${after[field]}`];
+  const table = tableText(
+    ["", "now", "then"],
+    [row("replicas (n)", "n"), row("faulty (f)", "f"), row("quorum", "quorum"), row("may be stopped", "mayStop")],
+  );
+  const notes = plan.notes.map((note) => `note: ${note}\n`).join("");
+  return `${plan.text}: view ${plan.view} -> ${plan.view + 1}\n${table}${notes}`;
 }

@@ -90,6 +90,7 @@ const subFolders: Record<string, readonly string[]> = {
     "locking",
     "leases",
     "commands",
+    "governance",
     "admin",
     "session",
     "watch",

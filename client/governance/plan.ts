@@ -1,6 +1,6 @@
 /**
  * The effects of a change of the view, shown before an administrator signs it. All functions are pure. A change that
- * the cluster would refuse is refused here with the same code, except for a wrong READY, which does not exist yet.
+ * the cluster would refuse is refused here with the same code.
  */
 
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
@@ -8,9 +8,8 @@ import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { REPLICAS_MAX } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type KnownAddresses, reachedMembers } from "../../protocol/membership/address-list.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
-import { type Address, type Change, sameAddress } from "../../protocol/membership/reconfiguration.ts";
+import { type Address, type Change, readyOf, sameAddress } from "../../protocol/membership/reconfiguration.ts";
 import {
   faultsTolerated,
   type Member,
@@ -19,7 +18,6 @@ import {
   replicasFor,
   type View,
 } from "../../protocol/ordering/view.ts";
-import { tableText } from "../terminal/text.ts";
 
 export interface Sizes {
   readonly n: number;
@@ -32,16 +30,19 @@ export interface Sizes {
 export interface Plan {
   readonly text: string;
   readonly view: number;
+  readonly next: View;
   readonly before: Sizes;
   readonly after: Sizes;
   readonly notes: readonly string[];
 }
 
-/** @throws QuorateError REFUSED if the cluster would refuse the change with any READY */
-export function planOf(crypto: Crypto, known: KnownAddresses, change: Change): Plan {
-  const view = known.chain.newest;
-  const made = changedView(crypto, view, { change, instance: 0 });
-  if ("refused" in made && made.refused !== "READY_AGE" && made.refused !== "READY_SIGNATURE") {
+/**
+ * `reached` are the members at the addresses of a list, if one is in force.
+ * @throws QuorateError REFUSED if the cluster would refuse the change
+ */
+export function planOf(crypto: Crypto, view: View, change: Change, reached = view.members): Plan {
+  const made = changedView(crypto, view, { change, instance: readyOf(change)?.instance ?? 0 });
+  if ("refused" in made) {
     const { refused } = made;
     const why = refused === "SIZES" ? sizesRefused(view, change) : REFUSALS[refused];
     throw new QuorateError("REFUSED", `the change is refused: ${why} (${refused})`, { reason: refused });
@@ -52,8 +53,9 @@ export function planOf(crypto: Crypto, known: KnownAddresses, change: Change): P
     return { n, f, quorum, mayStop: n - quorum };
   };
   const before = sizes(view);
-  const after = sizes(sizesAfter(view, change));
-  return { text: textOf(view, change), view: view.id, before, after, notes: notesOn(known, { change, before, after }) };
+  const after = sizes(made.view);
+  const notes = notesOn(view, { change, before, after, reached });
+  return { text: textOf(view, change), view: view.id, next: made.view, before, after, notes };
 }
 
 function sizesRefused(view: View, change: Change): string {
@@ -113,9 +115,12 @@ function textOf(view: View, change: Change): string {
   }
 }
 
-function moveNote(known: KnownAddresses, { id, address }: Extract<Change, { type: "setAddress" }>): string {
-  const view = known.chain.newest;
-  const reached = reachedMembers(known).find((member) => member.id === id);
+function moveNote(
+  view: View,
+  members: readonly Member[],
+  { id, address }: Extract<Change, { type: "setAddress" }>,
+): string {
+  const reached = members.find((member) => member.id === id);
   if (reached && sameAddress(reached, address)) return "the list of addresses already contains this address";
   if (memberOf(view, id)?.host === address.host) return "the replica moves to the new ports by itself";
   return "if this is another machine, start the replica there first, with listen.host in its node.yaml; otherwise it stops answering until you start it there";
@@ -138,11 +143,10 @@ function administratorNotes(view: View, change: Extract<Change, { type: "adminis
 }
 
 function notesOn(
-  known: KnownAddresses,
-  { change, before, after }: { change: Change; before: Sizes; after: Sizes },
+  view: View,
+  { change, before, after, reached }: { change: Change; before: Sizes; after: Sizes; reached: readonly Member[] },
 ): readonly string[] {
   const notes: string[] = [];
-  const view = known.chain.newest;
   const { mode } = view;
   const most = faultsTolerated({ n: after.n, mode });
   if (after.f === 0) notes.push("afterwards no replica may be faulty");
@@ -152,18 +156,7 @@ function notesOn(
   if (most > after.f && change.type !== "setF") {
     notes.push(`${after.n} replicas can tolerate ${most} faulty ones: kv view set-f ${most}`);
   }
-  if (change.type === "setAddress") notes.push(moveNote(known, change));
+  if (change.type === "setAddress") notes.push(moveNote(view, reached, change));
   if (change.type === "administrators") notes.push(...administratorNotes(view, change));
   return notes;
-}
-
-export function planText(plan: Plan): string {
-  const { before, after } = plan;
-  const row = (what: string, field: keyof Sizes): string[] => [what, `${before[field]}`, `${after[field]}`];
-  const table = tableText(
-    ["", "now", "then"],
-    [row("replicas (n)", "n"), row("faulty (f)", "f"), row("quorum", "quorum"), row("may be stopped", "mayStop")],
-  );
-  const notes = plan.notes.map((note) => `note: ${note}\n`).join("");
-  return `${plan.text}: view ${plan.view} -> ${plan.view + 1}\n${table}${notes}`;
 }

@@ -1,0 +1,267 @@
+/**
+ * A statement in words, from its signed bytes alone (protocol section 11, "What an approver sees"). Guarantees:
+ * 1. Every field of the body is shown, and keys are whole. So two different bodies never read the same.
+ * 2. No text of the body can begin a line, hide a character or move the cursor.
+ * 3. Any bytes get a description. If they are no change that this release knows, it has a `fault`.
+ */
+
+import { bytesOf, type Digest, hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
+import { clientIdOf, type PublicKeys, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import { decodeNaming, shownName } from "../../protocol/governance/names.ts";
+import {
+  type Address,
+  type Change,
+  decodeInvitation,
+  decodeReconfiguration,
+  type Ready,
+  type Reconfiguration,
+} from "../../protocol/membership/reconfiguration.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeUpgrade, type Statement, type StatementType } from "../../protocol/ordering/administration.ts";
+import { decodeGrant, decodeRevocation, type Grant } from "../../protocol/ordering/grants.ts";
+import {
+  decodeClientEncryption,
+  decodeClientLimit,
+  decodeRetention,
+  type Retention,
+} from "../../protocol/ordering/settings.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { quotedBytes, timeText } from "../base/text.ts";
+import { type Plan, planOf } from "./plan.ts";
+
+/** One signed value. */
+export interface Field {
+  readonly label: string;
+  readonly value: string;
+}
+
+/** One step of a proposal, or a recorded statement, in words. All text is safe to print. */
+export interface Description {
+  readonly type: StatementType;
+  /** One line. */
+  readonly title: string;
+  /** Everything that is signed, with whole keys. */
+  readonly fields: readonly Field[];
+  /** What follows from it. */
+  readonly notes: readonly string[];
+  /** Why nobody should sign it, or null. */
+  readonly fault: string | null;
+}
+
+export interface DescriptionContext {
+  readonly crypto: Crypto;
+  readonly chain: ViewChain;
+  /** By signing key or client id, in hexadecimal digits. */
+  readonly names: ReadonlyMap<string, string>;
+  /** Views that earlier steps of the same proposal would create. */
+  readonly later?: readonly View[];
+}
+
+type Words = Pick<Description, "title"> & Partial<Description>;
+
+export function describeStatement(
+  context: DescriptionContext,
+  { type, body }: Pick<Statement, "type" | "body">,
+): Description {
+  const words = decoded(() => wordsFor(context, type, body));
+  if (!isRejection(words)) return { type, fields: [], notes: [], fault: null, ...words };
+  const fault = `this release cannot read it (${words.code})`;
+  return { type, title: `an unknown change (${type})`, fields: [field("bytes", hex(body))], notes: [], fault };
+}
+
+export function descriptionLines({ title, fields, notes }: Description): string[] {
+  const width = Math.max(0, ...fields.map(({ label }) => label.length));
+  const values = fields.map(({ label, value }) => `  ${`${label}:`.padEnd(width + 1)} ${value}`);
+  return [title, ...values, ...notes.map((note) => `  note: ${note}`)];
+}
+
+/** The name with the first digits of its key, or these digits alone. */
+export function whoIs(names: ReadonlyMap<string, string>, key: Uint8Array | Digest): string {
+  const digits = hex(key);
+  return shownName(names.get(digits), digits);
+}
+
+const field = (label: string, value: string | number): Field => ({ label, value: `${value}` });
+
+/** @throws Malformed */
+function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8Array): Words {
+  switch (type) {
+    case "reconfigure":
+      return reconfigurationWords(context, decodeReconfiguration(body));
+    case "invite": {
+      const member = decodeInvitation(body);
+      return { title: `let replica ${member.id} fetch all data`, fields: memberFields(member) };
+    }
+    case "grant":
+      return grantWords(context, decodeGrant(body));
+    case "revoke": {
+      const id = decodeRevocation(body);
+      return { title: `revoke client ${whoIs(context.names, id)}`, fields: [field("client", hex(id))] };
+    }
+    case "name":
+      return nameWords(context, body);
+    case "limit":
+      return { title: `allow at most ${decodeClientLimit(body)} clients` };
+    case "history":
+      return historyWords(decodeRetention(body));
+    case "encryption":
+      return { title: encryptionText(decodeClientEncryption(body)) };
+    case "upgrade":
+      return upgradeWords(decodeUpgrade(body));
+    case "list":
+      return { title: "list the clients", fields: [field("after", hex(body))], fault: "it is no change" };
+    default:
+      return assertNever(type);
+  }
+}
+
+export function encryptionText(required: boolean): string {
+  return required ? "clients must encrypt their connections" : "clients need not encrypt their connections";
+}
+
+export function historyText({ seconds, changes, bytes }: Retention): string {
+  return `keep at most ${seconds} seconds of history, ${changes} changes, ${bytes} bytes`;
+}
+
+function historyWords(limits: Retention): Words {
+  const { seconds, changes, bytes } = HISTORY_LIMITS;
+  const isTooLow = limits.seconds < seconds.min || limits.changes < changes.min || limits.bytes < bytes.min;
+  return { title: historyText(limits), fault: isTooLow ? "with so little history, watches would end" : null };
+}
+
+function upgradeWords(level: number): Words {
+  return {
+    title: `raise the level to ${level}`,
+    notes: ["afterwards no replica can go back to a release that does not know this level"],
+    fault: level > LEVEL_NEWEST ? `this release knows levels up to ${LEVEL_NEWEST}; install a later one` : null,
+  };
+}
+
+function grantWords({ crypto, names }: DescriptionContext, { keys, expiresMs, read, write }: Grant): Words {
+  const id = clientIdOf(crypto, publicKeysFrom(keys));
+  const prefixes = (label: string, list: readonly string[]): Field[] =>
+    list.length === 0
+      ? [field(label, "nothing")]
+      : list.map((prefix) => field(label, prefix === "" ? "every key" : quotedBytes(bytesOf(prefix))));
+  return {
+    title: `grant rights to client ${whoIs(names, id)}`,
+    fields: [
+      field("client", hex(id)),
+      field("keys", hex(keys)),
+      ...prefixes("read", read),
+      ...prefixes("write", write),
+      field("expires", expiresMs === 0 ? "never" : timeText(expiresMs)),
+    ],
+    fault: isSmallOrder(keys) ? "anybody could sign with these keys" : null,
+  };
+}
+
+/** @throws Malformed */
+function nameWords({ names, chain, later = [] }: DescriptionContext, body: Uint8Array): Words {
+  const { key, name } = decodeNaming(body);
+  const digits = hex(key);
+  const views = [chain.newest, ...later];
+  const member = views.flatMap(({ members }) => members).find(({ signKey }) => hex(signKey) === digits);
+  const administers = views.some(({ administrators }) => administrators.some((each) => hex(each) === digits));
+  const roles = [...(member ? [`replica ${member.id}`] : []), ...(administers ? ["administrator"] : [])];
+  const who = `${roles.join(" and ") || "key"} ${whoIs(names, key)}`;
+  return {
+    title: name === "" ? `delete the name of ${who}` : `give the name ${name} to ${who}`,
+    fields: [field("key", digits)],
+  };
+}
+
+function viewNamed({ chain, later = [] }: DescriptionContext, digest: Digest): View | undefined {
+  for (let id = chain.newest.id; id >= 0; id--) if (chain.of(id)?.digest === digest) return chain.of(id);
+  return later.find((view) => view.digest === digest);
+}
+
+function reconfigurationWords(context: DescriptionContext, { expected, resulting, change }: Reconfiguration): Words {
+  const view = viewNamed(context, expected);
+  const fields = [
+    ...changeFields(context, view, change),
+    field("view before", hex(expected)),
+    field("view after", hex(resulting)),
+  ];
+  const title = `change the view (${change.type})`;
+  if (!view) return { title, fields, fault: "it was signed for another view than those known here" };
+  let plan: Plan;
+  try {
+    plan = planOf(context.crypto, view, change);
+  } catch (error) {
+    if (error instanceof QuorateError) return { title, fields, fault: error.message };
+    throw error;
+  }
+  const { before, after } = plan;
+  const sizes = (["n", "f", "quorum"] as const)
+    .filter((size) => before[size] !== after[size])
+    .map((size) => `${size} goes from ${before[size]} to ${after[size]}`);
+  return {
+    title: `${plan.text}: view ${view.id} -> ${view.id + 1}`,
+    fields,
+    notes: [...(sizes.length > 0 ? [sizes.join(", ")] : []), ...plan.notes],
+    fault: plan.next.digest === resulting ? null : "the view that comes out is not the one that it names",
+  };
+}
+
+function changeFields({ names }: DescriptionContext, view: View | undefined, change: Change): Field[] {
+  const replica = (label: string, id: ReplicaId): Field => {
+    const member = view && memberOf(view, id);
+    return field(label, member ? `${id}, ${whoIs(names, member.signKey)}` : id);
+  };
+  switch (change.type) {
+    case "add":
+      return [...memberFields(change.member), readyField(change.ready)];
+    case "replace":
+      return [replica("leaves", change.id), ...memberFields(change.member), readyField(change.ready)];
+    case "remove":
+      return [replica("leaves", change.id)];
+    case "setF":
+      return [field("f", change.f)];
+    case "setAddress":
+      return [replica("replica", change.id), addressField(change.address)];
+    case "rotateKey":
+      return [replica("replica", change.id), ...keyFields(change), readyField(change.ready)];
+    case "administrators":
+      return [field("threshold", change.threshold), ...administratorFields(names, view, change.keys)];
+    default:
+      return assertNever(change);
+  }
+}
+
+function administratorFields(
+  names: DescriptionContext["names"],
+  view: View | undefined,
+  keys: readonly Uint8Array[],
+): Field[] {
+  const now = view?.administrators ?? keys;
+  const has = (list: readonly Uint8Array[], key: Uint8Array): boolean => list.some((other) => sameBytes(key, other));
+  const named = (label: string, key: Uint8Array): Field =>
+    field(label, `${hex(key)} ${names.get(hex(key)) ?? ""}`.trim());
+  return [
+    ...keys.map((key) => named(has(now, key) ? "stays" : "joins", key)),
+    ...now.filter((key) => !has(keys, key)).map((key) => named("leaves", key)),
+  ];
+}
+
+function memberFields(member: Member): Field[] {
+  return [field("new replica", member.id), addressField(member), ...keyFields(member)];
+}
+
+function addressField({ host, clientPort, peerPort, adminPort }: Address): Field {
+  return field("address", `${host}, ports ${clientPort} (clients), ${peerPort} (peers), ${adminPort} (admin)`);
+}
+
+function keyFields({ signKey, boxKey }: PublicKeys): Field[] {
+  return [field("sign key", hex(signKey)), field("box key", hex(boxKey))];
+}
+
+function readyField(ready: Ready | null): Field {
+  if (ready === null) return field("ready", "the replica must prove that it has the state when this step is sent");
+  return field("ready", `at instance ${ready.instance}, root ${hex(ready.root)}, signature ${hex(ready.signature)}`);
+}

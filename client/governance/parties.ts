@@ -1,0 +1,73 @@
+/**
+ * How many replicas and administrators' keys each party has, as far as names tell (protocol section 11). No program can
+ * see that two names belong to one party.
+ */
+
+import { hex } from "../../protocol/base/bytes.ts";
+import { partyOf } from "../../protocol/governance/names.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+
+/** What one party holds. */
+export interface PartyShare {
+  /** Null for all keys without a name. */
+  readonly party: string | null;
+  readonly replicas: number;
+  readonly administrators: number;
+}
+
+export interface NamedView {
+  readonly view: View;
+  /** By signing key or client id, in hexadecimal digits. */
+  readonly names: ReadonlyMap<string, string>;
+}
+
+export function partyOfKey(names: NamedView["names"], key: string): string | null {
+  const name = names.get(key);
+  return name === undefined ? null : partyOf(name);
+}
+
+/** Sorted by name; keys without a name come last. */
+export function sharesOf({ view, names }: NamedView): PartyShare[] {
+  const replicas = view.members.map(({ signKey }) => partyOfKey(names, hex(signKey)));
+  const administrators = view.administrators.map((key) => partyOfKey(names, hex(key)));
+  const all = new Set([...replicas, ...administrators]);
+  const parties = [...[...all].filter((party) => party !== null).sort(), ...(all.has(null) ? [null] : [])];
+  return parties.map((party) => ({
+    party,
+    replicas: replicas.filter((each) => each === party).length,
+    administrators: administrators.filter((each) => each === party).length,
+  }));
+}
+
+/** The parties that a change gives too much power, or more of it. What was so before is not the change's doing. */
+export function concentrations(before: NamedView, after: NamedView): string[] {
+  const shares = sharesOf(before);
+  const { f } = after.view;
+  // If f is 0 all along, every replica is trusted anyway.
+  const most = (view: View): number => (before.view.f === 0 ? Math.max(1, view.f) : view.f);
+  return sharesOf(after).flatMap(({ party, replicas, administrators }) => {
+    if (party === null) return [];
+    const was = shares.find((share) => share.party === party) ?? { replicas: 0, administrators: 0 };
+    const found: string[] = [];
+    if (administrators > Math.max(1, was.administrators)) {
+      found.push(`${party} would have ${administrators} administrators' keys`);
+    }
+    if (replicas - most(after.view) > Math.max(0, was.replicas - most(before.view))) {
+      found.push(`${party} would have ${replicas} of the replicas, and the cluster would tolerate ${f} faulty ones`);
+    }
+    return found;
+  });
+}
+
+/** The keys of replicas and administrators that have no name afterwards, unless they were there without one before. */
+export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
+  const unnamed = ({ view, names }: NamedView): string[] =>
+    [
+      ...view.members.map(({ signKey }) => ["replica's", hex(signKey)] as const),
+      ...view.administrators.map((key) => ["administrator's", hex(key)] as const),
+    ]
+      .filter(([, key]) => !names.has(key))
+      .map(([role, key]) => `the ${role} key ${key} would have no name, so it could be any party's`);
+  const known = new Set(unnamed(before));
+  return unnamed(after).filter((text) => !known.has(text));
+}

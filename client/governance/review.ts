@@ -1,0 +1,269 @@
+/**
+ * What an administrator sees before it approves a proposal, and what it must not approve (protocol section 11, "What an
+ * approver sees"). The proposer may lie, so everything comes from the signed bytes, and nothing assumes that steps.ts
+ * made them.
+ */
+
+import { hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { ENCRYPTION_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { decodeNaming } from "../../protocol/governance/names.ts";
+import {
+  PROPOSAL_AHEAD_MS_MAX,
+  PROPOSAL_VALID_MS_MAX,
+  type Proposal,
+  proposalId,
+  type Step,
+} from "../../protocol/governance/proposal.ts";
+import {
+  awaitsReady,
+  decodeReconfiguration,
+  encodeInvitation,
+  type Reconfiguration,
+} from "../../protocol/membership/reconfiguration.ts";
+import { decodeUpgrade, type StatementType } from "../../protocol/ordering/administration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { quoted, timeText } from "../base/text.ts";
+import { type Description, type DescriptionContext, describeStatement, descriptionLines } from "./describe.ts";
+import { concentrations, type NamedView, newlyUnnamed, type PartyShare, sharesOf } from "./parties.ts";
+import { planOf } from "./plan.ts";
+import { type PendingProposal, rivalries } from "./rivals.ts";
+
+export type { PendingProposal } from "./rivals.ts";
+
+/** Something that an approver must know. `code` is stable, and `text` is one line that is safe to print. */
+export interface Finding {
+  readonly code: string;
+  readonly text: string;
+}
+
+/** Every signed field of a proposal in words, and what speaks against it. */
+export interface Review {
+  /** 64 hexadecimal digits. */
+  readonly id: string;
+  /** When it was made, in microseconds since 1970, by the proposer's word. */
+  readonly number: number;
+  readonly notAfterMs: number;
+  /** The proposer's text, escaped and in quotes; empty if there is none. Nothing checks that it is true. */
+  readonly note: string;
+  readonly dropsOldClients: boolean;
+  /** One line, from the steps. */
+  readonly title: string;
+  readonly steps: readonly Description[];
+  /** What each party holds afterwards. */
+  readonly parties: readonly PartyShare[];
+  /** Why it cannot be approved. */
+  readonly refusals: readonly Finding[];
+  /** Why it can only be approved with `force`. */
+  readonly risks: readonly Finding[];
+  readonly warnings: readonly Finding[];
+}
+
+export interface ReviewContext extends Omit<DescriptionContext, "later"> {
+  readonly nowMs: number;
+  /** The level in force; null without a connection. */
+  readonly level: number | null;
+  /** The parties founded the cluster together, so no client of an earlier release has used it. */
+  readonly chartered: boolean;
+  /** The proposals that can still be executed. The reviewed one may be among them. */
+  readonly pending: readonly PendingProposal[];
+}
+
+const LEVELS: Partial<Record<StatementType, number>> = {
+  limit: REPAIRS_LEVEL,
+  history: STORE_LEVEL,
+  encryption: ENCRYPTION_LEVEL,
+  name: HARDENING_LEVEL,
+};
+
+export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
+  const { crypto, chain } = context;
+  const { number, notAfterMs, note, dropsOldClients } = proposal;
+  const id = hex(proposalId(crypto, chain.newest.cluster, proposal));
+  const course = new Course(context);
+  for (const step of proposal.steps) course.take(step);
+  const before = { view: chain.newest, names: context.names };
+  const unnamed = newlyUnnamed(before, course).map((text) => ({ code: "UNNAMED_KEY", text }));
+  const canName = (course.level ?? HARDENING_LEVEL) >= HARDENING_LEVEL;
+  const others = context.pending.filter((other) => other.id !== id);
+  return {
+    id,
+    number,
+    notAfterMs,
+    note: note === "" ? "" : quoted(note),
+    dropsOldClients,
+    title: titleOf(course.steps),
+    steps: course.steps,
+    parties: sharesOf(course),
+    refusals: [
+      ...timeRefusals(proposal, context.nowMs),
+      ...course.refusals,
+      ...invitationRefusals(proposal),
+      ...oldClientRefusals(proposal, context),
+    ],
+    risks: [
+      ...concentrations(before, course).map((text) => ({ code: "PARTY_POWER", text })),
+      ...(canName ? unnamed : []),
+    ],
+    warnings: [
+      ...(canName ? [] : unnamed),
+      ...thresholdWarnings(before.view, course.view),
+      ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, after: course.view }),
+    ],
+  };
+}
+
+/** @throws QuorateError REFUSED; `detail.reason` is the code of the finding */
+export function requireApprovable({ refusals, risks }: Review, options: { force?: boolean | undefined } = {}): void {
+  const [refusal] = refusals;
+  if (refusal) throw new QuorateError("REFUSED", `this cannot be approved: ${refusal.text}`, { reason: refusal.code });
+  const [risk] = risks;
+  if (!risk || options.force) return;
+  const message = `${risks.map(({ text }) => text).join("; ")}; if you want that, add --force`;
+  throw new QuorateError("REFUSED", message, { reason: risk.code });
+}
+
+export function reviewLines(review: Review): string[] {
+  const { id, number, notAfterMs, note, dropsOldClients, steps, parties } = review;
+  const shares = parties.map(
+    ({ party, replicas, administrators }) => `${party ?? "without a name"} ${replicas}/${administrators}`,
+  );
+  const found = (word: string, findings: readonly Finding[]): string[] =>
+    findings.map(({ text }) => `${word}: ${text}`);
+  return [
+    `proposal ${id}`,
+    `made ${timeText(Math.floor(number / 1_000))} (number ${number}), valid until ${timeText(notAfterMs)}`,
+    ...(note === "" ? [] : [`the proposer says: ${note}`]),
+    ...(dropsOldClients ? [DROPS_OLD_CLIENTS] : []),
+    ...steps.flatMap((step, index) =>
+      descriptionLines(step).map((line, at) => (at === 0 ? `step ${index + 1}: ${line}` : line)),
+    ),
+    `replicas/administrators' keys of each party afterwards: ${shares.join(", ")}`,
+    ...found("warning", review.warnings),
+    ...found("needs --force", review.risks),
+    ...found("cannot be approved", review.refusals),
+  ];
+}
+
+const DROPS_OLD_CLIENTS =
+  "drops old clients: programs with an SDK that does not know level 6 cannot follow this change; update them first";
+
+/** Follows the steps in their order: the view, the names and the level that each one meets. */
+class Course implements NamedView {
+  readonly #context: ReviewContext;
+  readonly #later: View[] = [];
+  readonly steps: Description[] = [];
+  readonly refusals: Finding[] = [];
+  readonly names: Map<string, string>;
+  view: View;
+  level: number | null;
+
+  constructor(context: ReviewContext) {
+    this.#context = context;
+    this.names = new Map(context.names);
+    this.view = context.chain.newest;
+    this.level = context.level;
+  }
+
+  take(step: Step): void {
+    const description = describeStatement({ ...this.#context, later: this.#later }, step);
+    this.steps.push(description);
+    if (description.fault !== null) return void this.#refuse("STEP_INVALID", description.fault);
+    this.#requireLevel(LEVELS[step.type] ?? 0);
+    if (step.type === "reconfigure") this.#reconfigure(decodeReconfiguration(step.body));
+    if (step.type === "upgrade") this.#upgrade(decodeUpgrade(step.body));
+    if (step.type === "name") {
+      const { key, name } = decodeNaming(step.body);
+      if (name === "") this.names.delete(hex(key));
+      else this.names.set(hex(key), name);
+    }
+  }
+
+  #reconfigure({ expected, resulting, change }: Reconfiguration): void {
+    const { crypto, chain } = this.#context;
+    if (awaitsReady(change)) this.#requireLevel(HARDENING_LEVEL);
+    if (expected === this.view.digest) {
+      this.view = planOf(crypto, this.view, change).next;
+      this.#later.push(this.view);
+      return;
+    }
+    // The step may be done already.
+    for (let id = 1; id <= chain.newest.id; id++) if (chain.of(id)?.digest === resulting) return;
+    this.#refuse("OTHER_VIEW", "it was signed for another view than the one that it would meet; propose it again");
+  }
+
+  #upgrade(level: number): void {
+    if (this.level === null) return;
+    if (level > this.level + 1) this.#refuse("LEVEL", `it skips level ${this.level + 1}`);
+    this.level = Math.max(this.level, level);
+  }
+
+  #requireLevel(least: number): void {
+    if (this.level === null || this.level >= least) return;
+    const todo = "raise it first with kv view upgrade --propose";
+    this.#refuse("LEVEL", `it needs level ${least}, and the cluster is at level ${this.level}; ${todo}`);
+  }
+
+  #refuse(code: string, why: string): void {
+    this.refusals.push({ code, text: `step ${this.steps.length}: ${why}` });
+  }
+}
+
+/** The first step that is more than a preparation. */
+function titleOf(steps: readonly Description[]): string {
+  const upgrades = steps.every(({ type }) => type === "upgrade");
+  const main = upgrades ? steps.at(-1) : (steps.find(({ type }) => type !== "invite" && type !== "name") ?? steps[0]);
+  return `${main?.title ?? "nothing"}${steps.length > 1 ? ` (${steps.length} steps)` : ""}`;
+}
+
+/** A number far ahead would block its subject until then, and could undo changes that are made in the meantime. */
+export function timeRefusals(
+  { number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">,
+  nowMs: number,
+): Finding[] {
+  const madeMs = Math.floor(number / 1_000);
+  if (madeMs > nowMs + PROPOSAL_AHEAD_MS_MAX) {
+    const text = `it is dated ${timeText(madeMs)}, more than 10 minutes ahead; check the clocks`;
+    return [{ code: "NUMBER_AHEAD", text }];
+  }
+  if (notAfterMs - madeMs > PROPOSAL_VALID_MS_MAX)
+    return [{ code: "VALIDITY", text: "it is valid for more than 30 days" }];
+  return notAfterMs < nowMs ? [{ code: "EXPIRED", text: `it expired at ${timeText(notAfterMs)}` }] : [];
+}
+
+function reconfigurationsIn({ steps }: Proposal): Reconfiguration[] {
+  return steps.flatMap(({ type, body }) => {
+    const read = type === "reconfigure" ? decoded(() => decodeReconfiguration(body)) : null;
+    return read === null || isRejection(read) ? [] : [read];
+  });
+}
+
+/** An invitation lets a replica read everything, whether or not it joins. */
+function invitationRefusals(proposal: Proposal): Finding[] {
+  const joining = reconfigurationsIn(proposal).flatMap(({ change }) =>
+    "member" in change ? [encodeInvitation(change.member)] : [],
+  );
+  return proposal.steps.flatMap(({ type, body }, index) =>
+    type === "invite" && !joining.some((member) => sameBytes(member, body))
+      ? [{ code: "INVITATION", text: `step ${index + 1}: it invites another replica than one that joins` }]
+      : [],
+  );
+}
+
+function oldClientRefusals(proposal: Proposal, { chartered }: ReviewContext): Finding[] {
+  const attaches = reconfigurationsIn(proposal).some(({ change }) => awaitsReady(change));
+  if (!attaches || chartered || proposal.dropsOldClients) return [];
+  const text =
+    "programs with an SDK that does not know level 6 cannot follow this change; update them, and propose it with --drop-old-clients, or use --sign-only";
+  return [{ code: "OLD_CLIENTS", text }];
+}
+
+/** Like the founding's: f liars must not reach the threshold, and n - f parties must. */
+function thresholdWarnings(before: View, { f, administratorThreshold: threshold, administrators }: View): Finding[] {
+  const keys = administrators.length;
+  const same = threshold === before.administratorThreshold && keys === before.administrators.length && f === before.f;
+  if (same || (f < threshold && threshold <= keys - f)) return [];
+  const then = threshold <= f ? "they can change the cluster alone" : "they can block every change";
+  const text = `afterwards ${threshold} of ${keys} administrators sign; if ${f} of them are faulty, ${then}`;
+  return [{ code: "THRESHOLD", text }];
+}

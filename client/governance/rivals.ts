@@ -1,0 +1,77 @@
+/** How a proposal and the pending ones affect each other (protocol section 11, "What an approver sees"). */
+
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
+import { subjectOf } from "../../protocol/governance/record.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+
+export interface PendingProposal {
+  /** 64 hexadecimal digits. */
+  readonly id: string;
+  readonly proposal: Proposal;
+  /** The signing keys of those who approved it. */
+  readonly approvers: readonly Uint8Array[];
+}
+
+export interface Rivalry {
+  readonly code: "VOIDS" | "UNDONE_BY" | "COMPLETES";
+  readonly text: string;
+}
+
+interface Contest {
+  readonly proposal: Proposal;
+  readonly others: readonly PendingProposal[];
+  readonly level: number | null;
+  /** The views before and after the proposal. */
+  readonly before: View;
+  readonly after: View;
+}
+
+export const SHORT_ID_DIGITS = 12;
+
+export function rivalries(crypto: Crypto, { proposal, others, level, before, after }: Contest): Rivalry[] {
+  const global = level !== null && level < HARDENING_LEVEL;
+  const own = numbered(crypto, proposal);
+  return others.flatMap((other) => {
+    const rival = numbered(crypto, other.proposal);
+    const pairs = own.flatMap((mine) => rival.map((theirs) => ({ mine, theirs })));
+    const voids = pairs.some(
+      ({ mine, theirs }) => (global || mine.subject === theirs.subject) && theirs.number <= mine.number,
+    );
+    const undoes = pairs.some(({ mine, theirs }) => mine.subject === theirs.subject && theirs.number > mine.number);
+    const which = `the pending proposal ${other.id.slice(0, SHORT_ID_DIGITS)}`;
+    const found: Rivalry[] = [];
+    if (changesView(proposal) && changesView(other.proposal)) {
+      found.push({ code: "VOIDS", text: `it voids ${which}, which also changes the view` });
+    } else if (voids) {
+      const why = global
+        ? "below level 6, a change voids all earlier ones"
+        : "it is an earlier change of the same thing";
+      found.push({ code: "VOIDS", text: `it voids ${which}, unless that is finished first: ${why}` });
+    }
+    if (undoes)
+      found.push({ code: "UNDONE_BY", text: `${which} is a later change of the same thing, and could undo it` });
+    if (!isApproved(other, before) && isApproved(other, after)) {
+      found.push({ code: "COMPLETES", text: `afterwards ${which} has enough approvals, and anybody can finish it` });
+    }
+    return found;
+  });
+}
+
+/** Invitations and changes of the view use up no number. */
+function numbered(crypto: Crypto, proposal: Proposal): { subject: string; number: number }[] {
+  return statementsOf(proposal)
+    .filter(({ type }) => type !== "invite" && type !== "reconfigure")
+    .map((statement) => ({ subject: subjectOf(crypto, statement), number: statement.number }));
+}
+
+function changesView({ steps }: Proposal): boolean {
+  return steps.some(({ type }) => type === "reconfigure");
+}
+
+function isApproved({ approvers }: PendingProposal, { administrators, administratorThreshold }: View): boolean {
+  const present = administrators.filter((key) => approvers.some((approver) => sameBytes(approver, key)));
+  return present.length >= administratorThreshold;
+}

@@ -1,0 +1,271 @@
+/**
+ * The steps that a change becomes in a proposal (protocol section 11). Their order is: invitation, change of members,
+ * rights, names, and last the administrators, because that step can void the signatures on the others. A change of the
+ * view expects the result of the one before it.
+ */
+
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import {
+  joiningMember,
+  type Party,
+  type PartyFile,
+  partyFileSchema,
+  partyGrant,
+  partyNamedKeys,
+  verifiedParty,
+} from "../../protocol/governance/party-file.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { firstIssue } from "../../protocol/membership/cluster.ts";
+import {
+  type Address,
+  type Change,
+  encodeInvitation,
+  encodeReconfiguration,
+} from "../../protocol/membership/reconfiguration.ts";
+import { encodeUpgrade } from "../../protocol/ordering/administration.ts";
+import { encodeGrant } from "../../protocol/ordering/grants.ts";
+import { encodeClientEncryption } from "../../protocol/ordering/settings.ts";
+import { faultsTolerated, type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import {
+  type ClientList,
+  type GrantOptions,
+  grantBody,
+  historyBody,
+  limitBody,
+  namingBody,
+  revocationBody,
+} from "../admin/administration.ts";
+import type { HistoryLimits } from "../base/kv-types.ts";
+import { partyOfKey } from "./parties.ts";
+import { planOf } from "./plan.ts";
+
+/** A name for a key. */
+export interface KeyName {
+  /** The signing key of a member or an administrator, or the id of a client: 64 hexadecimal digits. */
+  readonly key: string;
+  /** `party` or `party/label`. The empty name deletes. */
+  readonly name: string;
+}
+
+/** A party that joins. */
+export interface JoiningParty {
+  /** What `kv party init --join` wrote. Its signatures are verified. */
+  readonly file: PartyFile;
+  /** Its client reads everything, and writes under `NAME/` (`own`, the default) or everywhere (`all`); or has no rights. */
+  readonly clients?: "own" | "all" | "none" | undefined;
+}
+
+/**
+ * What a proposal changes. `name` needs level 6. The `threshold` of a change of parties is by default the new quorum if
+ * it was the quorum before, and otherwise stays.
+ */
+export type ProposedChange =
+  | ({ readonly type: "grant"; readonly name?: string | undefined } & Pick<
+      GrantOptions,
+      "keys" | "read" | "write" | "expiresMs"
+    >)
+  | { readonly type: "revoke"; readonly id: string }
+  | { readonly type: "limitClients"; readonly maxClients: number }
+  | { readonly type: "limitHistory"; readonly limits: HistoryLimits }
+  | { readonly type: "requireEncryption"; readonly required: boolean }
+  | { readonly type: "upgrade"; readonly to?: number | undefined }
+  | { readonly type: "name"; readonly names: readonly KeyName[] }
+  | { readonly type: "add"; readonly member: Member; readonly name?: string | undefined }
+  | { readonly type: "replace"; readonly id: ReplicaId; readonly member: Member; readonly name?: string | undefined }
+  | { readonly type: "remove"; readonly id: ReplicaId }
+  | { readonly type: "setF"; readonly f: number }
+  | { readonly type: "setAddress"; readonly id: ReplicaId; readonly address: Address }
+  | { readonly type: "rotateKey"; readonly id: ReplicaId; readonly signKey: Uint8Array; readonly boxKey: Uint8Array }
+  | {
+      readonly type: "administrators";
+      readonly keys: readonly Uint8Array[];
+      readonly threshold?: number | undefined;
+      readonly names?: readonly KeyName[] | undefined;
+    }
+  | { readonly type: "addParty"; readonly party: JoiningParty; readonly threshold?: number | undefined }
+  | {
+      readonly type: "replaceParty";
+      readonly name: string;
+      readonly party: JoiningParty;
+      readonly threshold?: number | undefined;
+    }
+  | { readonly type: "removeParty"; readonly name: string; readonly threshold?: number | undefined };
+
+export interface StepContext {
+  readonly view: View;
+  readonly level: number;
+  /** By signing key or client id, in hexadecimal digits. */
+  readonly names: ReadonlyMap<string, string>;
+  /** Only changes of parties read it. */
+  readonly clients: ClientList;
+}
+
+/** @throws QuorateError INVALID_ARGUMENT; REFUSED if the cluster would refuse a change of the view */
+export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepContext): Step[] {
+  const { view, names } = context;
+  const alone = (single: Change): Step[] => new ViewSteps(crypto, view).of(single);
+  switch (change.type) {
+    case "grant":
+      return grantSteps(crypto, change);
+    case "revoke":
+      return [{ type: "revoke", body: revocationBody(change.id) }];
+    case "limitClients":
+      return [{ type: "limit", body: limitBody(change.maxClients) }];
+    case "limitHistory":
+      return [{ type: "history", body: historyBody(change.limits) }];
+    case "requireEncryption":
+      return [{ type: "encryption", body: encodeClientEncryption(change.required) }];
+    case "upgrade":
+      return upgradeSteps(context.level, change.to ?? LEVEL_NEWEST);
+    case "name":
+      return change.names.map(nameStep);
+    case "add":
+    case "replace":
+      return [...alone({ ...change, ready: null }), ...named(change.member.signKey, change.name)];
+    case "rotateKey": {
+      const before = memberOf(view, change.id);
+      return [...alone({ ...change, ready: null }), ...named(change.signKey, before && names.get(hex(before.signKey)))];
+    }
+    case "remove":
+    case "setF":
+    case "setAddress":
+      return alone(change);
+    case "administrators": {
+      const { keys, threshold = view.administratorThreshold, names: given = [] } = change;
+      return [...given.map(nameStep), ...alone(administratorsChange(keys, threshold))];
+    }
+    case "addParty":
+      return partySteps(crypto, context, { leaves: null, joins: change.party, threshold: change.threshold });
+    case "replaceParty":
+      return partySteps(crypto, context, { leaves: change.name, joins: change.party, threshold: change.threshold });
+    case "removeParty":
+      return partySteps(crypto, context, { leaves: change.name, joins: null, threshold: change.threshold });
+    default:
+      return assertNever(change);
+  }
+}
+
+const invalid = (message: string): QuorateError => new QuorateError("INVALID_ARGUMENT", message);
+
+function nameStep({ key, name }: KeyName): Step {
+  return { type: "name", body: namingBody(key, name) };
+}
+
+function named(key: Uint8Array | string, name: string | undefined): Step[] {
+  return name === undefined ? [] : [nameStep({ key: hex(key), name })];
+}
+
+function grantSteps(crypto: Crypto, grant: GrantOptions & { readonly name?: string | undefined }): Step[] {
+  const body = grantBody(grant);
+  return [{ type: "grant", body }, ...named(clientIdOf(crypto, publicKeysFrom(grant.keys)), grant.name)];
+}
+
+function upgradeSteps(from: number, to: number): Step[] {
+  if (!Number.isInteger(to) || to > LEVEL_NEWEST) throw invalid(`this release knows levels up to ${LEVEL_NEWEST}`);
+  if (to <= from) throw invalid(`level ${from} is in force, and a level can only rise`);
+  return Array.from({ length: to - from }, (_, index) => ({ type: "upgrade", body: encodeUpgrade(from + 1 + index) }));
+}
+
+function administratorsChange(keys: readonly Uint8Array[], threshold: number): Change {
+  const sorted = [...new Map(keys.map((key) => [latin1(key), key]))].sort(([a], [b]) => (a < b ? -1 : 1));
+  if (sorted.length < keys.length) throw invalid("the same administrator's key would be there twice");
+  if (keys.length > ADMINISTRATORS_MAX) throw invalid(`there are at most ${ADMINISTRATORS_MAX} administrators`);
+  return { type: "administrators", keys: sorted.map(([, key]) => key), threshold };
+}
+
+/** Changes of the view, each of which expects the result of the one before. */
+class ViewSteps {
+  readonly #crypto: Crypto;
+  view: View;
+
+  constructor(crypto: Crypto, view: View) {
+    this.#crypto = crypto;
+    this.view = view;
+  }
+
+  /** With the invitation of a replica that joins. */
+  of(change: Change): Step[] {
+    const expected = this.view.digest;
+    this.view = planOf(this.#crypto, this.view, change).next;
+    const body = encodeReconfiguration({ expected, resulting: this.view.digest, change });
+    const invitation: Step[] = "member" in change ? [{ type: "invite", body: encodeInvitation(change.member) }] : [];
+    return [...invitation, { type: "reconfigure", body }];
+  }
+}
+
+interface PartyChange {
+  readonly leaves: string | null;
+  readonly joins: JoiningParty | null;
+  readonly threshold: number | undefined;
+}
+
+/** The keys of a party that leaves keep their names, so that the record still tells who signed. */
+function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): Step[] {
+  const { view, names, clients } = context;
+  const { leaves } = change;
+  const joins = change.joins && partyIn(crypto, change.joins);
+  requireParties(context, leaves, joins);
+  const goes = (key: string): boolean => leaves !== null && partyOfKey(names, key) === leaves;
+  const views = new ViewSteps(crypto, view);
+  const leaving = view.members.filter(({ signKey }) => goes(hex(signKey))).map(({ id }) => id);
+  const members = memberChanges(view, leaving, joins && joiningMember(joins, view)).flatMap((each) => views.of(each));
+  const revocations = clients.clients
+    .filter(({ id, state }) => goes(id) && state !== "revoked")
+    .map(({ id }): Step => ({ type: "revoke", body: revocationBody(id) }));
+  const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.admin.signKey] : [])];
+  const usual = view.administratorThreshold === view.quorum ? views.view.quorum : view.administratorThreshold;
+  const threshold = change.threshold ?? Math.min(usual, keys.length);
+  const stay = !joins && keys.length === view.administrators.length && threshold === view.administratorThreshold;
+  return [
+    ...members,
+    ...revocations,
+    ...(joins ? welcomeSteps(crypto, joins, clients.open ? "none" : change.joins?.clients) : []),
+    ...(stay ? [] : views.of(administratorsChange(keys, threshold))),
+  ];
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+function requireParties({ view, names }: StepContext, leaves: string | null, joins: Party | null): void {
+  const keys = [...view.members.map(({ signKey }) => signKey), ...view.administrators];
+  const parties = [...new Set(keys.flatMap((key) => partyOfKey(names, hex(key)) ?? []))].sort();
+  if (leaves !== null && !parties.includes(leaves)) {
+    const known = parties.length > 0 ? `the parties are ${parties.join(", ")}` : "give them names first";
+    throw invalid(`no replica or administrator belongs to a party with this name; ${known}`);
+  }
+  if (joins && joins.name !== leaves && parties.includes(joins.name)) {
+    throw invalid(`there is a party ${joins.name} already; choose another name, or use kv party replace ${joins.name}`);
+  }
+}
+
+/** f falls first if the remaining replicas are too few for it. */
+function memberChanges({ n, f, mode }: View, leaving: readonly ReplicaId[], member: Member | null): Change[] {
+  const [first, ...others] = leaving;
+  const removed = member ? others : leaving;
+  const most = faultsTolerated({ n: Math.max(1, n - removed.length), mode });
+  const joining = (joiner: Member): Change =>
+    first === undefined
+      ? { type: "add", member: joiner, ready: null }
+      : { type: "replace", id: first, member: joiner, ready: null };
+  return [
+    ...(member ? [joining(member)] : []),
+    ...(most < f ? [{ type: "setF", f: most } as const] : []),
+    ...removed.map((id) => ({ type: "remove", id }) as const),
+  ];
+}
+
+/** @throws QuorateError CONFIG_INVALID */
+function partyIn(crypto: Crypto, { file }: JoiningParty): Party {
+  const parsed = partyFileSchema.safeParse(file);
+  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the party file: ${firstIssue(parsed.error)}`);
+  return verifiedParty(crypto, parsed.data, "the party file");
+}
+
+function welcomeSteps(crypto: Crypto, party: Party, rights: JoiningParty["clients"] = "own"): Step[] {
+  const grant: Step[] = rights === "none" ? [] : [{ type: "grant", body: encodeGrant(partyGrant(party, rights)) }];
+  return [...grant, ...partyNamedKeys(crypto, party).flatMap((key) => named(key, party.name))];
+}
