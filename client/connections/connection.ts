@@ -345,6 +345,10 @@ export class Connection {
         return;
       case "UNKNOWN_CAPABILITY":
         return;
+      case "CAPABILITIES":
+      case "SEALED_ANSWER":
+        this.#punish(UNEXPECTED);
+        return;
       case "HELLO":
         this.#greet(channel, frame);
         return;

@@ -316,6 +316,14 @@ export const CONNECTIONS_PER_CLIENT_MAX = SESSIONS_MAX;
 /** Client connections that are not authenticated yet. */
 export const STRANGERS_MAX = 512;
 export const HANDSHAKE_MS_MAX = 5_000;
+/** The body of a sealed request at the client port: room for a ballot. */
+export const SEALED_BODY_BYTES_MAX = 576 * KIB;
+/** A sealed request with its path, signature and encryption. */
+export const SEALED_REQUEST_BYTES_MAX = SEALED_BODY_BYTES_MAX + 9 * KIB;
+/** A sealed answer, with its frame and all encryption, is longer than its body by at most this. */
+export const SEAL_BYTES_MAX = 256;
+/** Sealed requests without an answer on one connection. A client that sends more is disconnected. */
+export const SEALED_PER_CONNECTION_MAX = 2;
 /** How these time-outs fit each other: docs/reference/limits.md, "Time-outs". A client looks at its connections this often. */
 export const CLIENT_LOOK_MS = 1_000;
 /** A client gives up a silent connection after this time, even if no new one can be opened. */

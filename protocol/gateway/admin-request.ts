@@ -1,9 +1,9 @@
 /**
- * Signed requests to the admin port, for answers that not everybody may read (protocol section 2). The signature covers
- * the cluster, purpose, replica, time, method and path. A replay within a minute does no harm, because these requests
- * change nothing.
+ * Signed requests to one replica, for answers that not everybody may read (protocol section 2). The signature covers
+ * the cluster, purpose, replica, time, method, path and body. A request can be replayed for a minute, so it must either
+ * change nothing or have no further effect when it is repeated.
  */
-import { concat, type Digest, fromHex, hex, utf8 } from "../base/bytes.ts";
+import { concat, type Digest, EMPTY, fromHex, hex, utf8 } from "../base/bytes.ts";
 import { Writer } from "../base/layout.ts";
 import type { Crypto, Signer } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES, type PublicKeys, publicKeysFrom } from "../crypto/identity.ts";
@@ -18,17 +18,19 @@ export interface AdminRequest {
   readonly replica: number;
   readonly timestampMs: number;
   /**
-   * "SEALED" is an encrypted GET. This is signed, or an attacker could wrap a plain request in their own encryption and
+   * "SEALED" is an encrypted request. This is signed, or an attacker could wrap a plain request in their own encryption and
    * read the answer.
    */
   readonly method: "GET" | "SEALED";
   /** With the query. */
   readonly path: string;
+  readonly body?: Uint8Array;
 }
 
 export function adminStatement(request: AdminRequest): Uint8Array {
   const writer = writeTag(new Writer(256), "quorate/admin/1", request.cluster).u32(request.replica);
-  return writer.u53(request.timestampMs).bytes(utf8(request.method)).bytes(utf8(request.path)).finish();
+  writer.u53(request.timestampMs).bytes(utf8(request.method)).bytes(utf8(request.path));
+  return writer.raw(request.body ?? EMPTY).finish();
 }
 
 export interface Authorization {
@@ -66,6 +68,8 @@ export interface SignedGet {
   readonly authorization: string;
   /** The request came encrypted. */
   readonly sealed: boolean;
+  /** Only a sealed request has one. */
+  readonly body?: Uint8Array;
 }
 
 export interface AdminRequestCheck {
@@ -76,12 +80,12 @@ export interface AdminRequestCheck {
 }
 
 /**
- * Why a signed GET is refused, or null. `refuses` judges the sender's keys, and runs first because it is cheaper than
+ * Why a signed request is refused, or null. `refuses` judges the sender's keys, and runs first because it is cheaper than
  * the signature.
  */
 export function refusalOf(
   { crypto, cluster, replica, nowMs }: AdminRequestCheck,
-  { path, query, authorization, sealed }: SignedGet,
+  { path, query, authorization, sealed, body = EMPTY }: SignedGet,
   refuses: (keys: PublicKeys) => string | null,
 ): string | null {
   const claim = parseAuthorization(authorization);
@@ -91,6 +95,6 @@ export function refusalOf(
   const why = refuses(keys);
   if (why !== null) return why;
   const asked = { path: query === "" ? path : `${path}?${query}`, method: sealed ? "SEALED" : "GET" } as const;
-  const statement = adminStatement({ cluster, replica, timestampMs, ...asked });
+  const statement = adminStatement({ cluster, replica, timestampMs, body, ...asked });
   return crypto.verify(keys.signKey, statement, signature) ? null : "the signature is wrong";
 }

@@ -3,7 +3,7 @@
  * it does not know, but it answers FETCH_LINKS for an unknown view with an empty LINKS. So each later frame has a number that no view
  * reaches in the place of the view, and a gateway's frame has its content in the place of the first view link. Only this file knows that.
  *
- * A further capability should be a bit in one new frame for all of them, and not another number.
+ * A further capability of a gateway is a bit in CAPABILITIES, and not another number.
  */
 import { Malformed } from "../base/errors.ts";
 import { Reader, readU32, Writer } from "../base/layout.ts";
@@ -28,6 +28,8 @@ const SIGNALS = {
   BLIND_PING: 0xffff_fff9,
   /** The client reads the values that level 6 allows. */
   CAN_LARGE_VALUES: 0xffff_fff0,
+  /** Answered with CAPABILITIES. */
+  ASK_CAPABILITIES: 0xffff_ffef,
 } as const;
 const NOTICE = 0xffff_fff8;
 
@@ -64,6 +66,11 @@ export interface CollectorHint {
   readonly full: boolean;
 }
 
+export interface Capabilities {
+  /** The gateway takes SEALED frames. */
+  readonly sealedRequests: boolean;
+}
+
 /** A gateway's frames in the form of LINKS. A field is null if the gateway has nothing to say, or is too old to know the signal. */
 export type SignalAnswer =
   | { readonly type: "ADDRESSES"; readonly list: Uint8Array | null }
@@ -72,12 +79,16 @@ export type SignalAnswer =
   | { readonly type: "PONG"; readonly serves: boolean | null }
   /** Sent unasked to a client that pings: the size of the next frame, or 0 as a sign of life. */
   | { readonly type: "NOTICE"; readonly frameBytes: number }
+  /** An older gateway has none of them. */
+  | ({ readonly type: "CAPABILITIES" } & Capabilities)
   /** An older gateway's empty answer to a `CAN_` signal. A gateway that knows the capability does not answer. */
   | { readonly type: "UNKNOWN_CAPABILITY" };
 
 const HINT_BYTES = 9;
 const COLLECTS = 1;
 const FULL = 2;
+/** Bits of the first byte of CAPABILITIES. Unknown bits and further bytes are ignored. */
+const SEALED_REQUESTS = 1;
 
 const writer = new Writer(1024);
 
@@ -111,6 +122,10 @@ export function encodePong(ping: PingName, serves: boolean): Uint8Array {
   return encodeLinks(SIGNALS[ping], [Uint8Array.of(Number(serves))]);
 }
 
+export function encodeCapabilities({ sealedRequests }: Capabilities): Uint8Array {
+  return encodeLinks(SIGNALS.ASK_CAPABILITIES, [Uint8Array.of(sealedRequests ? SEALED_REQUESTS : 0)]);
+}
+
 export function encodeNotice(frameBytes: number): Uint8Array {
   return encodeLinks(NOTICE, [new Writer(4).u32(frameBytes).finish()]);
 }
@@ -139,6 +154,8 @@ export function readLinks(reader: Reader): Links | SignalAnswer {
     case SIGNALS.PING:
     case SIGNALS.BLIND_PING:
       return { type: "PONG", serves: content ? content[0] === 1 : null };
+    case SIGNALS.ASK_CAPABILITIES:
+      return { type: "CAPABILITIES", sealedRequests: ((content?.[0] ?? 0) & SEALED_REQUESTS) !== 0 };
     case NOTICE:
       return { type: "NOTICE", frameBytes: content?.length === 4 ? Math.min(readU32(content, 0), FRAME_BYTES_MAX) : 0 };
     default:

@@ -3,14 +3,14 @@
  *
  * gateway HELLO -> client AUTH -> gateway WELCOME -> client REQUEST* / gateway REPLY*
  *
- * At any time after HELLO, a client may send the frames of capabilities.ts. Decoded byte strings share the memory of
- * their frame.
+ * At any time after HELLO, a client may send the frames of capabilities.ts. After WELCOME it may send SEALED, if the
+ * gateway has that capability. Decoded byte strings share the memory of their frame.
  */
 
-import { allocate, type Digest, EMPTY } from "../base/bytes.ts";
+import { allocate, concat, type Digest, EMPTY } from "../base/bytes.ts";
 import { decoded, Malformed, type Rejection } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
-import { ENVELOPE_BYTES_MAX, REQUEST_BYTES_MAX, WIRE_VERSION } from "../base/limits.ts";
+import { ENVELOPE_BYTES_MAX, REQUEST_BYTES_MAX, SEALED_REQUEST_BYTES_MAX, WIRE_VERSION } from "../base/limits.ts";
 import type { Crypto, MacKey } from "../crypto/contract.ts";
 import { equalMacs } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
@@ -34,8 +34,10 @@ const HELLO = 1;
 const WELCOME = 2;
 const REPLY = 3;
 const COLLECTED_REPLY = 5;
+const SEALED_ANSWER = 7;
 const AUTH = 17;
 const REQUEST = 18;
+const SEALED = 21;
 
 /** Why a gateway closed a WebSocket. */
 export const CLOSE_CODES = {
@@ -144,8 +146,26 @@ export interface Welcome {
   readonly type: "WELCOME";
 }
 
-export type GatewayFrame = Hello | Welcome | Reply | CollectedReply | Links | SignalAnswer;
-export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal;
+/** Carries a message of sealed-request.ts. The answer repeats `id`. */
+export interface SealedFrame {
+  readonly type: "SEALED";
+  readonly id: number;
+  readonly message: Uint8Array;
+}
+
+/** The encoding is the position in this list. "unreadable": the request was not encrypted for this replica. */
+const SEALED_OUTCOMES = ["answered", "busy", "unreadable"] as const;
+
+export interface SealedAnswerFrame {
+  readonly type: "SEALED_ANSWER";
+  readonly id: number;
+  readonly outcome: (typeof SEALED_OUTCOMES)[number];
+  /** Empty unless `outcome` is "answered". */
+  readonly message: Uint8Array;
+}
+
+export type GatewayFrame = Hello | Welcome | Reply | CollectedReply | Links | SignalAnswer | SealedAnswerFrame;
+export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal | SealedFrame;
 
 const FRAME_TYPES = { [HELLO]: "HELLO", [WELCOME]: "WELCOME", [LINKS]: "LINKS", [AUTH]: "AUTH" } as const;
 
@@ -194,6 +214,14 @@ export function encodeRequestFrame(envelope: Uint8Array, request: Uint8Array): U
   frame.set(start);
   frame.set(request, start.length);
   return frame;
+}
+
+export function encodeSealed({ id, message }: Omit<SealedFrame, "type">): Uint8Array {
+  return concat([writer.reset().u8(SEALED).u32(id).view(), message]);
+}
+
+export function encodeSealedAnswer({ id, outcome, message }: Omit<SealedAnswerFrame, "type">): Uint8Array {
+  return concat([writer.reset().u8(SEALED_ANSWER).u32(id).u8(SEALED_OUTCOMES.indexOf(outcome)).view(), message]);
 }
 
 function writeHeader(out: Writer, reply: ReplyFields): void {
@@ -372,6 +400,10 @@ export function decodeGatewayFrame(bytes: Uint8Array): GatewayFrame | Rejection 
     if (type === REPLY) return readReply(reader, bytes);
     if (type === COLLECTED_REPLY) return readCollectedReply(reader, bytes);
     if (type === LINKS) return readLinks(reader);
+    if (type === SEALED_ANSWER) {
+      const [id, outcome] = [reader.u32(), member(SEALED_OUTCOMES, reader.u8())];
+      return { type: "SEALED_ANSWER", id, outcome, message: reader.raw(reader.left) };
+    }
     if (type === WELCOME) {
       reader.end();
       return { type: "WELCOME" };
@@ -400,6 +432,11 @@ export function decodeClientFrame(bytes: Uint8Array): ClientFrame | Rejection {
       return { type: "REQUEST", envelope, request: reader.raw(reader.left) };
     }
     if (type === FETCH_LINKS) return readFetchLinks(reader);
+    if (type === SEALED) {
+      const id = reader.u32();
+      if (reader.left > SEALED_REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
+      return { type: "SEALED", id, message: reader.raw(reader.left) };
+    }
     if (type !== AUTH) throw new Malformed("FRAME_TYPE");
     if (reader.u8() !== WIRE_VERSION) throw new Malformed("WIRE_VERSION");
     const auth: Auth = {

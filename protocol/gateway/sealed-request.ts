@@ -1,9 +1,9 @@
 /**
- * An encrypted GET to the admin port and its answer: the two messages of a new handshake (protocol section 2, "The
- * admin port"). Only the replica can read the request, and only its sender the answer. A replica's key that is stolen
+ * An encrypted request to one replica and its answer: the two messages of a new handshake (protocol section 2, "Sealed
+ * requests"). Only the replica can read the request, and only its sender the answer. A replica's key that is stolen
  * later opens recorded requests, but not the answers.
  */
-import { type Digest, textOf, utf8 } from "../base/bytes.ts";
+import { type Digest, EMPTY, textOf, utf8 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import type { Crypto } from "../crypto/contract.ts";
@@ -26,6 +26,8 @@ export interface SealedRequest {
   readonly path: string;
   /** See `authorizationText` in admin-request.ts. */
   readonly authorization: string;
+  /** A request with a body is a POST. Releases whose gateway takes no sealed requests cannot read one. */
+  readonly body?: Uint8Array;
 }
 
 export interface SealedAnswer {
@@ -45,11 +47,12 @@ function prologueOf(cluster: Digest, replica: number): Uint8Array {
 export function sealRequest(
   crypto: Crypto,
   to: { readonly cluster: Digest; readonly replica: number; readonly boxKey: Uint8Array },
-  { path, authorization }: SealedRequest,
+  { path, authorization, body = EMPTY }: SealedRequest,
 ): { readonly message: Uint8Array; open(answer: Uint8Array): SealedAnswer | null } {
   const prologue = prologueOf(to.cluster, to.replica);
   const handshake = new NoiseHandshake(crypto, { pattern: NOISE_NK, initiator: true, prologue, theirs: to.boxKey });
-  const message = handshake.write(new Writer(512).bytes(utf8(path)).bytes(utf8(authorization)).finish());
+  const payload = new Writer(512 + body.length).bytes(utf8(path)).bytes(utf8(authorization)).raw(body);
+  const message = handshake.write(payload.finish());
   return {
     message,
     open(bytes) {
@@ -69,7 +72,7 @@ export function openRequest(
   crypto: Crypto,
   at: { readonly cluster: Digest; readonly replica: number; readonly own: BoxKeys },
   message: Uint8Array,
-): { readonly request: SealedRequest; seal(answer: SealedAnswer): Uint8Array } | null {
+): { readonly request: Required<SealedRequest>; seal(answer: SealedAnswer): Uint8Array } | null {
   const prologue = prologueOf(at.cluster, at.replica);
   const handshake = new NoiseHandshake(crypto, { pattern: NOISE_NK, initiator: false, prologue, own: at.own });
   const payload = handshake.read(message);
@@ -78,9 +81,8 @@ export function openRequest(
     const reader = new Reader(payload);
     const path = textOf(reader.bytes(TEXT_BYTES_MAX));
     const authorization = textOf(reader.bytes(TEXT_BYTES_MAX));
-    reader.end();
     if (path === null || authorization === null) throw new Malformed("SEALED_TEXT");
-    return { path, authorization };
+    return { path, authorization, body: reader.raw(reader.left) };
   });
   if (isRejection(request)) return null;
   return {

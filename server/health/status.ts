@@ -6,12 +6,15 @@ import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { readyText } from "../../protocol/config/member-file.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { readyStatement } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { DiskUse } from "../../storage/base/contract.ts";
 import type { ServerConfig } from "../config.ts";
+import type { GovernanceHandler } from "../governance/routes.ts";
 import type {
   AdminRoutes,
+  GovernanceRequest,
   HealthCheck,
   Health as HealthReport,
   SnapshotAnswer,
@@ -40,6 +43,7 @@ export interface HealthParts {
   readonly host: HostView;
   readonly metrics: Metrics;
   readonly access: SnapshotAccess;
+  readonly governance: GovernanceHandler;
   /** `next`: the keys that will replace the current ones, after `kv init --rotate-key`. */
   readonly keys: { readonly current: Identity; readonly next: Identity | null };
   readonly monitor: Monitor;
@@ -179,6 +183,10 @@ export class Health implements AdminRoutes {
 
   clusterFile(): object {
     return this.#parts.config.clusterFile;
+  }
+
+  async governance(request: GovernanceRequest): Promise<SealedAnswer> {
+    return await this.#parts.governance(request);
   }
 
   snapshot(request: SnapshotRequest): Promise<SnapshotAnswer> {

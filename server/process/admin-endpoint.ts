@@ -14,7 +14,7 @@ type Listen = AdminOptions["listen"];
 
 const RETRY_MS = 5_000;
 
-export interface AdminEndpointOptions extends Omit<AdminOptions, "listen" | "onError"> {
+export interface AdminEndpointOptions extends Omit<AdminOptions, "listen"> {
   readonly logger: DriverLogger;
   /** Between attempts to open a port. */
   readonly retryMs?: number;
@@ -95,10 +95,6 @@ export class AdminEndpoint {
 }
 
 function openAt(options: AdminEndpointOptions, listen: Listen): Promise<Admin> {
-  const { logger, retryMs: _, ...rest } = options;
-  return openAdmin({
-    ...rest,
-    listen,
-    onError: (error) => logger.warn({ error: String(error) }, "an admin request failed"),
-  });
+  const { logger: _logger, retryMs: _retryMs, ...rest } = options;
+  return openAdmin({ ...rest, listen });
 }

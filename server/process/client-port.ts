@@ -22,6 +22,7 @@ export function gatewayOptions(
     readonly certificate: Certificate | null;
     /** The replicas to which a link is open. */
     readonly peers: () => readonly ReplicaId[];
+    readonly sealed: (message: Uint8Array) => Promise<Uint8Array | null>;
   },
 ): GatewayOptions {
   const { faults, view, views, listen, keys, connections, plainClients, certificate } = at;
@@ -57,6 +58,7 @@ export function gatewayOptions(
         const linked = view.members.filter(({ id }) => id === self || peers.includes(id));
         return replica.answersReads && linked.length >= view.quorum;
       },
+      sealed: at.sealed,
       collector: () => replica.collector,
       onClosed: (connection) => {
         if (!connection.encrypted) plainClients.disconnected(connection.client);

@@ -6,12 +6,14 @@ import { hostPort } from "../../protocol/config/host-name.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { openStorage } from "../../storage/directory/on-disk.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
+import { governanceRoutes } from "../governance/routes.ts";
 import { ConnectionAlarm } from "../health/connection-alarm.ts";
 import { FoundingWatch } from "../health/founding-watch.ts";
 import { Monitor } from "../health/monitor.ts";
 import { PlainClients } from "../health/plain-clients.ts";
 import { Health } from "../health/status.ts";
 import { Voters } from "../health/voters.ts";
+import { type Answering, answerAtClientPort } from "../network/admin/admin.ts";
 import { AdminAccess } from "../network/admin/admin-access.ts";
 import { Metrics } from "../network/admin/metrics.ts";
 import { AddressWait } from "../network/base/address-wait.ts";
@@ -123,6 +125,12 @@ export async function startServer(
     retire = resolve;
   });
   let admin: AdminEndpoint | null = null;
+  // The first gateway opens before the routes exist.
+  let answerWith: (answering: Answering) => void = () => undefined;
+  const routed = new Promise<Answering>((resolve) => {
+    answerWith = resolve;
+  });
+  const sealed = async (message: Uint8Array) => answerAtClientPort(await routed, message);
   const heap = new Heap();
   const founding = new FoundingWatch(self, fail);
   const voters = new Voters(config);
@@ -153,7 +161,7 @@ export async function startServer(
     openGateway: (replica, view) => {
       const reports = { faults, connections, plainClients };
       const peers = () => (host.stage.type === "replica" ? host.stage.links.connected() : []);
-      const at = { ...reports, view, views: host.views, listen: listenIn(view), keys, certificate, peers };
+      const at = { ...reports, view, views: host.views, listen: listenIn(view), keys, certificate, peers, sealed };
       return waiting.until(() => network.openGateway(gatewayOptions(config, replica, at)));
     },
     ...application,
@@ -193,21 +201,27 @@ export async function startServer(
     });
     const alarming = [connections, voters, ...(certificate ? [certificate] : [])];
     const watched = { host, metrics, monitor, voters, heap, alarming, plainClients };
-    const health = new Health({ ...watched, config, access, keys });
+    const governance = governanceRoutes();
+    const health = new Health({ ...watched, config, access, keys, governance });
     const adminAt = adminOf(listenIn(host.views.chain.newest));
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);
+    const answering: Answering = {
+      routes: health,
+      access: new AdminAccess({
+        ...asked,
+        cluster: cluster.id,
+        keys: () => keys.current,
+        access: config.admin?.access ?? "all",
+        token: config.admin?.token ?? null,
+        mustEncrypt: () => host.clientsMustEncrypt,
+        knows: (caller) => host.knows(caller),
+      }),
+      onError: (error) => logger.warn({ error: String(error) }, "an admin request failed"),
+    };
+    answerWith(answering);
     const endpoint = await AdminEndpoint.open(
       {
-        routes: health,
-        access: new AdminAccess({
-          ...asked,
-          cluster: cluster.id,
-          keys: () => keys.current,
-          access: config.admin?.access ?? "all",
-          token: config.admin?.token ?? null,
-          mustEncrypt: () => host.clientsMustEncrypt,
-          knows: (caller) => host.knows(caller),
-        }),
+        ...answering,
         setting: `adminPort of replica ${self}`,
         logger,
         onFull: () => connections.turnedAway("admin"),

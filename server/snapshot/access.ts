@@ -1,11 +1,11 @@
 /**
- * Serves /snapshot/ at the admin port: offer, manifest, chunks and log, encoded as between replicas. Nothing is read
+ * Serves /snapshot/: offer, manifest, chunks and log, encoded as between replicas. Nothing is read
  * before the request's signature is verified, and at most `ANSWERS_AT_ONCE` requests of all clients are answered at
  * once.
  */
 
 import { type Digest, fromHex, latin1, utf8 } from "../../protocol/base/bytes.ts";
-import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { FRAME_BYTES_MAX, SEAL_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import { refusalOf } from "../../protocol/gateway/admin-request.ts";
@@ -57,7 +57,7 @@ export class SnapshotAccess {
       const message = await this.#read(request.path, new URLSearchParams(request.query));
       if (!message) return refusal(404, "not offered, or not any more");
       const body = encodeMessage(message);
-      return body.length > FRAME_BYTES_MAX ? refusal(404, "too large") : { status: 200, body };
+      return body.length + SEAL_BYTES_MAX > FRAME_BYTES_MAX ? refusal(404, "too large") : { status: 200, body };
     } catch (error) {
       if (error instanceof WrongQuery) return refusal(400, error.message);
       throw error;

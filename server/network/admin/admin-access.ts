@@ -15,7 +15,7 @@ import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { BoxKeys } from "../../../protocol/crypto/noise.ts";
-import { refusalOf, type SignedGet } from "../../../protocol/gateway/admin-request.ts";
+import { parseAuthorization, refusalOf, type SignedGet } from "../../../protocol/gateway/admin-request.ts";
 import { openRequest, UNSEALED_PARAMETER } from "../../../protocol/gateway/sealed-request.ts";
 import { isThisMachine } from "../../ports/this-machine.ts";
 
@@ -42,6 +42,7 @@ export interface AccessRequest extends SignedGet {
 const ENCRYPT =
   "only callers on this machine get this without a key; ask with kv and a client's or an administrator's key, or see admin.access and " +
   "admin.tokenFile of node.yaml";
+const SEAL = "encrypt and sign the request, as kv does";
 const HIDDEN = "this replica answers encrypted requests, but something on the way has hidden that";
 
 export class AdminAccess {
@@ -61,9 +62,18 @@ export class AdminAccess {
   refusesStatus(request: AccessRequest): string | null {
     if (this.#isOpenTo(request) || this.#hasToken(request)) return null;
     if (!request.sealed) return ENCRYPT;
-    return refusalOf(this.#options, request, (keys) =>
+    const signer = this.signerOf(request);
+    return typeof signer === "string" ? signer : null;
+  }
+
+  /** The keys that signed a sealed request, if the cluster knows them. Otherwise why the request is refused. */
+  signerOf(request: AccessRequest): PublicKeys | string {
+    const claim = parseAuthorization(request.authorization);
+    if (!request.sealed || !claim) return SEAL;
+    const why = refusalOf(this.#options, request, (keys) =>
       this.#options.knows(keys) ? null : "this key is of no client or administrator of the cluster",
     );
+    return why ?? claim.keys;
   }
 
   /** Why a request for a snapshot is refused, or null. Its signature is checked later (snapshot/access.ts). */

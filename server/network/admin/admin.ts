@@ -2,13 +2,15 @@
  * The admin port of a replica, on node:http. Answers are never cached.
  * - GET or HEAD /livez, /readyz (alias /health) and /ready answer every caller.
  * - `AdminAccess` guards /metrics, /status, /cluster.json and /snapshot/….
- * - POST /sealed takes an encrypted GET for any of these paths.
  * - POST /invitation takes the statement with which administrators let a future member fetch the state.
+ * - POST /sealed takes an encrypted request for any of these paths, or for one below /governance/. The gateway passes
+ *   such requests to `answerAtClientPort`.
  */
 import { createServer } from "node:http";
 import { concat, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { SignedGet } from "../../../protocol/gateway/admin-request.ts";
-import { SEALED_PATH } from "../../../protocol/gateway/sealed-request.ts";
+import { SEALED_PATH, type SealedAnswer } from "../../../protocol/gateway/sealed-request.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
 import { socketBudget } from "../base/socket-budget.ts";
 import type { AccessRequest, AdminAccess } from "./admin-access.ts";
@@ -40,6 +42,19 @@ export interface AdminRoutes {
   ready?(): string | null;
   /** False if the body is not a valid invitation. */
   invitation?(body: Uint8Array): boolean;
+  /** Answers the paths below /governance/. */
+  governance?(request: GovernanceRequest): Promise<SealedAnswer>;
+}
+
+/** A sealed request with a valid signature. It may be a replay of one from the last minute. */
+export interface GovernanceRequest {
+  /** With /governance/, without the query. */
+  readonly path: string;
+  readonly query: URLSearchParams;
+  /** Empty if there is none. The handler may keep it. */
+  readonly body: Uint8Array;
+  /** Who signed: a client, an administrator or a member. Only `signKey` is proven; a client's id covers both keys. */
+  readonly keys: PublicKeys;
 }
 
 export type SnapshotRequest = SignedGet;
@@ -49,18 +64,21 @@ export interface SnapshotAnswer {
   readonly body: Uint8Array;
 }
 
-export interface AdminOptions {
-  readonly listen: ListenAddress;
+export interface Answering {
   readonly routes: AdminRoutes;
   /** Without it, everybody may read everything, and there are no encrypted requests. */
   readonly access?: AdminAccess;
+  /** A route threw. The caller gets status 500 without the reason. */
+  readonly onError?: (error: unknown) => void;
+}
+
+export interface AdminOptions extends Answering {
+  readonly listen: ListenAddress;
   /** Named in the error if the port is taken; "adminPort" by default. */
   readonly setting?: string;
   /** By default that of `socketBudget`. `onFull` reports each connection that is refused for it. */
   readonly socketsMax?: number;
   readonly onFull?: () => void;
-  /** A route threw. The caller gets status 500 without the reason. */
-  readonly onError?: (error: unknown) => void;
 }
 
 export interface Admin {
@@ -80,6 +98,8 @@ const TEXT = "text/plain; charset=utf-8";
 const METRICS = "text/plain; version=0.0.4; charset=utf-8";
 const JSON_TYPE = "application/json; charset=utf-8";
 const BYTES = "application/octet-stream";
+const NOT_FOUND: Answer = { status: 404, type: TEXT, body: "not found\n" };
+const UNKNOWN_CALLER = "";
 /** Every invitation is smaller. */
 const BODY_BYTES_MAX = 16 * 1024;
 
@@ -109,7 +129,7 @@ function healthAnswer(name: string, health: Health, verbose: boolean): Answer {
 
 interface AdminRequest extends AccessRequest {
   readonly method: string;
-  /** Empty if it is larger than `BODY_BYTES_MAX`. */
+  /** Over HTTP, empty if it is larger than `BODY_BYTES_MAX`. */
   readonly body: Uint8Array;
 }
 
@@ -124,19 +144,38 @@ function invitationAnswer(routes: AdminRoutes, { method, body }: AdminRequest): 
   return { status: 400, type: TEXT, body: "no invitation that counts here\n" };
 }
 
-async function sealedAnswer(options: AdminOptions, access: AdminAccess, request: AdminRequest): Promise<Answer> {
-  if (request.method !== "POST") return onlyFor(["POST"]);
-  const opened = access.open(request.body);
-  if (!opened) return { status: 400, type: TEXT, body: "not encrypted for this replica\n" };
-  const { path: url, authorization } = opened.request;
-  const { remote } = request;
-  const inner = { ...partsOf(url), authorization, method: "GET", body: EMPTY, sealed: true, remote };
+async function governanceAnswer({ routes, access }: Answering, request: AdminRequest): Promise<Answer> {
+  if (!access || !routes.governance) return NOT_FOUND;
+  const keys = access.signerOf(request);
+  if (typeof keys === "string") return { status: 403, type: TEXT, body: `${keys}\n` };
+  const { path, query, body } = request;
+  return { type: BYTES, ...(await routes.governance({ path, query: new URLSearchParams(query), body, keys })) };
+}
+
+async function postedSealedAnswer(options: Answering, { method, body, remote }: AdminRequest): Promise<Answer> {
+  if (method !== "POST") return onlyFor(["POST"]);
+  const answer = await sealedAnswer(options, body, remote);
+  if (!answer) return { status: 400, type: TEXT, body: "not encrypted for this replica\n" };
+  return { status: 200, type: BYTES, body: answer };
+}
+
+/** Null if the request was not encrypted for this replica. */
+async function sealedAnswer(options: Answering, message: Uint8Array, remote: string): Promise<Uint8Array | null> {
+  const opened = options.access?.open(message);
+  if (!opened) return null;
+  const { path: url, authorization, body: sent } = opened.request;
+  const method = sent.length > 0 ? "POST" : "GET";
+  const inner = { ...partsOf(url), authorization, method, body: sent, sealed: true, remote };
   const { status, body } = await answerTo(options, inner);
-  return {
-    status: 200,
-    type: BYTES,
-    body: opened.seal({ status, body: typeof body === "string" ? utf8(body) : body }),
-  };
+  return opened.seal({ status, body: typeof body === "string" ? utf8(body) : body });
+}
+
+/**
+ * Answers a sealed request from the gateway; null if it was not encrypted for this replica. Its sender never counts as
+ * a caller on this machine, because a proxy in front of the client port would make everybody one.
+ */
+export function answerAtClientPort(options: Answering, message: Uint8Array): Promise<Uint8Array | null> {
+  return sealedAnswer(options, message, UNKNOWN_CALLER);
 }
 
 function partsOf(url: string): { path: string; query: string } {
@@ -144,21 +183,22 @@ function partsOf(url: string): { path: string; query: string } {
   return { path, query: query.join("?") };
 }
 
-function refusalOf({ access }: AdminOptions, request: AdminRequest): string | null {
+function refusalOf({ access }: Answering, request: AdminRequest): string | null {
   if (!access) return null;
   if (SNAPSHOT_PATHS.has(request.path)) return access.refusesSnapshot(request);
   return GUARDED.has(request.path) ? access.refusesStatus(request) : null;
 }
 
 /** Never rejects. */
-async function answerTo(options: AdminOptions, request: AdminRequest): Promise<Answer> {
+async function answerTo(options: Answering, request: AdminRequest): Promise<Answer> {
   const { routes, access } = options;
   const verbose = new URLSearchParams(request.query).has("verbose");
   try {
     const snapshot = routes.snapshot && SNAPSHOT_PATHS.has(request.path);
     if (request.path === "/invitation" && routes.invitation) return invitationAnswer(routes, request);
-    if (request.path === SEALED_PATH && access) return await sealedAnswer(options, access, request);
-    if (!PATHS.has(request.path) && !snapshot) return { status: 404, type: TEXT, body: "not found\n" };
+    if (request.path === SEALED_PATH && access && !request.sealed) return await postedSealedAnswer(options, request);
+    if (request.path.startsWith("/governance/")) return await governanceAnswer(options, request);
+    if (!PATHS.has(request.path) && !snapshot) return NOT_FOUND;
     const methods = snapshot ? ["GET"] : ["GET", "HEAD"];
     if (!methods.includes(request.method)) return onlyFor(methods);
     const why = refusalOf(options, request);
@@ -195,7 +235,7 @@ const PROXY_HEADERS = ["forwarded", "x-forwarded-for", "x-real-ip"];
 
 /** The caller behind a proxy has no known address, so that a proxy on this machine does not make everybody local. */
 function callerOf(address: string, header: (name: string) => unknown): string {
-  return PROXY_HEADERS.some(header) ? "" : address;
+  return PROXY_HEADERS.some(header) ? UNKNOWN_CALLER : address;
 }
 
 /** A body that is too large counts as empty. */

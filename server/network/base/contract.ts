@@ -90,6 +90,11 @@ export interface GatewayEvents {
   collector?(): CollectorHint;
   /** What a PONG says. True by default. */
   serves?(): boolean;
+  /**
+   * Answers a sealed request; null if it was not encrypted for this replica. May keep `message`, and never rejects.
+   * Without it, the gateway lacks the capability.
+   */
+  sealed?(message: Uint8Array): Promise<Uint8Array | null>;
   onClosed(connection: ClientConnection): void;
   onFault(fault: { code: string; remote: string }): void;
   /** A connection was refused because too many are open. */

@@ -21,6 +21,7 @@ import { isSmallOrder } from "../../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type Identity, publicKeysFrom, sharedMacKey } from "../../../protocol/crypto/identity.ts";
 import {
   encodeAddresses,
+  encodeCapabilities,
   encodeLeader,
   encodeLinks,
   encodeNotice,
@@ -38,12 +39,14 @@ import {
   encodeHello,
   encodeWelcome,
   NONCE_BYTES,
+  type SealedFrame,
 } from "../../../protocol/gateway/client-frames.ts";
 import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
 import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
 import { FloodGuard } from "./flood-guard.ts";
 import { GatewayEncryption } from "./gateway-encryption.ts";
+import { SealedQueue } from "./sealed-queue.ts";
 
 export type CloseName = keyof typeof CLOSE_CODES;
 
@@ -274,6 +277,10 @@ export class ClientSession implements ClientConnection, Receiver {
         if (this.authenticated) this.#owner.request(this, frame.envelope, frame.request);
         else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
         return;
+      case "SEALED":
+        if (this.authenticated) this.#owner.sealed(this, frame);
+        else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
+        return;
       case "AUTH":
         this.#owner.auth(this, frame);
         return;
@@ -313,6 +320,7 @@ export class ClientSessions implements Receivers<ClientSession> {
   #queuedBytes = 0;
   readonly #time: SessionTime;
   readonly #endWatch: () => void;
+  readonly #sealed: SealedQueue | null;
   #lastId = 0;
 
   constructor(options: ClientSessionsOptions) {
@@ -320,6 +328,8 @@ export class ClientSessions implements Receivers<ClientSession> {
     this.events = options.events;
     this.limits = options.limits;
     this.#time = options.time ?? REAL_TIME;
+    const { sealed } = options.events;
+    this.#sealed = sealed ? new SealedQueue(sealed, this.#time) : null;
     this.#endWatch = this.#time.every(Math.min(1_000, options.limits.handshakeMs / 4), () => this.#expire());
   }
 
@@ -382,6 +392,11 @@ export class ClientSessions implements Receivers<ClientSession> {
     if (!session.closed) this.events.onRequest(session, envelope, request);
   }
 
+  sealed(session: ClientSession, frame: SealedFrame): void {
+    this.floods.came(session.client, frame.message.length, this.#time.nowMs());
+    if (!session.closed && !this.#sealed?.add(session, frame)) session.fail("BAD_FRAME", "UNEXPECTED_SEALED");
+  }
+
   #cutOff(client: Digest): void {
     for (const session of [...(this.#bySession.get(client)?.values() ?? [])]) session.fail("FLOOD", "FLOOD");
   }
@@ -419,6 +434,9 @@ export class ClientSessions implements Receivers<ClientSession> {
         return;
       case "ASK_ADDRESSES":
         session.send(encodeAddresses(this.events.addresses?.() ?? null));
+        return;
+      case "ASK_CAPABILITIES":
+        session.send(encodeCapabilities({ sealedRequests: this.#sealed !== null }));
         return;
       case "ASK_LEADER":
         session.followsLeader = true;
@@ -504,6 +522,7 @@ export class ClientSessions implements Receivers<ClientSession> {
 
   close(): void {
     this.#endWatch();
+    this.#sealed?.close();
     for (const session of this.#open) session.close(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");
   }
 

@@ -34,6 +34,7 @@ const layers = [
   "requests",
   "archive",
   "membership",
+  "governance",
   "replica",
   "transfer",
   "health",

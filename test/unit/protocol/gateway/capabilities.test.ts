@@ -5,6 +5,7 @@ import { hex } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import {
   encodeAddresses,
+  encodeCapabilities,
   encodeFetchLinks,
   encodeLeader,
   encodeLinks,
@@ -23,6 +24,7 @@ test.each([
   ["PING", "fffffffa", { type: "PONG", serves: null }],
   ["BLIND_PING", "fffffff9", { type: "PONG", serves: null }],
   ["CAN_LARGE_VALUES", "fffffff0", { type: "UNKNOWN_CAPABILITY" }],
+  ["ASK_CAPABILITIES", "ffffffef", { type: "CAPABILITIES", sealedRequests: false }],
 ] as const)("%s has the number %s, and an older gateway's empty answer says nothing", (type, number, answer) => {
   expect(hex(encodeSignal(type))).toBe(`13${number}`);
   expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
@@ -36,6 +38,11 @@ test.each<[string, Uint8Array, SignalAnswer]>([
   ["04fffffffe0100000009000000010000000201", encodeLeader(HINT), { type: "LEADER", hint: HINT }],
   ["04fffffffa010000000101", encodePong("PING", true), { type: "PONG", serves: true }],
   ["04fffffff9010000000100", encodePong("BLIND_PING", false), { type: "PONG", serves: false }],
+  [
+    "04ffffffef010000000101",
+    encodeCapabilities({ sealedRequests: true }),
+    { type: "CAPABILITIES", sealedRequests: true },
+  ],
   ["04fffffff8010000000400004001", encodeNotice(0x4001), { type: "NOTICE", frameBytes: 0x4001 }],
   ["04fffffff80100000004ffffffff", encodeNotice(0xffff_ffff), { type: "NOTICE", frameBytes: FRAME_BYTES_MAX }],
 ])("a gateway's frame %s", (bytes, frame, answer) => {

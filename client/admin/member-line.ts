@@ -1,0 +1,242 @@
+/**
+ * The connection to one member for sealed requests; member-requests.ts has the guarantees.
+ *
+ * gateway HELLO -> client ASK_CAPABILITIES, AUTH -> gateway CAPABILITIES, WELCOME -> client SEALED* / gateway SEALED_ANSWER*
+ */
+import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { Reader } from "../../protocol/base/layout.ts";
+import { SEALED_PER_CONNECTION_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, type Identity, publicKeysBytes, sharedMacKey } from "../../protocol/crypto/identity.ts";
+import { authorizationText } from "../../protocol/gateway/admin-request.ts";
+import { encodeSignal } from "../../protocol/gateway/capabilities.ts";
+import {
+  authStatement,
+  CLOSE_CODES,
+  decodeGatewayFrame,
+  encodeAuth,
+  encodeSealed,
+  type Hello,
+  type SealedAnswerFrame,
+} from "../../protocol/gateway/client-frames.ts";
+import { type SealedAnswer, sealRequest } from "../../protocol/gateway/sealed-request.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
+
+const BUSY_PAUSE_MS = 250;
+
+export interface MemberRequest {
+  /** With the query. */
+  readonly path: string;
+  /** At most `SEALED_BODY_BYTES_MAX` bytes. */
+  readonly body?: Uint8Array;
+  readonly timeoutMs: number;
+  /** Of the answer's body. */
+  readonly bytesMax: number;
+}
+
+export interface MemberProblem {
+  /** Continues "replica 2 …" or "replica 2: …". It has no text that the member chose. */
+  readonly problem: string;
+  /**
+   * - "unreachable": no connection, or it was lost. The client port is also closed while a replica fetches a state.
+   * - "timeout": no answer in time.
+   * - "unsupported": the member's release takes no sealed requests at this port.
+   * - "refused": the member does not accept this identity, or the request is too large.
+   * - "invalid": something else answers there, or it breaks the protocol.
+   */
+  readonly cause: "unreachable" | "timeout" | "unsupported" | "refused" | "invalid";
+}
+
+/** `status` is an HTTP status. */
+export type MemberAnswer = (SealedAnswer & { readonly problem: null }) | MemberProblem;
+
+export interface LineOptions {
+  readonly crypto: Crypto;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly cluster: Digest;
+  readonly identity: Identity;
+  readonly sign: Signer;
+}
+
+interface Call {
+  readonly request: MemberRequest;
+  readonly resolve: (answer: MemberAnswer) => void;
+  readonly timer: Scheduled;
+  /** Null unless the request waits for its answer on the present channel. */
+  sent: { readonly id: number; open(answer: Uint8Array): SealedAnswer | null } | null;
+  /** Set for a while after "busy". */
+  pause: Scheduled | null;
+  lostOnce: boolean;
+}
+
+const SOMETHING_ELSE: MemberProblem = { problem: "answers something else", cause: "invalid" };
+const OTHER_KEY: MemberProblem = { problem: "has another key, or does not accept this one's proof", cause: "refused" };
+
+export class MemberLine {
+  readonly #member: Member;
+  readonly #options: LineOptions;
+  readonly #calls = new Set<Call>();
+  #channel: Channel | null = null;
+  /** The next frame of the handshake; null after it. */
+  #expected: "HELLO" | "CAPABILITIES" | "WELCOME" | null = "HELLO";
+  #lastId = 0;
+
+  constructor(member: Member, options: LineOptions) {
+    this.#member = member;
+    this.#options = options;
+  }
+
+  ask(request: MemberRequest): Promise<MemberAnswer> {
+    return new Promise((resolve) => {
+      const timer = this.#options.clock.after(request.timeoutMs, () => this.#timedOut(call));
+      const call: Call = { request, resolve, timer, sent: null, pause: null, lostOnce: false };
+      this.#calls.add(call);
+      this.#advance();
+    });
+  }
+
+  close(): void {
+    this.#fail({ problem: "was not waited for", cause: "unreachable" });
+  }
+
+  #end(call: Call, answer: MemberAnswer): void {
+    this.#calls.delete(call);
+    call.timer.cancel();
+    call.pause?.cancel();
+    call.resolve(answer);
+  }
+
+  #fail(problem: MemberProblem): void {
+    this.#drop();
+    for (const call of this.#calls) this.#end(call, problem);
+  }
+
+  #drop(): void {
+    const channel = this.#channel;
+    this.#channel = null;
+    this.#expected = "HELLO";
+    for (const call of this.#calls) call.sent = null;
+    channel?.close();
+  }
+
+  /** A request without an answer keeps its place at the gateway, so the others go on with a new channel. */
+  #timedOut(call: Call): void {
+    this.#end(call, { problem: "no answer in time", cause: "timeout" });
+    if (call.sent || (this.#expected !== null && this.#calls.size === 0)) this.#drop();
+    this.#advance();
+  }
+
+  #advance(): void {
+    if (this.#calls.size === 0) return;
+    try {
+      this.#channel ??= this.#connect();
+    } catch {
+      this.#fail({ problem: "has an address that cannot be dialled", cause: "unreachable" });
+      return;
+    }
+    if (this.#expected !== null) return;
+    const calls = [...this.#calls];
+    const room = SEALED_PER_CONNECTION_MAX - calls.filter(({ sent }) => sent).length;
+    for (const call of calls.filter(({ sent, pause }) => !sent && !pause).slice(0, room)) this.#send(call);
+  }
+
+  #connect(): Channel {
+    const channel: Channel = this.#options.transport.open(this.#member, {
+      onFrame: (bytes) => {
+        if (this.#channel === channel) this.#onFrame(channel, bytes);
+      },
+      onClosed: (closed) => {
+        if (this.#channel === channel) this.#onClosed(closed);
+      },
+    });
+    return channel;
+  }
+
+  #send(call: Call): void {
+    const { crypto, cluster, clock, identity: keys, sign } = this.#options;
+    const { id: replica, boxKey } = this.#member;
+    const { path, body = EMPTY } = call.request;
+    const signed = { cluster, replica, timestampMs: Math.floor(clock.wallMs()), method: "SEALED", path, body } as const;
+    const authorization = authorizationText(signed, { keys, sign });
+    const { message, open } = sealRequest(crypto, { cluster, replica, boxKey }, { path, authorization, body });
+    this.#lastId = (this.#lastId + 1) >>> 0;
+    call.sent = { id: this.#lastId, open };
+    this.#channel?.send(encodeSealed({ id: this.#lastId, message }));
+  }
+
+  #onClosed(closed: ChannelClosed): void {
+    const worked = this.#expected === null;
+    this.#drop();
+    for (const call of this.#calls) {
+      if (!worked || call.lostOnce) this.#end(call, problemOf(closed));
+      call.lostOnce = true;
+    }
+    this.#advance();
+  }
+
+  #onFrame(channel: Channel, bytes: Uint8Array): void {
+    const frame = decodeGatewayFrame(bytes);
+    if (isRejection(frame) || frame.type !== (this.#expected ?? "SEALED_ANSWER")) this.#fail(SOMETHING_ELSE);
+    else if (frame.type === "HELLO") this.#greet(channel, frame);
+    else if (frame.type === "SEALED_ANSWER") this.#onAnswer(frame);
+    else if (frame.type !== "CAPABILITIES") this.#expected = null;
+    else if (frame.sealedRequests) this.#expected = "WELCOME";
+    else
+      this.#fail({ problem: "runs an older release, which answers this only at its admin port", cause: "unsupported" });
+    this.#advance();
+  }
+
+  #greet(channel: Channel, { cluster, replica, nonce }: Hello): void {
+    const { crypto, identity, sign } = this.#options;
+    if (cluster !== this.#options.cluster || replica !== this.#member.id) {
+      const problem = cluster === this.#options.cluster ? `is replica ${replica}` : "belongs to another cluster";
+      this.#fail({ problem, cause: "invalid" });
+      return;
+    }
+    this.#expected = "CAPABILITIES";
+    channel.send(encodeSignal("ASK_CAPABILITIES"));
+    // A connection replaces an older one of the same client and session. The numbers of real sessions are times, and far higher.
+    const session = 1 + new Reader(crypto.random(4)).u32();
+    const client = clientIdOf(crypto, identity);
+    const statement = authStatement({ cluster, replica, nonce, client, session, encrypted: channel.encrypts === true });
+    try {
+      const key = sharedMacKey(crypto, { cluster, mine: identity, theirs: this.#member, purpose: "connect" });
+      const proof = { mac: crypto.mac(key, statement), signature: sign(statement) };
+      channel.send(encodeAuth({ keys: publicKeysBytes(identity), session, ...proof }));
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      this.#fail({ problem: "has a weak key", cause: "invalid" });
+    }
+  }
+
+  #onAnswer({ id, outcome, message }: SealedAnswerFrame): void {
+    const call = [...this.#calls].find(({ sent }) => sent?.id === id);
+    const answer = outcome === "answered" ? call?.sent?.open(message) : null;
+    if (call && outcome === "busy") {
+      call.sent = null;
+      call.pause = this.#options.clock.after(BUSY_PAUSE_MS, () => {
+        call.pause = null;
+        this.#advance();
+      });
+    } else if (!call || !answer) this.#fail(outcome === "unreadable" ? OTHER_KEY : SOMETHING_ELSE);
+    else if (answer.body.length > call.request.bytesMax)
+      this.#end(call, { problem: "answers too much", cause: "invalid" });
+    else this.#end(call, { problem: null, ...answer });
+  }
+}
+
+function problemOf({ code, reason }: ChannelClosed): MemberProblem {
+  if (code === CLOSE_CODES.NOT_A_CLIENT) return { problem: "does not know this key", cause: "refused" };
+  if (code === CLOSE_CODES.UNAUTHENTICATED) return OTHER_KEY;
+  if (code !== 0) return { problem: `closed the connection (${code})`, cause: "unreachable" };
+  // Without a connection, the reason is a text of this machine's system or WebSocket library.
+  if (reason.includes("ECONNREFUSED")) return { problem: "not running", cause: "unreachable" };
+  if (/wrong version number/i.test(reason)) return { problem: "does not speak TLS (--secure)", cause: "unreachable" };
+  return {
+    problem: `unreachable (${/\bE[A-Z_]{4,}\b/.exec(reason)?.[0] ?? (reason.replace(/[^ -~]/g, "").slice(0, 120) || "no connection")})`,
+    cause: "unreachable",
+  };
+}

@@ -1,0 +1,55 @@
+/**
+ * Sends sealed, signed requests to single members through their client ports (protocol section 2, "Sealed requests").
+ * An answer is that one member's word.
+ *
+ * Guarantees:
+ * 1. `ask` resolves within its time limit, and never rejects.
+ * 2. Only the holder of the member's key can read a request or make its answer.
+ * 3. A request may arrive more than once: it is sent again after "busy", and if a connection that worked is lost.
+ * 4. A member's connection stays open for further requests until `close`.
+ */
+import { type Digest, EMPTY, hex } from "../../protocol/base/bytes.ts";
+import { SEALED_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import type { Clock, Transport } from "../base/ports.ts";
+import { type LineOptions, type MemberAnswer, MemberLine, type MemberRequest } from "./member-line.ts";
+
+export type { MemberAnswer, MemberProblem, MemberRequest } from "./member-line.ts";
+
+export interface MemberRequestsOptions {
+  readonly crypto: Crypto;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  /** The cluster's id. */
+  readonly cluster: Digest;
+  /** Of a client or an administrator. */
+  readonly identity: Identity;
+}
+
+export class MemberRequests {
+  readonly #options: LineOptions;
+  readonly #lines = new Map<string, MemberLine>();
+
+  constructor(options: MemberRequestsOptions) {
+    this.#options = { ...options, sign: options.crypto.signer(options.identity.signSeed) };
+  }
+
+  /** `member` has the address to dial. It may be a replica that has not joined yet. */
+  ask(member: Member, request: MemberRequest): Promise<MemberAnswer> {
+    if ((request.body ?? EMPTY).length > SEALED_BODY_BYTES_MAX) {
+      return Promise.resolve({ problem: "cannot take so large a request", cause: "refused" });
+    }
+    const key = `${member.id} ${member.host} ${member.clientPort} ${hex(member.boxKey)}`;
+    const line = this.#lines.get(key) ?? new MemberLine(member, this.#options);
+    this.#lines.set(key, line);
+    return line.ask(request);
+  }
+
+  /** Closes the connections, and ends the waiting requests with a problem. A later `ask` connects again. */
+  close(): void {
+    for (const line of this.#lines.values()) line.close();
+    this.#lines.clear();
+  }
+}

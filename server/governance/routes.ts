@@ -1,0 +1,16 @@
+/**
+ * The paths below /governance/ (protocol section 11). A handler gets only sealed requests that a key of the cluster has
+ * signed. It decides itself what that key may read, and must be safe to repeat.
+ */
+import { utf8 } from "../../protocol/base/bytes.ts";
+import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
+import type { GovernanceRequest } from "../network/admin/admin.ts";
+
+export type GovernanceHandler = (request: GovernanceRequest) => SealedAnswer | Promise<SealedAnswer>;
+
+const NOT_FOUND: SealedAnswer = { status: 404, body: utf8("not found\n") };
+
+export function governanceRoutes(): GovernanceHandler {
+  const handlers = new Map<string, GovernanceHandler>([]);
+  return (request) => handlers.get(request.path)?.(request) ?? NOT_FOUND;
+}

@@ -1,0 +1,131 @@
+/**
+ * Paces the sealed requests of a gateway, so that they cannot starve ordering (protocol section 2, "Sealed requests").
+ *
+ * Invariants:
+ * 1. Each request costs `REQUEST_MS`, and its bytes and those of its answer cost time at `BYTES_PER_MS`. A request
+ *    begins only while the costs so far are less than `BURST_MS` ahead of the clock.
+ * 2. Clients take turns, and each has at most `SEALED_PER_CONNECTION_MAX` requests in progress.
+ * 3. At most `WAITING_MAX` requests wait. Then the client with the most loses its newest one, which is answered "busy".
+ */
+import { copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { SEALED_PER_CONNECTION_MAX } from "../../../protocol/base/limits.ts";
+import {
+  encodeSealedAnswer,
+  type SealedAnswerFrame,
+  type SealedFrame,
+} from "../../../protocol/gateway/client-frames.ts";
+import type { ClientConnection } from "../base/contract.ts";
+
+/** Both costs are several times what the event loop spends. */
+export const REQUEST_MS = 5;
+export const BYTES_PER_MS = 50_000;
+export const BURST_MS = 100;
+export const WAITING_MAX = 64;
+
+export type SealedSender = Pick<ClientConnection, "client" | "send" | "turnedAway"> & { readonly closed: boolean };
+
+interface Time {
+  nowMs(): number;
+  every(periodMs: number, run: () => void): () => void;
+}
+
+interface Waiting {
+  readonly sender: SealedSender;
+  readonly id: number;
+  readonly message: Uint8Array;
+}
+
+export class SealedQueue {
+  readonly #answer: (message: Uint8Array) => Promise<Uint8Array | null>;
+  readonly #time: Time;
+  /** In the order of the clients' turns. No list is empty. */
+  readonly #waiting = new Map<Digest, Waiting[]>();
+  readonly #running = new Map<Digest, number>();
+  readonly #unanswered = new WeakMap<SealedSender, number>();
+  #paidMs = Number.NEGATIVE_INFINITY;
+  #endPause: (() => void) | null = null;
+
+  constructor(answer: (message: Uint8Array) => Promise<Uint8Array | null>, time: Time) {
+    this.#answer = answer;
+    this.#time = time;
+  }
+
+  /** False if the connection has too many requests without an answer. */
+  add(sender: SealedSender, { id, message }: SealedFrame): boolean {
+    const unanswered = this.#unanswered.get(sender) ?? 0;
+    if (unanswered >= SEALED_PER_CONNECTION_MAX) return false;
+    this.#unanswered.set(sender, unanswered + 1);
+    const own = this.#waiting.get(sender.client) ?? [];
+    own.push({ sender, id, message: copyOf(message) });
+    this.#waiting.set(sender.client, own);
+    this.#shed(own);
+    this.#begin();
+    return true;
+  }
+
+  close(): void {
+    this.#waiting.clear();
+    this.#endPause?.();
+  }
+
+  /** `own` loses a tie, so that a newcomer does not displace a request of a client that has no more than it. */
+  #shed(own: Waiting[]): void {
+    let [count, longest] = [0, own];
+    for (const list of this.#waiting.values()) {
+      count += list.length;
+      if (list.length > longest.length) longest = list;
+    }
+    const shed = count > WAITING_MAX ? longest.pop() : undefined;
+    if (!shed) return;
+    if (longest.length === 0) this.#waiting.delete(shed.sender.client);
+    shed.sender.turnedAway(shed.message.length);
+    this.#send(shed, { outcome: "busy", message: EMPTY });
+  }
+
+  #begin(): void {
+    while (this.#endPause === null) {
+      const client = [...this.#waiting.keys()].find((id) => (this.#running.get(id) ?? 0) < SEALED_PER_CONNECTION_MAX);
+      if (client === undefined) return;
+      const aheadMs = this.#paidMs - this.#time.nowMs();
+      if (aheadMs >= BURST_MS) this.#pause(aheadMs - BURST_MS + 1);
+      else this.#takeTurn(client);
+    }
+  }
+
+  #pause(forMs: number): void {
+    this.#endPause = this.#time.every(forMs, () => {
+      this.#endPause?.();
+      this.#endPause = null;
+      this.#begin();
+    });
+  }
+
+  #takeTurn(client: Digest): void {
+    const [next, ...rest] = this.#waiting.get(client) ?? [];
+    this.#waiting.delete(client);
+    if (rest.length > 0) this.#waiting.set(client, rest);
+    if (next && !next.sender.closed) void this.#run(next);
+  }
+
+  async #run(request: Waiting): Promise<void> {
+    const { client } = request.sender;
+    this.#running.set(client, (this.#running.get(client) ?? 0) + 1);
+    this.#pay(REQUEST_MS + request.message.length / BYTES_PER_MS);
+    const message = await this.#answer(request.message);
+    this.#pay((message?.length ?? 0) / BYTES_PER_MS);
+    const running = (this.#running.get(client) ?? 1) - 1;
+    if (running > 0) this.#running.set(client, running);
+    else this.#running.delete(client);
+    this.#send(request, message ? { outcome: "answered", message } : { outcome: "unreadable", message: EMPTY });
+    this.#begin();
+  }
+
+  #pay(costMs: number): void {
+    this.#paidMs = Math.max(this.#paidMs, this.#time.nowMs()) + costMs;
+  }
+
+  #send({ sender, id }: Waiting, answer: Pick<SealedAnswerFrame, "outcome" | "message">): void {
+    this.#unanswered.set(sender, (this.#unanswered.get(sender) ?? 1) - 1);
+    sender.send(encodeSealedAnswer({ id, ...answer }));
+  }
+}

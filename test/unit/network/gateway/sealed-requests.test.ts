@@ -1,0 +1,224 @@
+/** Sealed requests at the client port (protocol section 2), from `MemberRequests` through a real gateway to the routes. */
+import { describe, expect, onTestFinished, test } from "vitest";
+import { MemberRequests } from "../../../../client/admin/member-requests.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import type { Transport } from "../../../../client/base/ports.ts";
+import { wsTransport } from "../../../../client/transports/transport-ws.ts";
+import { type Digest, EMPTY, hex, latin1, sameBytes, utf8 } from "../../../../protocol/base/bytes.ts";
+import { FRAME_BYTES_MAX, SEAL_BYTES_MAX, SEALED_BODY_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { clientIdOf, type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
+import { authorizationText } from "../../../../protocol/gateway/admin-request.ts";
+import { CLOSE_CODES, encodeSealed } from "../../../../protocol/gateway/client-frames.ts";
+import { sealRequest } from "../../../../protocol/gateway/sealed-request.ts";
+import type { Member } from "../../../../protocol/ordering/view.ts";
+import { type Answering, answerAtClientPort } from "../../../../server/network/admin/admin.ts";
+import { AdminAccess } from "../../../../server/network/admin/admin-access.ts";
+import { type GatewayOptions, openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
+import { freePort } from "../free-port.ts";
+
+const cluster = latin1(new Uint8Array(32).fill(9)) as Digest;
+const [replica, client, administrator, stranger] = [0, 1, 2, 3].map(() => newIdentity(crypto)) as [
+  Identity,
+  Identity,
+  Identity,
+  Identity,
+];
+const LIMITS = { timeoutMs: 30_000, bytesMax: FRAME_BYTES_MAX };
+const HEALTHY = { ok: true, checks: [] };
+
+/** /governance/echo answers with the body, /governance/bytes?n= with so many bytes, and /governance/never not at all. */
+function answering() {
+  const seen = { signers: [] as string[], invitations: [] as string[], known: [client, administrator] };
+  const options: Answering = {
+    access: new AdminAccess({
+      crypto,
+      cluster,
+      replica: 3,
+      keys: () => replica,
+      nowMs: () => Date.now(),
+      access: "local",
+      token: null,
+      knows: ({ signKey }) => seen.known.some((known) => sameBytes(known.signKey, signKey)),
+    }),
+    routes: {
+      livez: () => HEALTHY,
+      readyz: () => HEALTHY,
+      metrics: async () => "",
+      status: async () => ({ replica: 3 }),
+      invitation: (body) => seen.invitations.push(latin1(body)) > 0,
+      async governance({ path, query, body, keys }) {
+        seen.signers.push(hex(keys.signKey));
+        if (path === "/governance/never") await new Promise(() => undefined);
+        return { status: 200, body: path === "/governance/echo" ? body : new Uint8Array(Number(query.get("n"))) };
+      },
+    },
+  };
+  return { seen, options };
+}
+
+async function started(more: Partial<GatewayOptions> & { released?: boolean } = {}) {
+  const { seen, options } = answering();
+  const faults: string[] = [];
+  const gateway = await openGateway({
+    crypto,
+    cluster,
+    identity: replica,
+    view: 0,
+    replica: 3,
+    listen: { host: "127.0.0.1", port: await freePort() },
+    events: {
+      admit: (id) => id === clientIdOf(crypto, client),
+      administers: (signKey) => sameBytes(signKey, administrator.signKey),
+      timeMs: () => Date.now(),
+      onRequest: () => undefined,
+      onClosed: () => undefined,
+      onFault: ({ code }) => faults.push(code),
+      ...(more.released ? {} : { sealed: (message: Uint8Array) => answerAtClientPort(options, message) }),
+    },
+    ...more,
+  });
+  onTestFinished(() => gateway.close());
+  const { signKey, boxKey } = replica;
+  const member: Member = {
+    id: 3,
+    signKey,
+    boxKey,
+    host: "127.0.0.1",
+    clientPort: gateway.port,
+    peerPort: 1,
+    adminPort: 1,
+  };
+  return { gateway, member, seen, faults };
+}
+
+function requestsOf(identity: Identity, transport: Transport = wsTransport): MemberRequests {
+  const requests = new MemberRequests({ crypto, transport, clock: systemClock(), cluster, identity });
+  onTestFinished(() => requests.close());
+  return requests;
+}
+
+const carriers: [string, Partial<GatewayOptions>][] = [
+  ["ws", { implementation: "ws" }],
+  ["the thread", { thread: { failed: (error) => expect.unreachable(String(error)) } }],
+];
+if ((await whyNoUws()) === null) carriers.push(["uws", { implementation: "uws" }]);
+
+test.each(carriers)(
+  "%s carries the largest body and answer, and many requests on one connection",
+  async (_, carrier) => {
+    const { gateway, member, seen, faults } = await started(carrier);
+    const requests = requestsOf(client);
+    const body = crypto.random(SEALED_BODY_BYTES_MAX);
+    const most = FRAME_BYTES_MAX - SEAL_BYTES_MAX;
+    const bodies = [body, ...Array.from({ length: 6 }, (_, index) => utf8(`body ${index}`))];
+    const echoes = await Promise.all(
+      bodies.map((body) => requests.ask(member, { path: "/governance/echo", body, ...LIMITS })),
+    );
+    expect(echoes.map((echo) => echo.problem ?? crypto.sha256(echo.body))).toEqual(
+      bodies.map((each) => crypto.sha256(each)),
+    );
+    const large = await requests.ask(member, { path: `/governance/bytes?n=${most}`, ...LIMITS });
+    expect(large.problem ?? large.body.length).toBe(most);
+    expect(new Set(seen.signers)).toEqual(new Set([hex(client.signKey)]));
+    expect([gateway.connections, faults]).toEqual([1, []]);
+  },
+);
+
+describe("who gets an answer", () => {
+  test("an administrator that is no client posts an invitation, and a stranger cannot connect", async () => {
+    const { member, seen } = await started();
+    const invitation = { path: "/invitation", body: utf8("come"), ...LIMITS };
+    expect(await requestsOf(stranger).ask(member, invitation)).toMatchObject({ cause: "refused" });
+    expect(await requestsOf(administrator).ask(member, invitation)).toMatchObject({ status: 204 });
+    expect(seen.invitations).toEqual(["come"]);
+  });
+
+  test("a caller at the client port is never local: a revoked client reads nothing on its open connection", async () => {
+    const { member, seen } = await started();
+    const requests = requestsOf(client);
+    expect(await requests.ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
+    seen.known = [];
+    for (const path of ["/status", "/metrics", "/cluster.json", "/governance/echo"]) {
+      expect(await requests.ask(member, { path, ...LIMITS })).toMatchObject({ status: 403 });
+    }
+    expect(seen.signers).toEqual([]);
+  });
+
+  async function statusOf(sent: { path: string; body: Uint8Array }, signed: { path: string; body: Uint8Array }) {
+    const request = { cluster, replica: 3, timestampMs: Date.now(), method: "SEALED", ...signed } as const;
+    const authorization = authorizationText(request, { keys: client, sign: crypto.signer(client.signSeed) });
+    const sealed = sealRequest(crypto, { cluster, replica: 3, boxKey: replica.boxKey }, { authorization, ...sent });
+    return sealed.open((await answerAtClientPort(answering().options, sealed.message)) ?? EMPTY)?.status;
+  }
+
+  test("the signature covers the body", async () => {
+    const signed = { path: "/governance/echo", body: utf8("yes") };
+    expect(await statusOf(signed, signed)).toBe(200);
+    expect(await statusOf({ ...signed, body: utf8("no!") }, signed)).toBe(403);
+    expect(await statusOf({ ...signed, body: EMPTY }, signed)).toBe(403);
+  });
+
+  test("a sealed request cannot hold another", async () => {
+    const to = { cluster, replica: 3, boxKey: replica.boxKey };
+    const nested = { path: "/sealed", body: sealRequest(crypto, to, { path: "/livez", authorization: "" }).message };
+    expect(await statusOf(nested, nested)).toBe(404);
+  });
+
+  test("a request before AUTH closes the connection", async () => {
+    const { member, faults } = await started();
+    const code = await new Promise((resolve) => {
+      const channel = wsTransport.open(member, {
+        onFrame: () => channel.send(encodeSealed({ id: 1, message: EMPTY })),
+        onClosed: ({ code }) => resolve(code),
+      });
+    });
+    expect([code, faults]).toEqual([CLOSE_CODES.UNAUTHENTICATED, ["UNAUTHENTICATED"]]);
+  });
+});
+
+describe("problems", () => {
+  const STATUS = { path: "/status", ...LIMITS };
+
+  test("a gateway without the capability gets no frame that it does not know", async () => {
+    const { member, faults } = await started({ released: true });
+    expect(await requestsOf(client).ask(member, STATUS)).toMatchObject({ cause: "unsupported" });
+    expect(faults).toEqual([]);
+  });
+
+  test("each has its cause", async () => {
+    const { member } = await started();
+    const requests = requestsOf(client);
+    const problemAt = async (other: Partial<Member>, more = {}) =>
+      (await requests.ask({ ...member, ...other }, { ...STATUS, ...more })).problem;
+    expect(await problemAt({ clientPort: await freePort() })).toBe("not running");
+    expect(await problemAt({ id: 2 })).toBe("is replica 3");
+    expect(await problemAt({ boxKey: stranger.boxKey })).toMatch(/^has another key/);
+    expect(await problemAt({ boxKey: new Uint8Array(32) })).toBe("has a weak key");
+    expect(await problemAt({}, { bytesMax: 3 })).toBe("answers too much");
+    expect(await problemAt({}, { body: new Uint8Array(SEALED_BODY_BYTES_MAX + 1) })).toMatch(/so large/);
+  });
+
+  test("requests that are never answered time out, and do not hold up the next", async () => {
+    const { member, faults } = await started();
+    const requests = requestsOf(client);
+    await requests.ask(member, STATUS);
+    const never = { ...LIMITS, path: "/governance/never", timeoutMs: 50 };
+    const answers = await Promise.all([requests.ask(member, never), requests.ask(member, STATUS)]);
+    expect(answers).toMatchObject([{ cause: "timeout" }, { status: 200 }]);
+    expect(await requests.ask(member, STATUS)).toMatchObject({ status: 200 });
+    expect(faults).toEqual([]);
+  });
+
+  test("after a gateway has closed and opened again, as in a new view, the next request connects again", async () => {
+    const first = await started();
+    const requests = requestsOf(client);
+    await requests.ask(first.member, STATUS);
+    await first.gateway.close();
+    const second = await started({ listen: { host: "127.0.0.1", port: first.gateway.port } });
+    expect(await requests.ask(first.member, STATUS)).toMatchObject({ status: 200 });
+    requests.close();
+    await expect.poll(() => second.gateway.connections, { timeout: 10_000 }).toBe(0);
+  });
+});
