@@ -30,6 +30,7 @@ import type { KeptHistory } from "../service/store/contract.ts";
 import type { SnapshotAccess } from "../snapshot/access.ts";
 import type { TransferProgress } from "../transfer/transfer.ts";
 import type { HostView, Stage } from "./host-view.ts";
+import type { Mentions } from "./mentions.ts";
 import type { Monitor } from "./monitor.ts";
 import type { PlainClients, PlainClientsStatus } from "./plain-clients.ts";
 import { stateOf } from "./replica-state.ts";
@@ -52,6 +53,7 @@ export interface HealthParts {
   /** Other parts of the process that may raise an alarm. */
   readonly alarming: readonly { readonly alarm: Alarm | null }[];
   readonly plainClients: PlainClients;
+  readonly mentions: Mentions;
 }
 
 /** Kinds of faults listed in /status. */
@@ -287,8 +289,9 @@ export class Health implements AdminRoutes {
   }
 
   get #alarms(): readonly Alarm[] {
-    const { host, monitor, alarming } = this.#parts;
-    return [...host.alarms, ...monitor.alarms, ...alarming.flatMap(({ alarm }) => alarm ?? [])];
+    const { host, monitor, alarming, mentions } = this.#parts;
+    const alarms = [...host.alarms, ...monitor.alarms, ...alarming.flatMap(({ alarm }) => alarm ?? [])];
+    return alarms.map((alarm) => mentions.alarm(alarm));
   }
 
   async #disk(): Promise<DiskUse & { readonly freeableBytes: number; readonly low: boolean }> {

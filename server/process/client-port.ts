@@ -64,7 +64,7 @@ export function gatewayOptions(
         if (!connection.encrypted) plainClients.disconnected(connection.client);
         replica.onClosed(connection);
       },
-      onFault: ({ code, remote }) => faults.report({ source: "gateway", from: null, code, remote }),
+      onFault: (fault) => faults.report({ source: "gateway", from: null, ...fault }),
       onFull: () => connections.turnedAway("clients"),
     },
   };

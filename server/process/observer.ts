@@ -16,7 +16,8 @@ export function observerOf({ metrics, faults, logger }: Reporting): DriverObserv
     decided: (batch) => metrics.observeBatch(batch),
     phase: (name, seconds) => metrics.observePhase(name, seconds),
     fault: (source, from, code) => faults.report({ source, from, code, remote: `replica ${from}` }),
-    clientFault: (client, code) => faults.report({ source: "gateway", from: null, code, remote: shortId(client) }),
+    clientFault: (client, code) =>
+      faults.report({ source: "gateway", from: null, code, remote: shortId(client), client }),
     suspected: (leader, reason) => {
       const fault = { source: "message", from: leader, code: reason, remote: `replica ${leader}` } as const;
       if (reason.startsWith("HELD")) {

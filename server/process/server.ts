@@ -9,6 +9,7 @@ import type { ListenAddresses, ServerConfig } from "../config.ts";
 import { governanceRoutes } from "../governance/routes.ts";
 import { ConnectionAlarm } from "../health/connection-alarm.ts";
 import { FoundingWatch } from "../health/founding-watch.ts";
+import { Mentions } from "../health/mentions.ts";
 import { Monitor } from "../health/monitor.ts";
 import { PlainClients } from "../health/plain-clients.ts";
 import { Health } from "../health/status.ts";
@@ -95,10 +96,10 @@ const REAL_PARTS: ServerParts = { openLinks: openTcpLinks, openGateway };
  */
 export async function startServer(
   config: ServerConfig,
-  logger: DriverLogger,
+  output: DriverLogger,
   application: Application,
   parts: Partial<ServerParts> = {},
-  waiting = new AddressWait(logger),
+  waiting = new AddressWait(output),
 ): Promise<RunningServer> {
   const { cluster, replica: self, dataDir, workers } = config;
   if (cluster.origin && application.service !== kvService) {
@@ -107,6 +108,8 @@ export async function startServer(
   }
   for (const warning of config.warnings ?? []) logger.warn({}, warning);
   refuseUnusable(dataDir);
+  const mentions = new Mentions();
+  const logger = mentions.logger(output);
   const network = { ...REAL_PARTS, ...parts };
   const reason = await whyNoUws();
   if (reason !== null)
@@ -175,6 +178,7 @@ export async function startServer(
       : {}),
     logger,
     observer: observerOf(reporting),
+    incarnated: (_, executor) => mentions.use(executor.names, host.views),
     hasSpace: () => hasSpace(dataDir),
     heap,
     garbage: new Garbage(),
@@ -200,7 +204,7 @@ export async function startServer(
       mayRead: (client) => host.mayReadAll(client),
     });
     const alarming = [connections, voters, ...(certificate ? [certificate] : [])];
-    const watched = { host, metrics, monitor, voters, heap, alarming, plainClients };
+    const watched = { host, metrics, monitor, voters, heap, alarming, plainClients, mentions };
     const governance = governanceRoutes();
     const health = new Health({ ...watched, config, access, keys, governance });
     const adminAt = adminOf(listenIn(host.views.chain.newest));

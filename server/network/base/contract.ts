@@ -96,7 +96,8 @@ export interface GatewayEvents {
    */
   sealed?(message: Uint8Array): Promise<Uint8Array | null>;
   onClosed(connection: ClientConnection): void;
-  onFault(fault: { code: string; remote: string }): void;
+  /** `client` is known after AUTH. */
+  onFault(fault: { code: string; remote: string; client?: Digest }): void;
   /** A connection was refused because too many are open. */
   onFull?(): void;
 }

@@ -2,6 +2,7 @@
  * Counts every fault of peers and clients, but logs each *kind* (code and sender) only once in a period, so that an
  * attacker cannot fill the disk (protocol section 2).
  */
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 export interface Fault {
@@ -11,6 +12,8 @@ export interface Fault {
   readonly code: string;
   /** `host:port` or `host`; may be empty. */
   readonly remote: string;
+  /** The sender, if it is an authenticated client. */
+  readonly client?: Digest | undefined;
 }
 
 export interface FaultLogger {
@@ -62,7 +65,11 @@ export class FaultLog {
       return;
     }
     const { source, from, code, remote } = fault;
-    this.#options.logger.warn({ source, from, code, remote, suppressed: kind.suppressed }, `refused: ${name}`);
+    const client = fault.client === undefined ? {} : { client: hex(fault.client) };
+    this.#options.logger.warn(
+      { source, from, code, remote, ...client, suppressed: kind.suppressed },
+      `refused: ${name}`,
+    );
     kind.quietUntilMs = nowMs + this.#periodMs;
     kind.suppressed = 0;
   }

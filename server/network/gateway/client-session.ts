@@ -243,14 +243,14 @@ export class ClientSession implements ClientConnection, Receiver {
 
   refusePlain(): void {
     if (this.closed) return;
-    this.#owner.fault("PLAIN", this.remote);
+    this.#owner.fault("PLAIN", this.remote, this);
     this.close(CLOSE_CODES.NOT_A_CLIENT, PLAIN_REASON);
   }
 
   /** Counts a fault, then closes the connection. */
   fail(name: CloseName, fault: string): void {
     if (this.closed) return;
-    this.#owner.fault(fault, this.remote);
+    this.#owner.fault(fault, this.remote, this);
     this.close(CLOSE_CODES[name], name);
   }
 
@@ -301,7 +301,7 @@ export class ClientSession implements ClientConnection, Receiver {
   gone(fault: string | null): void {
     if (this.closed) return;
     this.closed = true;
-    if (fault !== null) this.#owner.fault(fault, this.remote);
+    if (fault !== null) this.#owner.fault(fault, this.remote, this);
     this.#owner.remove(this);
   }
 }
@@ -424,7 +424,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     const nowMs = this.#time.nowMs();
     const paidMs = Math.max(session.answersPaidMs, nowMs) + ANSWER_MS_MIN;
     if (paidMs - nowMs > ANSWER_MS_MIN * ANSWERS_AT_ONCE_MAX) {
-      this.fault("LINKS_RATE", session.remote);
+      this.fault("LINKS_RATE", session.remote, session);
       return;
     }
     session.answersPaidMs = paidMs;
@@ -503,8 +503,8 @@ export class ClientSessions implements Receivers<ClientSession> {
     this.events.onFull?.();
   }
 
-  fault(code: string, remote: string): void {
-    this.events.onFault({ code, remote });
+  fault(code: string, remote: string, session?: ClientSession): void {
+    this.events.onFault(session?.authenticated ? { code, remote, client: session.client } : { code, remote });
   }
 
   remove(session: ClientSession): void {
