@@ -106,10 +106,10 @@ export async function startServer(
     const why = "only the key-value store can begin with a snapshot; create the cluster without --from-snapshot";
     throw new QuorateError("CONFIG_INVALID", why);
   }
-  for (const warning of config.warnings ?? []) logger.warn({}, warning);
-  refuseUnusable(dataDir);
   const mentions = new Mentions();
   const logger = mentions.logger(output);
+  for (const warning of config.warnings ?? []) logger.warn({}, warning);
+  refuseUnusable(dataDir);
   const network = { ...REAL_PARTS, ...parts };
   const reason = await whyNoUws();
   if (reason !== null)
