@@ -8,7 +8,7 @@ import type { Session } from "./session.ts";
  * Sends an ordered read, which only a quorum of the current view can answer. A refusal serves as well.
  * @throws QuorateError: the errors of `Session.submit`
  */
-export async function followToNewest(session: Session, timeoutMs: number): Promise<void> {
+export async function followToNewest(session: Pick<Session, "submit">, timeoutMs: number): Promise<void> {
   const command = encodeCommand({ type: "get", key: bytesOf("\0") });
   try {
     await session.submit(command, { lane: "read", timeoutMs });

@@ -5,12 +5,13 @@
 import { utf8 } from "../../protocol/base/bytes.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import type { GovernanceRequest } from "../network/admin/admin.ts";
+import { type ReadsOptions, readHandlers } from "./reads.ts";
 
 export type GovernanceHandler = (request: GovernanceRequest) => SealedAnswer | Promise<SealedAnswer>;
 
 const NOT_FOUND: SealedAnswer = { status: 404, body: utf8("not found\n") };
 
-export function governanceRoutes(): GovernanceHandler {
-  const handlers = new Map<string, GovernanceHandler>([]);
+export function governanceRoutes(options: ReadsOptions): GovernanceHandler {
+  const handlers = new Map<string, GovernanceHandler>([...readHandlers(options)]);
   return (request) => handlers.get(request.path)?.(request) ?? NOT_FOUND;
 }

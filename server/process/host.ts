@@ -29,6 +29,7 @@ import { formerMembers } from "../membership/retirement.ts";
 import { Views } from "../membership/views.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import type { Driver } from "../replica/driver.ts";
+import type { Executor } from "../service/executor.ts";
 import type { TransferProgress } from "../transfer/transfer.ts";
 import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import { Interruption } from "./interruption.ts";
@@ -102,6 +103,11 @@ export class Host implements HostView {
 
   get replica(): Driver | null {
     return this.#stage.type === "replica" ? this.#stage.replica : null;
+  }
+
+  /** The executed state, if the replica may answer reads from it now. */
+  get readable(): Executor | null {
+    return this.#stage.type === "replica" && this.#stage.replica.answersReads ? this.#stage.executor : null;
   }
 
   /** Of fetching a checkpoint or the missing log. */

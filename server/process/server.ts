@@ -205,7 +205,7 @@ export async function startServer(
     });
     const alarming = [connections, voters, ...(certificate ? [certificate] : [])];
     const watched = { host, metrics, monitor, voters, heap, alarming, plainClients, mentions };
-    const governance = governanceRoutes();
+    const governance = governanceRoutes({ ...asked, readable: () => host.readable });
     const health = new Health({ ...watched, config, access, keys, governance });
     const adminAt = adminOf(listenIn(host.views.chain.newest));
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);

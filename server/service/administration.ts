@@ -24,6 +24,7 @@ import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Verdict } from "../../protocol/governance/reads.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
 import type {
   AdministrationResult,
@@ -78,9 +79,16 @@ export class Administration {
     return this.#floor?.number ?? null;
   }
 
-  /** The result of a statement that has used up its number, as long as it is remembered. */
-  resultOf(statement: Digest): Uint8Array | null {
-    return this.#options.record.resultOf(statement) ?? (this.#floor?.digest === statement ? this.#floor.result : null);
+  /** The digest is needed only if the number is used up. */
+  verdictOn({ number, subject, digest }: { number: number; subject: string; digest: () => Digest }): Verdict {
+    const { record } = this.#options;
+    const floor = this.#floor;
+    const aboveFloor = floor === null || number > floor.number;
+    if (aboveFloor && number > (record.numberOf(subject) ?? -1)) return { type: "open" };
+    const statement = digest();
+    const result = floor?.digest === statement ? floor.result : record.resultOf(statement);
+    if (result) return { type: "judged", result };
+    return { type: aboveFloor ? "overtaken" : "forgotten" };
   }
 
   /** Null if the request has no statement of the level in force. */
@@ -168,9 +176,10 @@ export class Administration {
 
   #settled(signed: SignedStatement): Uint8Array | null {
     if (signed.type === "list") return null;
-    const { crypto, record } = this.#options;
-    const used = Math.max(this.floor ?? -1, record.numberOf(subjectOf(crypto, signed)) ?? -1);
-    return signed.number > used ? null : (this.resultOf(this.#digestOf(signed)) ?? OVERTAKEN);
+    const subject = subjectOf(this.#options.crypto, signed);
+    const verdict = this.verdictOn({ number: signed.number, subject, digest: () => this.#digestOf(signed) });
+    if (verdict.type === "open") return null;
+    return verdict.type === "judged" ? verdict.result : OVERTAKEN;
   }
 
   #untimely({ type, number, notAfterMs }: Statement, nowMs: number): AdministrationResult | null {

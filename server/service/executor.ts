@@ -284,15 +284,15 @@ export class Executor {
     return this.#grants;
   }
 
-  get names(): Pick<Names, "get" | "all"> {
+  get names(): Pick<Names, "get" | "all" | "after"> {
     return this.#names;
   }
 
-  get record(): Pick<StatementRecord, "first" | "next" | "numberOf" | "read"> {
+  get record(): Pick<StatementRecord, "first" | "next" | "positionOf" | "read"> {
     return this.#record;
   }
 
-  get statements(): Pick<Administration, "number" | "floor" | "resultOf"> {
+  get statements(): Pick<Administration, "number" | "floor" | "verdictOn"> {
     return this.#administration;
   }
 

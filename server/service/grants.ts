@@ -59,6 +59,8 @@ export class Grants {
   readonly #changed = new Set<Digest>();
   /** The clients that count towards `maxClients`. */
   #counted: number;
+  /** The ids of all listed clients, from the first list after a change until the next change. */
+  #sorted: Digest[] | null = null;
   readonly #formerKeys = new Map<Digest, Uint8Array>();
 
   constructor(options: GrantsOptions) {
@@ -132,10 +134,11 @@ export class Grants {
   list(body: Uint8Array, now: { nowMs: number; number: number }): AdministrationResult {
     const after = decoded(() => decodeListing(body));
     if (isRejection(after)) return administrationRefused("INVALID_ARGUMENT", "the bytes are no client id");
-    const founding = this.#founding === "open" ? [] : [...this.#founding];
-    const ids = [...new Set([...founding, ...this.#records.keys()])]
-      .sort()
-      .filter((id) => after === null || id > after);
+    this.#sorted ??= [
+      ...new Set([...(this.#founding === "open" ? [] : this.#founding), ...this.#records.keys()]),
+    ].sort();
+    const from = this.#sorted.findIndex((id) => after === null || id > after);
+    const ids = from < 0 ? [] : this.#sorted.slice(from, from + GRANTS_PAGE_MAX + 1);
     const clients: ListedClient[] = [];
     let bytes = 0;
     let next: Uint8Array | null = null;
@@ -197,6 +200,7 @@ export class Grants {
   }
 
   #put(id: Digest, held: Held | undefined): void {
+    this.#sorted = null;
     if (this.#isCounted(id)) this.#counted--;
     if (held === undefined) this.#records.delete(id);
     else this.#records.set(id, held);

@@ -15,6 +15,8 @@ const HELD_BYTES_EACH = 160;
 export class Names {
   readonly #state: Pick<ReplicatedState, "set" | "delete">;
   readonly #names = new Map<string, string>();
+  /** Any client may ask for pages, so the keys are sorted only once after a change. */
+  #sorted: string[] | null = null;
 
   constructor(state: Pick<ReplicatedState, "set" | "delete">) {
     this.#state = state;
@@ -30,6 +32,14 @@ export class Names {
     return this.#names;
   }
 
+  /** The first `count` keys above `key`, with their names. */
+  after(key: string, count: number): (readonly [key: string, name: string])[] {
+    this.#sorted ??= [...this.#names.keys()].sort();
+    const from = this.#sorted.findIndex((each) => each > key);
+    const keys = from < 0 ? [] : this.#sorted.slice(from, from + count);
+    return keys.map((each) => [each, this.#names.get(each) as string]);
+  }
+
   get heldBytes(): number {
     return this.#names.size * HELD_BYTES_EACH;
   }
@@ -39,6 +49,7 @@ export class Names {
     const naming = decoded(() => decodeNaming(body));
     if (isRejection(naming)) return administrationRefused("INVALID_ARGUMENT", `the bytes are no name (${naming.code})`);
     const key = latin1(naming.key);
+    this.#sorted = null;
     if (naming.name === "") {
       if (this.#names.delete(key)) this.#state.delete(NAME_SPACE + key);
       return { type: "executed" };

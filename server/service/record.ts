@@ -82,6 +82,17 @@ export class StatementRecord {
     return this.#results.get(statement);
   }
 
+  /** Of the first entry at or after the instance; `next` if there is none. */
+  positionOf(instance: number): number {
+    let [low, high] = [this.#first, this.#next];
+    while (low < high) {
+      const middle = low + Math.floor((high - low) / 2);
+      if (decodeRecordEntry(this.read(middle)).instance < instance) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
   /** The encoded entry. @throws QuorateError STORAGE_DAMAGED */
   read(position: number): Uint8Array {
     assert(position >= this.#first && position < this.#next, "only entries of the record are read");

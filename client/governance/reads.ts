@@ -1,0 +1,209 @@
+/**
+ * Reads names, clients, the record and the standing (protocol section 11). Each page comes from a quorum of equal
+ * answers, and has the time-out to itself. Pages are read one after the other, so a long list is no snapshot.
+ */
+import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import {
+  CLIENTS_READ,
+  NAMES_READ,
+  RECORD_PAGE_MAX,
+  RECORD_READ,
+  type Read,
+  STANDING_READ,
+  STANDING_STATEMENTS_MAX,
+  type Verdict,
+} from "../../protocol/governance/reads.ts";
+import { decodeRecordEntry, type RecordEntry, subjectOf } from "../../protocol/governance/record.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import {
+  decodeAdministrationResult,
+  decodeSignedStatement,
+  type Statement,
+  statementDigest,
+} from "../../protocol/ordering/administration.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import { decodeListingPage } from "../../protocol/ordering/grants.ts";
+import { type ClientList, type ClientRights, clientRightsOf } from "../admin/administration.ts";
+import type { CallOptions } from "../base/kv-types.ts";
+import { type Asking, equalAnswer } from "./equal-answers.ts";
+
+const LOG_ENTRIES = 100;
+const DIGEST_BYTES = 32;
+
+/**
+ * What became of a statement.
+ * - `open`: nothing has used up its number. It may still have expired, or lack signatures.
+ * - `executed`, `refused`: it was ordered, with this result.
+ * - `overtaken`: it was not executed, and never will be.
+ * - `forgotten`: it never will be executed, and whether it was is not known. Below level 6, only the newest statement is remembered.
+ */
+export type Outcome =
+  | { readonly state: "open" | "executed" | "overtaken" | "forgotten" }
+  | { readonly state: "refused"; readonly code: string; readonly message: string };
+
+export interface Standing {
+  readonly level: number;
+  /** The highest number that a statement has used up, or 0. */
+  readonly highest: number;
+  /** In the order in which they were given. */
+  readonly statements: readonly Outcome[];
+}
+
+/** A statement that the cluster has ordered, with its signatures and its result. */
+export interface LogEntry extends RecordEntry {
+  /** For a change of the view, the id of the view that it made. Otherwise null. */
+  readonly view: number | null;
+}
+
+/** Selects a page of the log. */
+export interface LogOptions extends CallOptions {
+  /** By default 100. A page has up to 15 more entries, because it ends with a whole instance. */
+  readonly limit?: number | undefined;
+  /** Only entries of lower instances. By default the page begins with the newest entry. */
+  readonly before?: number | undefined;
+}
+
+/** A page of the changes that administrators have made. */
+export interface LogPage {
+  /** Newest first. */
+  readonly entries: readonly LogEntry[];
+  /** The option `before` for the next page. Null if this is the last. */
+  readonly before: number | null;
+  /**
+   * Why the whole log lacks older statements, or null if it has all. `cut`: the record was full. `before-level-6`: lower levels keep no
+   * record. Changes of the view are never missing.
+   */
+  readonly missing: "cut" | "before-level-6" | null;
+}
+
+export interface GovernanceReadsOptions extends Asking {
+  readonly crypto: Crypto;
+  /** For calls that name none. */
+  readonly timeoutMs: number;
+}
+
+/** All methods throw the errors of `equalAnswer`. */
+export class GovernanceReads {
+  readonly #options: GovernanceReadsOptions;
+
+  constructor(options: GovernanceReadsOptions) {
+    this.#options = options;
+  }
+
+  /** By signing key or client id, in hexadecimal digits. Empty below level 6. */
+  async names(options: CallOptions = {}): Promise<Map<string, string>> {
+    const names = new Map<string, string>();
+    for (let after: Uint8Array | null = null; ; ) {
+      const page: { names: { key: Uint8Array; name: string }[]; more: boolean } = await this.#read(
+        NAMES_READ,
+        { after },
+        options,
+      );
+      for (const { key, name } of page.names) names.set(hex(key), name);
+      if (!page.more) return names;
+      after = page.names.at(-1)?.key ?? null;
+    }
+  }
+
+  async clients(options: CallOptions = {}): Promise<ClientList> {
+    const clients: ClientRights[] = [];
+    for (let after: Uint8Array | null = null; ; ) {
+      const page = decodeListingPage(await this.#read(CLIENTS_READ, { after }, options));
+      const nowMs = this.#options.session.clusterMs;
+      for (const client of page.clients) clients.push(clientRightsOf(client, nowMs));
+      if (page.next === null) return { open: page.open, clients };
+      after = page.next;
+    }
+  }
+
+  /** A RECONFIGURE is judged by the view links. An INVITE or LIST is always open, because it uses up no number. */
+  async standing(statements: readonly Statement[] = [], options: CallOptions = {}): Promise<Standing> {
+    const { crypto } = this.#options;
+    const { cluster } = this.#chain.genesis;
+    const digests = statements.map((statement) => statementDigest(crypto, cluster, statement));
+    const asked = statements.map((statement, index) => ({
+      digest: bytesOf(digests[index] as Digest),
+      number: statement.number,
+      subject: bytesOf(subjectOf(crypto, statement)),
+    }));
+    const verdicts: Verdict[] = [];
+    let newest: { level: number; highest: number };
+    do {
+      const page = await this.#read(STANDING_READ, asked.splice(0, STANDING_STATEMENTS_MAX), options);
+      verdicts.push(...page.verdicts);
+      newest = page;
+    } while (asked.length > 0);
+    const changesView = statements.some(({ type }) => type === "reconfigure");
+    const changes = changesView ? viewChangesIn(crypto, this.#chain) : [];
+    const made = new Set(changes.map(({ statement }) => statementDigest(crypto, cluster, statement)));
+    const ended = new Set(changes.map(({ statement }) => expectedBy(statement)));
+    const outcomes = statements.map((statement, index): Outcome => {
+      if (statement.type === "invite" || statement.type === "list") return { state: "open" };
+      if (statement.type !== "reconfigure") return outcomeOf(verdicts[index] as Verdict);
+      if (made.has(digests[index] as Digest)) return { state: "executed" };
+      return { state: ended.has(expectedBy(statement)) ? "overtaken" : "open" };
+    });
+    return { level: newest.level, highest: newest.highest, statements: outcomes };
+  }
+
+  /** The record and the changes of the view. @throws QuorateError INVALID_ARGUMENT */
+  async log(options: LogOptions = {}): Promise<LogPage> {
+    const { limit = LOG_ENTRIES, before = Number.MAX_SAFE_INTEGER } = options;
+    if (!Number.isSafeInteger(limit) || limit < 1 || !Number.isSafeInteger(before) || before < 0) {
+      throw new QuorateError("INVALID_ARGUMENT", "limit must be an integer above 0, and before an instance");
+    }
+    const found: LogEntry[] = [];
+    /** The instance of the last entry of the page, once there are enough. */
+    const lastInstance = (): number => found[limit - 1]?.instance ?? 0;
+    let position: number | null = Number.MAX_SAFE_INTEGER;
+    let missing: LogPage["missing"] = null;
+    while (position !== null && (found.at(-1)?.instance ?? 0) >= lastInstance()) {
+      const count = Math.min(limit + 1, RECORD_PAGE_MAX);
+      const page: { entries: Uint8Array[]; position: number | null; cut: boolean; late: boolean } = await this.#read(
+        RECORD_READ,
+        { instance: before, position, count },
+        options,
+      );
+      for (const entry of page.entries) found.push({ ...decodeRecordEntry(entry), view: null });
+      missing = page.cut ? "cut" : page.late ? "before-level-6" : null;
+      position = page.position;
+    }
+    found.push(...viewChangesIn(this.#options.crypto, this.#chain).filter(({ instance }) => instance < before));
+    found.sort((a, b) => b.instance - a.instance);
+    const last = lastInstance();
+    const entries = found.filter(({ instance }) => instance >= last);
+    return { entries, before: entries.length < found.length ? last : null, missing };
+  }
+
+  get #chain(): ViewChain {
+    return this.#options.session.known.chain;
+  }
+
+  #read<Q, P>(read: Read<Q, P>, question: Q, { timeoutMs = this.#options.timeoutMs, signal }: CallOptions): Promise<P> {
+    return equalAnswer(this.#options, read, question, { timeoutMs, signal });
+  }
+}
+
+function outcomeOf(verdict: Verdict): Outcome {
+  if (verdict.type !== "judged") return { state: verdict.type };
+  const result = decodeAdministrationResult(verdict.result);
+  return result.type === "refused"
+    ? { state: "refused", code: result.code, message: result.message }
+    : { state: "executed" };
+}
+
+/** The body of a RECONFIGURE begins with the digest of the view that it changes. */
+function expectedBy({ body }: Statement): string {
+  return hex(body.subarray(0, DIGEST_BYTES));
+}
+
+/** Oldest first. The chain has verified that each batch holds one RECONFIGURE. */
+function viewChangesIn(crypto: Crypto, chain: ViewChain): LogEntry[] {
+  return chain.linksFrom(0).map((link, from) => {
+    const { instance, timestampMs, requests } = decodeBatch(crypto, link.batch);
+    const statement = decodeSignedStatement(requests[0]?.commands[0] as Uint8Array);
+    return { instance, timestampMs, statement, result: { type: "executed" }, view: from + 1 };
+  });
+}

@@ -1,0 +1,90 @@
+/**
+ * The reads of names, clients, the record and the standing (protocol section 11). An answer has the view's id and a
+ * page, and nothing that changes without a statement. So replicas give equal bytes also while clients write.
+ */
+import {
+  bool,
+  bytes,
+  encode,
+  type Infer,
+  list,
+  nullable,
+  record,
+  type Schema,
+  text,
+  u32,
+  u53,
+  union,
+} from "../base/codec.ts";
+import { NAME_LENGTH_MAX, NAMED_KEY_BYTES } from "./names.ts";
+import { RECORD_ENTRY_BYTES_MAX } from "./record.ts";
+
+export const NAMES_PAGE_MAX = 2_048;
+export const RECORD_PAGE_MAX = 256;
+/** A page of the record ends with the entry that reaches this size. */
+export const RECORD_PAGE_BYTES = 256 * 1024;
+export const STANDING_STATEMENTS_MAX = 1_024;
+/** Every answer is smaller. */
+export const ANSWER_BYTES_MAX = 1024 * 1024;
+
+export interface Read<Q, P> {
+  readonly path: string;
+  readonly question: Schema<Q>;
+  readonly answer: Schema<{ view: number; page: P }>;
+}
+
+function read<Q, P>(name: string, question: Schema<Q>, page: Schema<P>): Read<Q, P> {
+  return { path: `/governance/${name}`, question, answer: record({ view: u32, page }) };
+}
+
+const key = bytes({ min: NAMED_KEY_BYTES, max: NAMED_KEY_BYTES });
+
+/** The names of the keys above `after`, by key. */
+export const NAMES_READ = read(
+  "names",
+  record({ after: nullable(key) }),
+  record({ names: list(record({ key, name: text({ max: NAME_LENGTH_MAX }) }), { max: NAMES_PAGE_MAX }), more: bool }),
+);
+
+/** The page is that of a LIST, with 0 for the number and the time. */
+export const CLIENTS_READ = read("clients", record({ after: nullable(key) }), bytes({ max: ANSWER_BYTES_MAX }));
+
+/** Up to `count` entries that are below both the instance and the position. */
+export const RECORD_READ = read(
+  "record",
+  record({ instance: u53, position: u53, count: u32 }),
+  record({
+    /** Newest first; see `decodeRecordEntry`. */
+    entries: list(bytes({ max: RECORD_ENTRY_BYTES_MAX }), { max: RECORD_PAGE_MAX }),
+    /** The position of the oldest of them. Null if the record has nothing below. */
+    position: nullable(u53),
+    /** Whether entries were ever cut. */
+    cut: bool,
+    /** Whether the cluster is or was below level 6. Without meaning once entries were cut. */
+    late: bool,
+  }),
+);
+
+const verdictSchema = union({
+  /** The number is not used up. */
+  open: [1, {}],
+  /** The statement has used it up. `result` is an `AdministrationResult`. */
+  judged: [2, { result: bytes({ max: 1_024 }) }],
+  /** Another statement of its subject has used it up. */
+  overtaken: [3, {}],
+  /** The number is not above the floor, so nobody knows which statement used it up. */
+  forgotten: [4, {}],
+});
+export type Verdict = Infer<typeof verdictSchema>;
+
+/** Each statement is given by its digest, its number, and `subjectOf` in latin1. */
+export const STANDING_READ = read(
+  "standing",
+  list(record({ digest: key, number: u53, subject: bytes({ max: 64 }) }), { max: STANDING_STATEMENTS_MAX }),
+  record({ level: u32, highest: u53, verdicts: list(verdictSchema, { max: STANDING_STATEMENTS_MAX }) }),
+);
+
+/** Unlike the result of `encode`, these bytes may be kept. */
+export function encoded<T>(schema: Schema<T>, value: T): Uint8Array {
+  return new Uint8Array(encode(schema, value));
+}

@@ -1,0 +1,93 @@
+/**
+ * Answers the reads of names, clients, the record and the standing from the last executed state (protocol section 11).
+ * Like a get, they are answered only while that state cannot be older than one that a client has seen.
+ */
+import { bytesOf, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { decode } from "../../protocol/base/codec.ts";
+import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
+import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
+import {
+  CLIENTS_READ,
+  encoded,
+  NAMES_PAGE_MAX,
+  NAMES_READ,
+  RECORD_PAGE_BYTES,
+  RECORD_PAGE_MAX,
+  RECORD_READ,
+  type Read,
+  STANDING_READ,
+} from "../../protocol/governance/reads.ts";
+import type { Executor } from "../service/executor.ts";
+
+export interface ReadsOptions {
+  readonly crypto: Crypto;
+  /** Null unless the replica may answer reads now. */
+  readonly readable: () => Executor | null;
+  readonly nowMs: () => number;
+}
+
+/** `keys` are of a client, an administrator or a member, and have signed. */
+type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => SealedAnswer;
+
+const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica answers no reads at the moment\n") };
+const FORBIDDEN: SealedAnswer = {
+  status: 403,
+  body: utf8("only administrators and clients that may read every key get this\n"),
+};
+const MALFORMED: SealedAnswer = { status: 400, body: utf8("the body is no question for this path\n") };
+
+/** By path. */
+export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readonly [string, Handler])[] {
+  const overseer = (executor: Executor, keys: PublicKeys): boolean =>
+    executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||
+    executor.permitsAll(clientIdOf(crypto, keys), nowMs());
+  const anybody = (): boolean => true;
+
+  function row<Q, P>(read: Read<Q, P>, mayRead: typeof overseer, pageOf: (executor: Executor, question: Q) => P) {
+    const handler: Handler = ({ body, keys }) => {
+      const executor = readable();
+      if (executor === null) return NOT_READY;
+      if (!mayRead(executor, keys)) return FORBIDDEN;
+      const asked = decoded(() => ({ question: decode(read.question, body) }));
+      if (isRejection(asked)) return MALFORMED;
+      const page = pageOf(executor, asked.question);
+      return { status: 200, body: encoded(read.answer, { view: executor.view.id, page }) };
+    };
+    return [read.path, handler] as const;
+  }
+
+  return [
+    row(NAMES_READ, anybody, ({ names }, { after }) => {
+      const found = names.after(latin1(after ?? EMPTY), NAMES_PAGE_MAX + 1);
+      const page = found.slice(0, NAMES_PAGE_MAX).map(([key, name]) => ({ key: bytesOf(key), name }));
+      return { names: page, more: found.length > page.length };
+    }),
+    row(CLIENTS_READ, overseer, ({ grants }, { after }) => {
+      const result = grants.list(after ?? EMPTY, { nowMs: 0, number: 0 });
+      assert(result.type === "listed", "the question has a client id or none");
+      return result.page;
+    }),
+    row(RECORD_READ, overseer, ({ record, statements, level }, below) => {
+      const count = Math.min(below.count, RECORD_PAGE_MAX);
+      const entries: Uint8Array[] = [];
+      let position = Math.min(below.position, record.positionOf(below.instance));
+      for (let bytes = 0; position > record.first && entries.length < count && bytes < RECORD_PAGE_BYTES; ) {
+        const entry = record.read(--position);
+        entries.push(entry);
+        bytes += entry.length;
+      }
+      const late = level < HARDENING_LEVEL || statements.floor !== null;
+      return { entries, position: position > record.first ? position : null, cut: record.first > 0, late };
+    }),
+    row(STANDING_READ, overseer, ({ statements, level }, asked) => ({
+      level,
+      highest: statements.number,
+      verdicts: asked.map(({ digest, number, subject }) =>
+        statements.verdictOn({ number, subject: latin1(subject), digest: () => latin1(digest) }),
+      ),
+    })),
+  ];
+}
