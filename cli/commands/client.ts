@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
 import { systemCause } from "../../files/system-cause.ts";
-import { fromHex, hex, textOf } from "../../protocol/base/bytes.ts";
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../../protocol/crypto/identity.ts";
@@ -15,7 +15,7 @@ import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { printable, tableText, timeText } from "../terminal/text.ts";
+import { prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { signedTo } from "../view/sign-only.ts";
 import { encryptionCommand } from "./client-encryption.ts";
@@ -262,11 +262,6 @@ function parseExpiry(text: string): number {
   if (durationMs < UNIT_MS.m || durationMs > EXPIRES_MS_MAX)
     throw new InvalidArgumentError("It must be from 1m to 3650d.");
   return durationMs;
-}
-
-function prefixJson(prefix: Uint8Array): { text?: string; hex: string } {
-  const text = textOf(prefix);
-  return { ...(text === null ? {} : { text }), hex: hex(prefix) };
 }
 
 function listJson({ open, clients }: ClientList): object {

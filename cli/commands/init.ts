@@ -25,7 +25,7 @@ import { integerIn } from "../input/numbers.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { placeIn } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
-import { usageError } from "../terminal/exit.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
 export interface InitOptions {
@@ -46,6 +46,7 @@ export interface InitOptions {
 const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 
 interface InitCommandOptions extends InitOptions {
+  readonly unproven?: true;
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
@@ -140,7 +141,8 @@ export function initCommand(io: Io): Command {
         .default("open"),
     )
     .option("--signed-requests", "clients must sign every request")
-    .option("--from-snapshot <file>", "begin with the data of a file that kv snapshot save wrote")
+    .option("--from-snapshot <file>", "begin with the data of a file that kv snapshot save or salvage wrote")
+    .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
     .option("--join", "write the files of one new replica for the cluster of --cluster; kv view add then adds it")
     .addOption(
       new Option(
@@ -192,7 +194,7 @@ export function initCommand(io: Io): Command {
       refuseMixed(options, command);
       if (options.join) return await prepareMember(io, { globals: globalsOf(command), options, format });
       if (options.rotateKey !== undefined) return await prepareKeys(io, globalsOf(command), options.rotateKey);
-      const file = await createCluster(options, await originOf(io, options.fromSnapshot, globalsOf(command)));
+      const file = await createCluster(options, await originOf(io, options, globalsOf(command)));
       const sizes = sizesOf(file);
       const { mode, n, f, quorum } = sizes;
       if (format === "json") {
@@ -208,10 +210,12 @@ export function initCommand(io: Io): Command {
 }
 
 /** @throws CommandExit (usage) */
-function refuseMixed({ join, rotateKey, id, replaces }: InitCommandOptions, command: Command): void {
+function refuseMixed(options: InitCommandOptions, command: Command): void {
+  const { join, rotateKey, id, replaces, unproven, fromSnapshot } = options;
   if (join && rotateKey !== undefined) throw usageError("--join and --rotate-key cannot be used together");
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
   if (replaces !== undefined && !join) throw usageError("--replaces can be used only with --join");
+  if (unproven && fromSnapshot === undefined) throw usageError("--unproven can be used only with --from-snapshot");
   if (!join && rotateKey === undefined) return;
   const founding = FOUNDING_OPTIONS.find((name) => command.getOptionValueSource(name) === "cli");
   if (founding === undefined) return;
@@ -260,14 +264,23 @@ async function prepareKeys(io: Io, globals: Globals, nodeFile: string | true): P
 }
 
 /**
- * @throws QuorateError SNAPSHOT_INVALID (also for another cluster than the named one), CONFIG_MISSING, CONFIG_INVALID
+ * @throws CommandExit; QuorateError SNAPSHOT_INVALID (also for another cluster than the named one), CONFIG_MISSING, CONFIG_INVALID
  */
-async function originOf(io: Io, file: string | undefined, globals: Globals): Promise<NewOrigin | null> {
+async function originOf(io: Io, options: InitCommandOptions, globals: Globals): Promise<NewOrigin | null> {
+  const { fromSnapshot: file, unproven } = options;
   if (file === undefined) return null;
   const named = namedCluster(globals);
-  const { verified } = await import("./snapshot.ts");
-  const { clusterFile, instance, root, sha256, level } = await verified(io, file, named?.file ?? null);
-  io.stderr.write(`kv: ${file} is a valid snapshot of cluster ${clusterFile.clusterId} at instance ${instance}\n`);
+  const { knownViews, withVerified } = await import("../snapshot/verified.ts");
+  const { doubtAbout, warningsText } = await import("../snapshot/text.ts");
+  const known = named && (await knownViews(named));
+  const summary = await withVerified(io, { file, known }, (snapshot) => snapshot.summary);
+  const { clusterFile, standing, instance, root, sha256, level } = summary;
+  if (standing === "unproven" && !unproven) {
+    throw new CommandExit(EXIT.REFUSED, `${doubtAbout(file, summary)}; if you trust that replica, add --unproven`);
+  }
+  const kind = standing === "unproven" ? "an unproven" : "a valid";
+  io.stderr.write(`kv: ${file} is ${kind} snapshot of cluster ${clusterFile.clusterId} at instance ${instance}\n`);
+  io.stderr.write(warningsText(file, summary, known));
   const from = { clusterId: clusterFile.clusterId, root: hex(root), instance, snapshot: hex(sha256) };
   return { file, level, origin: { ...from, revisionOffset: ORIGIN_REVISION_OFFSET } };
 }

@@ -1,12 +1,8 @@
 /**
- * `kv snapshot save|verify`: one file with the state of a cluster and its proof (docs/internals/snapshot-format.md).
+ * `kv snapshot save|verify|salvage|dump`: one file with the state of a cluster and its proof (docs/internals/snapshot-format.md).
  */
-import { accessSync, constants } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, resolve } from "node:path";
 import { Command } from "commander";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
@@ -21,22 +17,25 @@ import {
   namedCluster,
   requireFormat,
 } from "../input/globals.ts";
-import { inScratchFolder } from "../local/scratch-folder.ts";
 import { deliver, destinationAt } from "../snapshot/destination.ts";
 import type { SavePhase } from "../snapshot/save.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
-import { formatBytes } from "../terminal/text.ts";
+import { formatBytes, timeText } from "../terminal/text.ts";
 
 const SAVE_WAIT_MS = 120_000;
 
 const JSON_FORM =
   '{"file","instance":1200,"revision":"40","entries":1000,"leased":0,"bytes":12345,"root","clusterId","sha256","timestampMs",' +
-  '"checkpoint":1100,"signedBy":[{"replica":0,"instance":1100}],"contradictedBy":[]}';
+  '"checkpoint":1100,"signedBy":[{"replica":0,"instance":1100}],"contradictedBy":[],"standing":"current","view":0,' +
+  '"signers":[{"replica":0,"signKey","present":true,"name":null}],"known":{"view":0,"sinceMs":null}}';
+const JSON_NOTES =
+  "standing is current, former or unproven; known is the newest view that is known without the file, or null without --cluster";
 
 export function snapshotCommand(io: Io): Command {
   return new Command("snapshot")
-    .description("save the state of the cluster into a file, or verify such a file")
+    .description("save the state of the cluster into a file; verify, salvage or print such a file")
     .addHelpText(
       "after",
       helpTail({
@@ -44,7 +43,9 @@ export function snapshotCommand(io: Io): Command {
       }),
     )
     .addCommand(saveCommand(io))
-    .addCommand(verifyCommand(io));
+    .addCommand(verifyCommand(io))
+    .addCommand(salvageCommand(io))
+    .addCommand(dumpCommand(io));
 }
 
 function saveCommand(io: Io): Command {
@@ -101,7 +102,10 @@ function saveCommand(io: Io): Command {
           });
         const summary = await deliver(io, destination, save);
         line.erase();
-        const said = format === "json" ? snapshotJson(path, summary) : savedText(path, summary);
+        const { sizeText, snapshotJson, warningsText } = await import("../snapshot/text.ts");
+        const json = `${JSON.stringify(snapshotJson(path, summary, { chain }))}\n`;
+        const said = format === "json" ? json : `saved ${path}: ${sizeText(summary)}\n`;
+        io.stderr.write(warningsText(path, summary, null));
         if (destination.type === "stdout") io.stderr.write(said);
         else await writeOut(io, said);
       } finally {
@@ -113,61 +117,107 @@ function saveCommand(io: Io): Command {
 function verifyCommand(io: Io): Command {
   return new Command("verify")
     .description("check everything in a snapshot file")
-    .argument("<file>", "file that kv snapshot save wrote")
+    .argument("<file>", "file that kv snapshot save or salvage wrote")
+    .option("--current", "refuse a snapshot whose proof needs keys that have been replaced (exit code 4)")
     .addHelpText(
       "after",
       helpTail({
         notes:
           "The command computes the whole state again, and checks the signatures of f+1 replicas. If the file is not valid, the exit code\n" +
-          "is 2. With --cluster (or $KV_CLUSTER) the snapshot must belong to that cluster. Without it the command trusts the cluster\n" +
-          "file inside the snapshot, so compare the cluster id that it prints. It needs free space beside the file.",
-        json: JSON_FORM,
-        examples: ["kv snapshot verify backup.qsnap --cluster cluster.json", "kv snapshot verify backup.qsnap -o json"],
+          "is 2; if it is unproven, because only one replica has signed it, 4. With --cluster (or $KV_CLUSTER) the snapshot must belong to\n" +
+          "that cluster, and fit the views in the file CLUSTER.views, which kv view show brings up to date. Without it the command trusts\n" +
+          "the cluster file inside the snapshot, so compare the cluster id that it prints. It needs free space beside the file.",
+        json: `${JSON_FORM}; ${JSON_NOTES}`,
+        examples: [
+          "kv snapshot verify backup.qsnap --cluster cluster.json",
+          "kv snapshot verify backup.qsnap --cluster cluster.json --current",
+          "kv snapshot verify backup.qsnap -o json",
+        ],
+      }),
+    )
+    .action(async (path: string, options: { current?: true }, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json"]);
+      const { knownViews, withVerified } = await import("../snapshot/verified.ts");
+      const text = await import("../snapshot/text.ts");
+      const choice = namedCluster(globals);
+      const known = choice && (await knownViews(choice));
+      if (options.current && !known) throw usageError("--current needs the views of the cluster; add --cluster FILE");
+      if (options.current && known?.damaged) throw usageError(text.damagedViewsText(known));
+      const summary = await withVerified(io, { file: path, known }, (snapshot) => snapshot.summary);
+      const json = `${JSON.stringify(text.snapshotJson(path, summary, known))}\n`;
+      await writeOut(io, format === "json" ? json : text.verifiedText(path, summary, known));
+      const doubt = text.doubtAbout(path, summary);
+      if (doubt !== null && (options.current || summary.standing === "unproven")) {
+        throw new CommandExit(EXIT.REFUSED, doubt);
+      }
+      io.stderr.write(text.warningsText(path, summary, known));
+    });
+}
+
+function salvageCommand(io: Io): Command {
+  return new Command("salvage")
+    .description("make a snapshot from the data of one stopped replica, when too few are left for save")
+    .argument("<node.yaml>", "configuration of the replica; its data is only read")
+    .argument("<file>", "new file to write, a pipe or a device, or - for stdout")
+    .option("--base <file>", "earlier snapshot to continue with the replica's certified log; the result is then proven")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "Without --base the file is unproven: the others must trust this replica for every value and grant. The same holds if the\n" +
+          "log does not reach back to the base, or the view has changed since; the command says so. No file proves that the newest\n" +
+          "writes are in it. The command needs free space beside the file, up to three times the size of the data directory.",
+        json:
+          'the fields of kv snapshot verify, and {"replica":3,"base":1100,"leftOut":1,"remarks":[]}; base is the last instance of ' +
+          "the base, or null if none was used; leftOut counts the instances of the log that the file lacks",
+        examples: [
+          "kv snapshot salvage replica-3/node.yaml proven.qsnap --base backup.qsnap",
+          "kv snapshot salvage replica-3/node.yaml unproven.qsnap",
+        ],
+      }),
+    )
+    .action(async (nodeFile: string, path: string, options: { base?: string }, command: Command) => {
+      const format = requireFormat(globalsOf(command), ["simple", "json"]);
+      const { salvageReplica } = await import("../snapshot/salvage-command.ts");
+      await salvageReplica(io, { nodeFile, path, base: options.base ?? null, format });
+    });
+}
+
+function dumpCommand(io: Io): Command {
+  return new Command("dump")
+    .description("print the settings, grants, names and keys in a snapshot file as JSON lines")
+    .argument("<file>", "file that kv snapshot save or salvage wrote")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The command verifies the file first, as kv snapshot verify does, and warns if it is unproven or not current. Equal content\n" +
+          "gives equal lines in the same order, so diff of two dumps shows what has changed. Time and instance go to stderr.",
+        json:
+          'the same lines, in this order: {"type":"setting","name","value"}, {"type":"member","id","host","signKey"}, ' +
+          '{"type":"administrator","signKey"}, {"type":"client","id","state":"granted","keys","read","write","expires"} (state ' +
+          '"founding" or "revoked": only the id), {"type":"name","of","name"}, {"type":"key","key","value","createRevision",' +
+          '"modRevision","version","lease"}, with keyBase64 and valueBase64 for bytes that are not UTF-8',
+        examples: ["kv snapshot dump backup.qsnap --cluster cluster.json > backup.jsonl"],
       }),
     )
     .action(async (path: string, _options: object, command: Command) => {
       const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      requireFormat(globals, ["simple", "json"]);
+      const { knownViews, withVerified } = await import("../snapshot/verified.ts");
+      const { sizeText, warningsText } = await import("../snapshot/text.ts");
+      const { writeDump } = await import("../snapshot/dump.ts");
       const choice = namedCluster(globals);
-      const summary = await verified(io, path, choice?.file ?? null);
-      await writeOut(io, format === "json" ? snapshotJson(path, summary) : verifiedText(path, summary, choice?.path));
-    });
-}
-
-/** A folder for temporary files as large as the snapshot: its own if that is writable, else the system's. */
-function roomBeside(file: string): string {
-  const folder = dirname(resolve(file));
-  try {
-    accessSync(folder, constants.W_OK);
-    return folder;
-  } catch {
-    return tmpdir();
-  }
-}
-
-/** Shows its progress on stderr. @throws QuorateError SNAPSHOT_INVALID */
-export async function verified(
-  io: Io,
-  file: string,
-  clusterFile: ReturnType<typeof chooseCluster>["file"] | null,
-): Promise<SnapshotSummary> {
-  const { verifySnapshot } = await import("../../server/snapshot/verify.ts");
-  const line = lineOn(io);
-  try {
-    return await inScratchFolder(roomBeside(file), ".quorate-verify-", async (scratchParent) => {
-      const { summary, state } = await verifySnapshot({
-        file,
-        crypto: nodeCrypto,
-        clusterFile,
-        scratchParent,
-        onProgress: ({ bytes }) => line.draw(() => `verifying · ${formatBytes(bytes)}`),
+      const known = choice && (await knownViews(choice));
+      await withVerified(io, { file: path, known }, async (snapshot) => {
+        const { summary } = snapshot;
+        const where = `cluster ${summary.clusterFile.clusterId.slice(0, 8)}, view ${summary.view.id}`;
+        io.stderr.write(`kv: ${path}: ${where}, ${sizeText(summary)}, ${timeText(summary.timestampMs)}\n`);
+        io.stderr.write(warningsText(path, summary, known));
+        await writeDump(io, snapshot);
       });
-      await state.close();
-      return summary;
     });
-  } finally {
-    line.erase();
-  }
 }
 
 function phaseText({ phase, share, bytes, donor }: SavePhase): string {
@@ -176,42 +226,4 @@ function phaseText({ phase, share, bytes, donor }: SavePhase): string {
   if (bytes > 0) parts.push(formatBytes(bytes));
   if (donor !== null) parts.push(`from replica ${donor}`);
   return parts.join(" · ");
-}
-
-function savedText(path: string, summary: SnapshotSummary): string {
-  const { instance, revision, bytes } = summary;
-  const entries = `${summary.entries} entries${leasedText(summary)}`;
-  return `saved ${path}: revision ${revision}, ${entries}, ${formatBytes(bytes)}, instance ${instance}\n`;
-}
-
-function leasedText({ leased }: SnapshotSummary): string {
-  return leased === 0 ? "" : ` (${leased} with a lease, which a new cluster does not get)`;
-}
-
-function verifiedText(path: string, summary: SnapshotSummary, clusterPath: string | undefined): string {
-  const { clusterFile, instance, revision, bytes, root, signedBy, contradictedBy, sha256 } = summary;
-  const who = (holders: SnapshotSummary["signedBy"]): string =>
-    holders.map((holder) => `replica ${holder.replica} at ${holder.instance}`).join(", ");
-  const trust = clusterPath === undefined ? "named by the snapshot itself: compare it" : `of ${clusterPath}`;
-  return [
-    `${path} is valid`,
-    `cluster    ${clusterFile.clusterId} (${trust})`,
-    `instance   ${instance}`,
-    `revision   ${revision}`,
-    `entries    ${summary.entries}${leasedText(summary)}`,
-    `bytes      ${bytes}`,
-    `root       ${hex(root)}`,
-    `signed by  ${who(signedBy)}`,
-    ...(contradictedBy.length === 0 ? [] : [`not by     ${who(contradictedBy)}: signed another root, so it is faulty`]),
-    `sha256     ${hex(sha256)}`,
-    "",
-  ].join("\n");
-}
-
-function snapshotJson(file: string, summary: SnapshotSummary): string {
-  const { clusterFile, instance, revision, entries, leased, bytes, root, timestampMs, checkpoint } = summary;
-  const { signedBy, contradictedBy, sha256 } = summary;
-  const what = { file, instance, revision: String(revision), entries, leased, bytes, root: hex(root) };
-  const where = { clusterId: clusterFile.clusterId, sha256: hex(sha256), timestampMs, checkpoint };
-  return `${JSON.stringify({ ...what, ...where, signedBy, contradictedBy })}\n`;
 }

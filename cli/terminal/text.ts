@@ -1,5 +1,5 @@
 /** Bytes, sizes and tables as text that is safe for a terminal. */
-import { textOf } from "../../protocol/base/bytes.ts";
+import { hex, textOf } from "../../protocol/base/bytes.ts";
 
 export { timeText } from "../../client/base/text.ts";
 
@@ -51,6 +51,12 @@ function hexByte(byte: number): string {
 export function base64Bytes(text: string): Uint8Array | null {
   const decoded = Buffer.from(text, "base64");
   return decoded.toString("base64") === text ? decoded : null;
+}
+
+/** The prefix of a grant, with `text` if it is UTF-8. */
+export function prefixJson(prefix: Uint8Array): { text?: string; hex: string } {
+  const text = textOf(prefix);
+  return { ...(text === null ? {} : { text }), hex: hex(prefix) };
 }
 
 export function tableText(header: readonly string[], rows: readonly (readonly string[])[]): string {

@@ -152,6 +152,11 @@ export class ViewChain {
     return this.#links.slice(viewId);
   }
 
+  /** Without the views after this one. */
+  upTo(viewId: number): ViewChain {
+    return new ViewChain(this.#views.slice(0, viewId + 1), this.#links.slice(0, viewId));
+  }
+
   /** For a link whose signatures are verified (`verifyLink`). Null if it leads to no view. */
   extended(crypto: Crypto, link: Link): ViewChain | null {
     const next = nextOf(crypto, this.newest, link);

@@ -40,14 +40,68 @@ function sendableCount(batches: readonly Uint8Array[]): number {
   return outlined > 0 && batches.slice(0, outlined).some(holdsUpgrade) ? outlined : batches.length;
 }
 
+export interface LogSource extends Pick<LogServerPort, "place" | "holds"> {
+  readonly journal: Journal;
+  /** See `LOOK_AHEAD`. At most `HISTORY_BATCHES_MAX`. */
+  readonly lookAhead: number;
+}
+
+/**
+ * As many batches from `from` on as fit, with a proof that names no instance after `proofUpTo`. No batches if the log
+ * does not have `from` any more.
+ */
+export async function historySegment(
+  source: LogSource,
+  { from, upTo, proofUpTo = Number.POSITIVE_INFINITY }: { from: number; upTo: number; proofUpTo?: number },
+): Promise<MessageOf<"HISTORY">> {
+  const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: HISTORY_BYTES_MAX };
+  const found = await source.journal.range({ from, to: upTo, ...limits });
+  const records = found.slice(0, sendableCount(found.map((record) => record.batch)));
+  const previous = await source.journal.digestAt(from - 1);
+  const place = source.place();
+  if (records.length === 0 || previous === null) {
+    return { type: "HISTORY", ...place, from, previous: NO_DIGEST, batches: [], proof: null };
+  }
+  const proof = await proofOf(source, records, proofUpTo);
+  return { type: "HISTORY", ...place, from, previous, batches: records.map((record) => record.batch), proof };
+}
+
+/** The nearest valid certificate after the range, or else the last valid one within it. */
+async function proofOf(
+  source: LogSource,
+  records: readonly InstanceRecord[],
+  upTo: number,
+): Promise<HistoryProof | null> {
+  const last = records.at(-1) as InstanceRecord;
+  const links: Digest[] = [];
+  for (let instance = last.instance + 1; links.length < source.lookAhead && instance <= upTo; instance++) {
+    const beyond = await source.journal.read(instance);
+    if (!beyond) break;
+    links.push(beyond.batchDigest);
+    const { certificate } = beyond;
+    if (certificate && (await source.holds(certificate))) return { links, certificate };
+  }
+  for (const { certificate } of records.toReversed()) {
+    if (certificate && (await source.holds(certificate))) return { links: [], certificate };
+  }
+  return null;
+}
+
 export class LogServer {
   readonly #journal: Journal;
   readonly #port: LogServerPort;
+  readonly #source: LogSource;
   readonly #serving = new Set<ReplicaId>();
 
   constructor(journal: Journal, port: LogServerPort) {
     this.#journal = journal;
     this.#port = port;
+    this.#source = {
+      journal,
+      lookAhead: LOOK_AHEAD,
+      place: () => port.place(),
+      holds: (certificate) => port.holds(certificate),
+    };
   }
 
   /** `then` is not called if the log does not have the instance any more. */
@@ -65,38 +119,9 @@ export class LogServer {
     if (from <= last) this.#serve(to, () => this.segment(from, Math.min(upTo, last), last));
   }
 
-  /**
-   * As many batches from `from` on as fit, with a proof that names no instance after `proofUpTo`. No batches if the log
-   * does not have `from` any more.
-   */
-  async segment(from: number, upTo: number, proofUpTo = Number.POSITIVE_INFINITY): Promise<MessageOf<"HISTORY">> {
-    const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: HISTORY_BYTES_MAX };
-    const found = await this.#journal.range({ from, to: upTo, ...limits });
-    const records = found.slice(0, sendableCount(found.map((record) => record.batch)));
-    const previous = await this.#journal.digestAt(from - 1);
-    const place = this.#port.place();
-    if (records.length === 0 || previous === null) {
-      return { type: "HISTORY", ...place, from, previous: NO_DIGEST, batches: [], proof: null };
-    }
-    const proof = await this.#proof(records, proofUpTo);
-    return { type: "HISTORY", ...place, from, previous, batches: records.map((record) => record.batch), proof };
-  }
-
-  /** The nearest valid certificate after the range, or else the last valid one within it. */
-  async #proof(records: readonly InstanceRecord[], upTo: number): Promise<HistoryProof | null> {
-    const last = records.at(-1) as InstanceRecord;
-    const links: Digest[] = [];
-    for (let instance = last.instance + 1; links.length < LOOK_AHEAD && instance <= upTo; instance++) {
-      const beyond = await this.#journal.read(instance);
-      if (!beyond) break;
-      links.push(beyond.batchDigest);
-      const { certificate } = beyond;
-      if (certificate && (await this.#port.holds(certificate))) return { links, certificate };
-    }
-    for (const { certificate } of records.toReversed()) {
-      if (certificate && (await this.#port.holds(certificate))) return { links: [], certificate };
-    }
-    return null;
+  /** See `historySegment`. */
+  segment(from: number, upTo: number, proofUpTo = Number.POSITIVE_INFINITY): Promise<MessageOf<"HISTORY">> {
+    return historySegment(this.#source, { from, upTo, proofUpTo });
   }
 
   batch(to: ReplicaId, instance: number, digest: Digest): void {

@@ -30,20 +30,54 @@ export interface Recovered {
   readonly replayed: number;
 }
 
-/** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL */
-export async function recover(options: {
-  crypto: Crypto;
+export interface RecoverOptions {
+  readonly crypto: Crypto;
   /** With its first view. The executor finds the newest in the stored state. */
-  cluster: Cluster;
-  storage: Storage;
-  service: ServiceFactory;
-  levelNewest?: number | undefined;
-  clientLimits?: ExecutorOptions["limits"];
-  heap?: Pick<Heap, "require" | "cacheBytesMax"> | undefined;
-}): Promise<Recovered> {
-  const { crypto, cluster, storage, service, levelNewest = LEVEL_NEWEST, heap } = options;
+  readonly cluster: Cluster;
+  readonly storage: Storage;
+  readonly service: ServiceFactory;
+  readonly levelNewest?: number | undefined;
+  readonly clientLimits?: ExecutorOptions["limits"];
+  readonly heap?: Pick<Heap, "require" | "cacheBytesMax"> | undefined;
+}
+
+/** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL */
+export async function recover(options: RecoverOptions): Promise<Recovered> {
+  const { crypto, storage } = options;
   const { journal, state } = storage;
   const { summary } = journal;
+  const { applied } = state;
+  const executor = await loadedExecutor(options);
+  const newest = summary.last > 0 ? await journal.read(summary.last) : null;
+  const decided = decidedInstance({ applied: applied.instance, newest });
+  await replay(crypto, storage, executor, decided);
+  const lastDecided: Position = executor.applied;
+  const { view } = executor;
+  const regencies = regenciesIn(view.id, summary.regency);
+  const { keptCertificate, newestAccepted } = await acceptedIn({ crypto, view, storage });
+  const lastRecord = lastDecided.instance > 0 ? await journal.read(lastDecided.instance) : null;
+  const { cleanStop, forgotten } = summary;
+  const base = summary.base.instance;
+  const hear = view.consulted;
+  const durable = {
+    ...regencies,
+    newest,
+    newestAccepted,
+    lastRecord,
+    cleanStop,
+    base,
+    forgotten,
+    keptCertificate,
+    hear,
+  };
+  const start = startOf(durable, lastDecided);
+  return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance };
+}
+
+/** With the stored state, before any of the journal is executed. @throws like `recover` */
+export async function loadedExecutor(options: RecoverOptions): Promise<Executor> {
+  const { crypto, cluster, service, levelNewest = LEVEL_NEWEST, heap } = options;
+  const { state } = options.storage;
   const { applied } = state;
   const executor = new Executor({
     crypto,
@@ -71,30 +105,7 @@ export async function recover(options: {
     await snapshot.close();
   }
   if (strays.length > 0) await state.remove(strays);
-  const newest = summary.last > 0 ? await journal.read(summary.last) : null;
-  const decided = decidedInstance({ applied: applied.instance, newest });
-  await replay(crypto, storage, executor, decided);
-  const lastDecided: Position = executor.applied;
-  const { view } = executor;
-  const regencies = regenciesIn(view.id, summary.regency);
-  const { keptCertificate, newestAccepted } = await acceptedIn({ crypto, view, storage });
-  const lastRecord = lastDecided.instance > 0 ? await journal.read(lastDecided.instance) : null;
-  const { cleanStop, forgotten } = summary;
-  const base = summary.base.instance;
-  const hear = view.consulted;
-  const durable = {
-    ...regencies,
-    newest,
-    newestAccepted,
-    lastRecord,
-    cleanStop,
-    base,
-    forgotten,
-    keptCertificate,
-    hear,
-  };
-  const start = startOf(durable, lastDecided);
-  return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance };
+  return executor;
 }
 
 /** What the journal shows as accepted. Only valid certificates count. */
@@ -131,7 +142,7 @@ function certified(crypto: Crypto, view: View, certificate: Certificate): boolea
 }
 
 /** Executes the journal from the stored state up to `decided`, and writes the state in groups. */
-async function replay(crypto: Crypto, storage: Storage, executor: Executor, decided: number): Promise<void> {
+export async function replay(crypto: Crypto, storage: Storage, executor: Executor, decided: number): Promise<void> {
   while (executor.applied.instance < decided) {
     const from = executor.applied.instance + 1;
     const limits = { maxRecords: HISTORY_BATCHES_MAX, maxBytes: CHUNK_BYTES };

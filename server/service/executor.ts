@@ -276,6 +276,10 @@ export class Executor {
     return this.#settings.limit.value;
   }
 
+  get retention(): Retention {
+    return this.#settings.history.value;
+  }
+
   get clientsMustEncrypt(): boolean {
     return this.#settings.encryption.value;
   }

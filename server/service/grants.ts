@@ -134,11 +134,9 @@ export class Grants {
   list(body: Uint8Array, now: { nowMs: number; number: number }): AdministrationResult {
     const after = decoded(() => decodeListing(body));
     if (isRejection(after)) return administrationRefused("INVALID_ARGUMENT", "the bytes are no client id");
-    this.#sorted ??= [
-      ...new Set([...(this.#founding === "open" ? [] : this.#founding), ...this.#records.keys()]),
-    ].sort();
-    const from = this.#sorted.findIndex((id) => after === null || id > after);
-    const ids = from < 0 ? [] : this.#sorted.slice(from, from + GRANTS_PAGE_MAX + 1);
+    const sorted = this.#sortedIds();
+    const from = sorted.findIndex((id) => after === null || id > after);
+    const ids = from < 0 ? [] : sorted.slice(from, from + GRANTS_PAGE_MAX + 1);
     const clients: ListedClient[] = [];
     let bytes = 0;
     let next: Uint8Array | null = null;
@@ -153,6 +151,11 @@ export class Grants {
     }
     const page = encodeListingPage({ open: this.#founding === "open", ...now, clients, next });
     return { type: "listed", page: new Uint8Array(page) };
+  }
+
+  /** What all pages of `list` hold. */
+  all(): ListedClient[] {
+    return this.#sortedIds().map((id) => this.#listed(id));
   }
 
   /** @throws Malformed */
@@ -172,6 +175,12 @@ export class Grants {
       else state.set(GRANT_SPACE + id, storedGrant(held));
     }
     this.#changed.clear();
+  }
+
+  #sortedIds(): readonly Digest[] {
+    const founding = this.#founding === "open" ? [] : this.#founding;
+    this.#sorted ??= [...new Set([...founding, ...this.#records.keys()])].sort();
+    return this.#sorted;
   }
 
   #isCounted(id: Digest): boolean {

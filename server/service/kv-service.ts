@@ -20,7 +20,7 @@ import type {
   ServiceState,
 } from "./contract.ts";
 import { accessOf, type Outcome, type Parts, rowOf } from "./store/commands.ts";
-import type { StoreHistory } from "./store/contract.ts";
+import type { StoreHistory, Version } from "./store/contract.ts";
 import { KeyCommands } from "./store/key-commands.ts";
 import { KvStore } from "./store/kv-store.ts";
 import { LeasedStore } from "./store/leased-store.ts";
@@ -115,6 +115,11 @@ export class KvService implements Service {
   /** The number of keys that have a lease. */
   get leasedKeys(): number {
     return this.#store.leasedKeys;
+  }
+
+  /** Every key with its newest version, in key order. */
+  newestVersions(): Iterable<readonly [key: string, version: Version]> {
+    return this.#store.scan({ from: "", to: null, reverse: false });
   }
 
   /** Loads one stored entry. @throws Malformed if the stored bytes are not an entry of this service */

@@ -10,6 +10,7 @@ import { systemCause } from "../../files/system-cause.ts";
 import { type Digest, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { bytes, encode, list, record, u32, u53 } from "../../protocol/base/codec.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { Writer } from "../../protocol/base/layout.ts";
 import {
   CHUNK_BYTES_MAX,
   FRAME_BYTES_MAX,
@@ -20,6 +21,7 @@ import {
 } from "../../protocol/base/limits.ts";
 import { digest } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
+import { type View, writeTag } from "../../protocol/ordering/view.ts";
 
 /** In the data directory of a replica whose first state comes from a snapshot. */
 export const SNAPSHOT_FILE = "snapshot";
@@ -30,16 +32,17 @@ const SHA_BYTES = 32;
 const MIB = 1024 * 1024;
 const ROOTS_MAX = REPLICAS_MAX * 2 * ROOTS_KEPT;
 
-/** In their order in a file. A record with `many` may be absent or repeated; every other occurs exactly once. */
+/** In their order in a file. */
 const RECORDS = [
-  { kind: "cluster", code: 1, many: false, bytesMax: 4 * MIB },
-  { kind: "link", code: 8, many: true, bytesMax: LINK_BYTES_MAX },
-  { kind: "header", code: 2, many: false, bytesMax: 1024 },
-  { kind: "manifest", code: 3, many: false, bytesMax: MANIFEST_BYTES_MAX },
-  { kind: "chunk", code: 4, many: true, bytesMax: CHUNK_BYTES_MAX },
-  { kind: "history", code: 5, many: true, bytesMax: FRAME_BYTES_MAX },
-  { kind: "roots", code: 6, many: false, bytesMax: 1 * MIB },
-  { kind: "end", code: 7, many: false, bytesMax: SHA_BYTES },
+  { kind: "cluster", code: 1, count: "one", bytesMax: 4 * MIB },
+  { kind: "salvage", code: 9, count: "optional", bytesMax: 1024 },
+  { kind: "link", code: 8, count: "any", bytesMax: LINK_BYTES_MAX },
+  { kind: "header", code: 2, count: "one", bytesMax: 1024 },
+  { kind: "manifest", code: 3, count: "one", bytesMax: MANIFEST_BYTES_MAX },
+  { kind: "chunk", code: 4, count: "any", bytesMax: CHUNK_BYTES_MAX },
+  { kind: "history", code: 5, count: "any", bytesMax: FRAME_BYTES_MAX },
+  { kind: "roots", code: 6, count: "one", bytesMax: 1 * MIB },
+  { kind: "end", code: 7, count: "one", bytesMax: SHA_BYTES },
 ] as const;
 type Kind = (typeof RECORDS)[number]["kind"];
 export type SnapshotRecordKind = Exclude<Kind, "end">;
@@ -59,6 +62,17 @@ export interface RootOfMember {
 
 const signature = bytes({ min: SIGNATURE_BYTES, max: SIGNATURE_BYTES });
 export const rootsSchema = list(record({ replica: u32, instance: u53, root: digest, signature }), { max: ROOTS_MAX });
+
+/** Marks a file as unproven: one member's signature on `salvageStatement`. */
+export const salvageSchema = record({ replica: u32, signature });
+
+/**
+ * Differs from `rootStatement`, because a salvaged state may include an undecided batch. As a signed root, it would let
+ * f liars prove a state that the cluster never had.
+ */
+export function salvageStatement(view: View, root: Digest): Uint8Array {
+  return writeTag(new Writer(128), "quorate/salvage/1", view.cluster).u32(view.id).rawLatin1(root).finish();
+}
 
 export function snapshotInvalid(why: string, cause?: unknown): QuorateError {
   return new QuorateError("SNAPSHOT_INVALID", why, {}, cause);
@@ -186,8 +200,8 @@ export class SnapshotReader {
     if (length > shape.bytesMax)
       throw snapshotInvalid(`at byte ${at} stands a ${shape.kind} record of ${length} bytes`);
     const again = index === previous;
-    const skipped = RECORDS.slice(previous, index - 1).some((between) => !between.many);
-    if (index < previous || (again && !shape.many) || skipped) {
+    const skipped = RECORDS.slice(previous, index - 1).some((between) => between.count === "one");
+    if (index < previous || (again && shape.count !== "any") || skipped) {
       throw snapshotInvalid(`at byte ${at} stands a ${shape.kind} record out of its place`);
     }
     return { kind: shape.kind, value: await this.#read(length), index };

@@ -1,17 +1,32 @@
 /** A temporary state on disk for verifying one snapshot file (protocol section 6). Never synced; closing deletes it. */
 import { mkdtemp, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { Level } from "level";
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { ChunkBuilder, type ChunkSummary, type ImageHeader, imageHeader } from "../../protocol/ordering/image.ts";
+import { type ImageHeader, imageHeader } from "../../protocol/ordering/image.ts";
 import type { StoredState } from "../service/contract.ts";
+import { manifestOf } from "./chunks.ts";
 
 type Database = Level<Uint8Array, Uint8Array>;
 export type ScratchChange = readonly [key: string, value: Uint8Array | null];
 
 const ENTRIES_AT_ONCE = 1_000;
+
+/** LevelDB names the system's error only in its text. @throws QuorateError STORAGE_FAILED */
+async function written(folder: string, writing: Promise<void>): Promise<void> {
+  try {
+    await writing;
+  } catch (cause) {
+    const reason = String((cause as Error).cause ?? cause)
+      .split(": ")
+      .at(-1);
+    const todo = "verifying a snapshot needs as much free space as the file has";
+    throw new QuorateError("STORAGE_FAILED", `${folder} cannot be written (${reason}); ${todo}`, {}, cause);
+  }
+}
 
 export class ScratchState implements StoredState {
   readonly #directory: string;
@@ -25,7 +40,7 @@ export class ScratchState implements StoredState {
   static async open(parent: string): Promise<ScratchState> {
     const directory = await mkdtemp(join(parent, "quorate-verify-"));
     const level: Database = new Level(directory, { keyEncoding: "view", valueEncoding: "view", compression: false });
-    await level.open();
+    await written(parent, level.open());
     return new ScratchState(directory, level);
   }
 
@@ -39,7 +54,7 @@ export class ScratchState implements StoredState {
       if (value) batch.put(bytesOf(key), value);
       else batch.del(bytesOf(key));
     }
-    await batch.write();
+    await written(dirname(this.#directory), batch.write());
   }
 
   /** In key order. */
@@ -58,15 +73,7 @@ export class ScratchState implements StoredState {
 
   /** The header of an image of the current entries. */
   async header(crypto: Crypto, place: Position): Promise<ImageHeader> {
-    const builder = new ChunkBuilder();
-    const chunks: ChunkSummary[] = [];
-    const end = (): void => {
-      const chunk = builder.take();
-      if (chunk) chunks.push({ digest: crypto.sha256(chunk), bytes: chunk.length });
-    };
-    for await (const [key, value] of this.entries()) if (builder.add(key, value)) end();
-    end();
-    return imageHeader(crypto, place, chunks);
+    return imageHeader(crypto, place, await manifestOf(crypto, this.entries()));
   }
 
   async close(): Promise<void> {

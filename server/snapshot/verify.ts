@@ -4,9 +4,11 @@
  * members, of which one is correct.
  *
  * Only the state at the end of the log is proven. The state in the chunks is merely the claim of their sender.
+ *
+ * A salvaged file passes without that proof, so every caller must look at the `standing`.
  */
 
-import { type Digest, hex, textOf } from "../../protocol/base/bytes.ts";
+import { type Digest, hex, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { decode } from "../../protocol/base/codec.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { isLevelUnknown } from "../../protocol/base/levels.ts";
@@ -30,34 +32,62 @@ import {
   rootOf,
   rootStatement,
 } from "../../protocol/ordering/image.ts";
-import { decodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
-import { memberOf } from "../../protocol/ordering/view.ts";
+import { type Certificate, decodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { Executor, foundingOf } from "../service/executor.ts";
 import { KvService } from "../service/kv-service.ts";
 import { SERVICE_SPACE } from "../service/state.ts";
-import { type RootOfMember, rootsSchema, SnapshotReader, snapshotInvalid } from "./file.ts";
+import type { SnapshotContents } from "./contents.ts";
+import {
+  type RootOfMember,
+  rootsSchema,
+  SnapshotReader,
+  salvageSchema,
+  salvageStatement,
+  snapshotInvalid,
+} from "./file.ts";
 import { provenBatches } from "./history-proof.ts";
 import { ScratchState } from "./scratch-state.ts";
+import {
+  hasPresentKey,
+  isCurrent,
+  type RootHolder,
+  requireWithinView,
+  type Standing,
+  unitedChain,
+} from "./standing.ts";
 
 export interface SnapshotOptions {
   readonly file: string;
   readonly crypto: Crypto;
   /** The cluster to which the snapshot must belong. Null trusts the cluster file inside it, which nothing confirms. */
   readonly clusterFile: ClusterFile | null;
+  /** The verified views of `clusterFile`. Without them, the view links in the snapshot are all that is known. */
+  readonly known?: ViewChain | undefined;
   /** Where a temporary directory may hold the state during the verification. */
   readonly scratchParent: string;
   readonly onProgress?: (progress: { readonly bytes: number; readonly bytesTotal: number }) => void;
 }
 
-export interface RootHolder {
-  readonly replica: number;
-  readonly instance: number;
+export interface SnapshotSigner extends RootHolder {
+  readonly signKey: Uint8Array;
+  /** The member has this key in the newest known view. */
+  readonly present: boolean;
+  /** From the snapshot itself. */
+  readonly name: string | null;
 }
 
 export interface SnapshotSummary {
   readonly clusterFile: ClusterFile;
+  readonly standing: Standing;
+  /** The view in which the snapshot was signed. */
+  readonly view: View;
+  /** The known views, and those that the snapshot's links add. Links prove them, also in an unproven file. */
+  readonly chain: ViewChain;
   /** The last instance, after the whole log was executed. */
   readonly instance: number;
+  /** h(instance). */
+  readonly digest: Digest;
   readonly root: Digest;
   readonly timestampMs: number;
   readonly revision: number;
@@ -71,8 +101,8 @@ export interface SnapshotSummary {
   readonly bytes: number;
   /** The instance of the checkpoint with which the snapshot begins. */
   readonly checkpoint: number;
-  /** The members whose signed roots equal those computed from the file. */
-  readonly signedBy: readonly RootHolder[];
+  /** The members whose signed roots equal those computed from the file, or the member that salvaged it. */
+  readonly signedBy: readonly SnapshotSigner[];
   /** The members whose signed roots differ. */
   readonly contradictedBy: readonly RootHolder[];
   /** Of the file. */
@@ -81,6 +111,7 @@ export interface SnapshotSummary {
 
 export interface VerifiedSnapshot {
   readonly summary: SnapshotSummary;
+  readonly contents: SnapshotContents;
   /** The caller must close it. */
   readonly state: ScratchState;
 }
@@ -95,8 +126,7 @@ export async function verifySnapshot(options: SnapshotOptions): Promise<Verified
     const frame = await readFrame(reader, options);
     const state = await ScratchState.open(options.scratchParent);
     try {
-      const summary = await new Replay(options, frame, state).run(reader);
-      return { summary, state };
+      return await new Replay(options, frame, state).run(reader);
     } catch (error) {
       await state.close();
       throw error;
@@ -117,6 +147,10 @@ interface Frame {
   readonly cluster: Cluster;
   /** From the first view to the one whose members signed the roots. */
   readonly chain: ViewChain;
+  /** `chain`, or the known one if that is longer. */
+  readonly united: ViewChain;
+  /** The member that signed an unproven file. */
+  readonly salvagedBy: ReplicaId | null;
   readonly header: ImageHeader;
   readonly root: Digest;
   readonly manifest: readonly ChunkSummary[];
@@ -140,12 +174,13 @@ async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Prom
   for (; !next.done; next = await records.next()) {
     const { kind, bytes } = next.value;
     if (kind === "link") links.push(bytes);
-    else if (kind !== "chunk" && kind !== "history") found.set(kind, bytes);
+    else if (kind !== "chunk") found.set(kind, bytes);
   }
   const part = (kind: string): Uint8Array => found.get(kind) as Uint8Array;
   const { clusterFile, cluster } = clusterIn(part("cluster"), options);
   const chain = followed(crypto, ViewChain.of(cluster.view), links);
   if (isRejection(chain)) throw snapshotInvalid("its links do not lead from view to view");
+  const united = unitedChain(crypto, { inFile: chain, known: options.known ?? ViewChain.of(cluster.view) });
   const header = orInvalid("header", () => decode(imageHeaderSchema, part("header")));
   const manifest = orInvalid("manifest", () => decodeManifest(part("manifest")));
   const bytes = manifest.reduce((sum, chunk) => sum + chunk.bytes, 0);
@@ -167,7 +202,19 @@ async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Prom
     }
   }
   const root = rootOf(crypto, cluster.view, header);
-  return { clusterFile, cluster, chain, header, root, manifest, roots, sha256: next.value };
+  const salvage = found.get("salvage");
+  if (salvage && (found.has("history") || roots.length > 0)) {
+    throw snapshotInvalid("it is marked as salvaged, but has a log or signed roots");
+  }
+  const salvagedBy = salvage ? salvagerOf(crypto, salvage, { view, root }) : null;
+  return { clusterFile, cluster, chain, united, salvagedBy, header, root, manifest, roots, sha256: next.value };
+}
+
+function salvagerOf(crypto: Crypto, record: Uint8Array, { view, root }: { view: View; root: Digest }): ReplicaId {
+  const { replica, signature } = orInvalid("salvage record", () => decode(salvageSchema, record));
+  const member = memberOf(view, replica);
+  if (member && crypto.verify(member.signKey, salvageStatement(view, root), signature)) return replica;
+  throw snapshotInvalid(`it names replica ${replica} of view ${view.id} as its source, but lacks that signature`);
 }
 
 function clusterIn(bytes: Uint8Array, options: SnapshotOptions): { clusterFile: ClusterFile; cluster: Cluster } {
@@ -204,6 +251,8 @@ class Replay {
   readonly #signedBy = new Map<number, number>();
   readonly #contradictedBy = new Map<number, number>();
   #header: ImageHeader;
+  /** Of the last part of the log. */
+  #certificate: Certificate | null = null;
   #chunks = 0;
   #lastKey = "";
   #bytes = 0;
@@ -217,7 +266,7 @@ class Replay {
     this.#rootInstances = new Set(roots.map((root) => root.instance));
   }
 
-  async run(reader: SnapshotReader): Promise<SnapshotSummary> {
+  async run(reader: SnapshotReader): Promise<VerifiedSnapshot> {
     for await (const { kind, bytes } of reader.records()) {
       if (kind === "chunk") await this.#chunk(bytes);
       else if (kind === "history") await this.#segment(bytes);
@@ -227,7 +276,8 @@ class Replay {
     const executor = await this.#loaded();
     this.#compare(this.#frame.header.instance, this.#frame.root);
     if (this.#header.instance !== executor.applied.instance) await this.#flush(executor);
-    return this.#judged(executor);
+    const contents = this.#contents(executor);
+    return { summary: this.#judged(executor, contents), contents, state: this.#state };
   }
 
   async #chunk(bytes: Uint8Array): Promise<void> {
@@ -288,6 +338,7 @@ class Replay {
     if (proven.length !== message.batches.length || proven.length === 0) {
       throw snapshotInvalid(`its log from instance ${from} on is not certified`);
     }
+    this.#certificate = message.proof?.certificate ?? null;
     for (const { instance, digest, bytes: batchBytes } of proven) {
       const batch = orInvalid(`batch of instance ${instance}`, () => decodeBatch(crypto, batchBytes));
       if (batch.instance !== instance || batch.timestampMs < executor.applied.timestampMs) {
@@ -321,19 +372,50 @@ class Replay {
     }
   }
 
-  async #judged(executor: Executor): Promise<SnapshotSummary> {
-    const { cluster, chain, clusterFile, header, sha256 } = this.#frame;
-    const { weakQuorum } = chain.newest;
-    const signedBy = holders(this.#signedBy);
-    const contradictedBy = holders(this.#contradictedBy);
-    if (signedBy.length < weakQuorum) {
-      const why = `its state is vouched for by ${signedBy.length} of the ${weakQuorum} members it takes`;
-      const other = contradictedBy.map(({ replica, instance }) => `replica ${replica} signed another at ${instance}`);
+  #contents(executor: Executor): SnapshotContents {
+    const { maxClients, retention: history, clientsMustEncrypt } = executor;
+    return {
+      settings: { open: this.#frame.cluster.clients === "open", maxClients, history, clientsMustEncrypt },
+      clients: executor.grants.all(),
+      names: executor.names.all,
+      keys: () => this.#service?.newestVersions() ?? [],
+    };
+  }
+
+  #standing(): { standing: Standing; holders: RootHolder[] } {
+    const { chain, united, salvagedBy } = this.#frame;
+    const { instance } = this.#header;
+    const view = chain.newest;
+    requireWithinView(this.#options.crypto, united, view, this.#header);
+    if (salvagedBy !== null) return { standing: "unproven", holders: [{ replica: salvagedBy, instance }] };
+    const signedBy = holdersIn(this.#signedBy);
+    if (signedBy.length < view.weakQuorum) {
+      const why = `its state is vouched for by ${signedBy.length} of the ${view.weakQuorum} members it takes`;
+      const other = holdersIn(this.#contradictedBy).map(
+        (by) => `replica ${by.replica} signed another at ${by.instance}`,
+      );
       throw snapshotInvalid([why, ...other].join("; "));
     }
+    const current = isCurrent(united, { view, signedBy, instance, certificate: this.#certificate });
+    return { standing: current ? "current" : "former", holders: signedBy };
+  }
+
+  #judged(executor: Executor, { names }: SnapshotContents): SnapshotSummary {
+    const { cluster, chain, united, clusterFile, header, sha256 } = this.#frame;
+    const view = chain.newest;
+    const { standing, holders } = this.#standing();
+    const signedBy = holders.map(({ replica, instance }) => {
+      const { signKey } = memberOf(view, replica) as Member;
+      const present = hasPresentKey(replica, { view, newest: united.newest });
+      return { replica, instance, signKey, present, name: names.get(latin1(signKey)) ?? null };
+    });
     return {
       clusterFile,
+      standing,
+      view,
+      chain: united,
       instance: this.#header.instance,
+      digest: this.#header.digest,
       root: rootOf(this.#options.crypto, cluster.view, this.#header),
       timestampMs: this.#header.timestampMs,
       revision: executor.revision,
@@ -343,7 +425,7 @@ class Replay {
       bytes: this.#header.bytes,
       checkpoint: header.instance,
       signedBy,
-      contradictedBy,
+      contradictedBy: holdersIn(this.#contradictedBy),
       sha256,
     };
   }
@@ -364,7 +446,7 @@ function orUnwritten<T>(key: string, read: () => T): T {
   }
 }
 
-function holders(instances: ReadonlyMap<number, number>): RootHolder[] {
+function holdersIn(instances: ReadonlyMap<number, number>): RootHolder[] {
   const all = [...instances].map(([replica, instance]) => ({ replica, instance }));
   return all.sort((a, b) => a.replica - b.replica);
 }

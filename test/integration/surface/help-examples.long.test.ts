@@ -71,7 +71,9 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv status --watch$/, { until: /voting/ }],
   [/^kv ui$/, { options: "--no-open", until: /http:/ }],
   [/^kv ui/, { until: /http:/ }],
-  [/^kv snapshot verify/, { before: "[ -f backup.qsnap ] || kv snapshot save backup.qsnap" }],
+  [/^kv snapshot salvage.*--base/, { place: "alone", stopped: 3, before: "kv snapshot save backup.qsnap" }],
+  [/^kv snapshot salvage/, { place: "alone", stopped: 3 }],
+  [/^kv snapshot (verify|dump)/, { before: "[ -f backup.qsnap ] || kv snapshot save backup.qsnap" }],
   [/^kv snapshot save/, { before: "rm -f backup.qsnap" }],
   [
     /^kv recover.*--wait/,

@@ -117,6 +117,12 @@ describe("kv snapshot verify", () => {
         { replica: 2, instance: 6 },
       ],
       contradictedBy: [],
+      standing: "current",
+      view: 0,
+      signers: clusterFile.members
+        .slice(0, 3)
+        .map(({ id, signKey }) => ({ replica: id, signKey, present: true, name: null })),
+      known: null,
     });
     expect(truth.checkpoint(A).chunks.length).toBeGreaterThan(2);
     const text = await verify();

@@ -1,0 +1,96 @@
+/** The work of `kv snapshot salvage`: checks its arguments, delivers the file, and says what is proven. */
+import { existsSync, realpathSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, resolve, sep } from "node:path";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { lineOn } from "../terminal/progress.ts";
+import { timeText } from "../terminal/text.ts";
+import { type Destination, deliver, destinationAt } from "./destination.ts";
+import { type Salvaged, salvageSnapshot } from "./salvage.ts";
+import { doubtAbout, sizeText, snapshotJson } from "./text.ts";
+
+export interface SalvageArguments {
+  readonly nodeFile: string;
+  readonly path: string;
+  readonly base: string | null;
+  readonly format: "simple" | "json";
+}
+
+export async function salvageReplica(io: Io, given: SalvageArguments): Promise<void> {
+  const config = loadServerConfig(given.nodeFile, { env: io.env });
+  const destination = destinationAt(given.path, io);
+  refuseHarmful(destination, config);
+  const line = lineOn(io);
+  const onPhase = (text: string): void => line.draw(() => text);
+  const salvaged = await deliver(io, destination, (path) =>
+    salvageSnapshot({ config, base: given.base, path, onPhase }),
+  )
+    .catch((error: unknown) => {
+      throw explained(error, destination, config);
+    })
+    .finally(() => line.erase());
+  const said = given.format === "json" ? salvagedJson(given, config, salvaged) : salvagedText(given, config, salvaged);
+  if (destination.type === "stdout") io.stderr.write(said);
+  else await writeOut(io, said);
+}
+
+/** The file that would be replaced may be the last proven backup. @throws CommandExit (usage) */
+function refuseHarmful(destination: Destination, { dataDir }: ServerConfig): void {
+  if (destination.type !== "file") return;
+  const { path } = destination;
+  if (existsSync(path) && statSync(path).size > 0) throw usageError(`${path} exists; name a new file`);
+  const folder = realpathSync(dirname(resolve(path))) + sep;
+  if (existsSync(dataDir) && folder.startsWith(realpathSync(dataDir) + sep)) {
+    throw usageError(`${path} is in the data directory, which must stay as it is; name a file in another folder`);
+  }
+}
+
+/** The messages of the stores are written for a running replica. */
+function explained(error: unknown, destination: Destination, { dataDir }: ServerConfig): unknown {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (code === "ENOSPC" || code === "EDQUOT" || code === "STORAGE_FULL") {
+    const folder = destination.type === "file" ? dirname(resolve(destination.path)) : tmpdir();
+    const todo = `it needs up to three times the size of ${dataDir}; free some space, or name a file on another disk`;
+    return new QuorateError("STORAGE_FAILED", `the disk of ${folder} is full: ${todo}`, {}, error);
+  }
+  if (code !== "STORAGE_DAMAGED") return error;
+  const why = `${dataDir} is damaged, or is of another service than the key-value store (${message?.split(";")[0]})`;
+  return new QuorateError(code, `${why}; --base needs only the journal`, {}, error);
+}
+
+function salvagedText(
+  { path, base: basePath }: SalvageArguments,
+  { replica }: ServerConfig,
+  salvaged: Salvaged,
+): string {
+  const { summary, base, logLast, remarks } = salvaged;
+  const { instance, timestampMs } = summary;
+  const lines = [
+    `salvaged ${path} from replica ${replica}: ${sizeText(summary)}, ${timeText(timestampMs)}`,
+    ...remarks,
+  ];
+  if (base !== null) {
+    const added =
+      instance > base ? `and the certified log from instance ${base + 1} on` : "to which the log adds nothing";
+    lines.push(`proven: the whole state, by ${basePath} ${added}`);
+  }
+  if (base !== null && logLast > instance) {
+    const what = logLast === instance + 1 ? `instance ${logLast}` : `instances ${instance + 1} to ${logLast}`;
+    lines.push(
+      `left out: ${what}, which no later certificate proves; salvage also without --base, and compare the dumps`,
+    );
+  }
+  const doubt = doubtAbout(path, summary);
+  if (doubt !== null) lines.push(doubt);
+  lines.push("never proven: that the newest writes and revocations are there, or that the old cluster has stopped", "");
+  return lines.join("\n");
+}
+
+function salvagedJson({ path }: SalvageArguments, { replica }: ServerConfig, salvaged: Salvaged): string {
+  const { summary, base, logLast, remarks } = salvaged;
+  const leftOut = Math.max(0, logLast - summary.instance);
+  return `${JSON.stringify({ ...snapshotJson(path, summary, salvaged), replica, base, leftOut, remarks })}\n`;
+}

@@ -1,0 +1,192 @@
+/**
+ * Makes a snapshot from the data of one stopped replica (docs/internals/snapshot-format.md, "Salvage"). It is proven
+ * only if it is an earlier snapshot with the certified log since then. The result has passed the checks of
+ * `kv snapshot verify`.
+ */
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
+import { sameBytes, utf8 } from "../../protocol/base/bytes.ts";
+import { encode } from "../../protocol/base/codec.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Signer } from "../../protocol/crypto/contract.ts";
+import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
+import { clusterFileText } from "../../protocol/membership/cluster.ts";
+import { encodeLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { encodeManifest, imageHeader, rootOf } from "../../protocol/ordering/image.ts";
+import { encodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
+import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import { readKeyFile, type ServerConfig } from "../../server/config.ts";
+import { NEXT_KEY_SUFFIX } from "../../server/process/replica-keys.ts";
+import { type NewestState, Survivor } from "../../server/process/survivor.ts";
+import { chunksOf, manifestOf } from "../../server/snapshot/chunks.ts";
+import { SnapshotReader, SnapshotWriter, salvageSchema, salvageStatement } from "../../server/snapshot/file.ts";
+import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
+import { knownChain } from "../cluster/session.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
+import { usageError } from "../terminal/exit.ts";
+
+export interface SalvageOptions {
+  readonly config: ServerConfig;
+  /** An earlier snapshot. */
+  readonly base: string | null;
+  /** Its folder also takes the temporary files. The caller deletes it after a failure. */
+  readonly path: string;
+  readonly onPhase: (text: string) => void;
+}
+
+interface Written {
+  readonly chain: ViewChain;
+  /** The last instance of the base; null if none was used. */
+  readonly base: number | null;
+  /** The last instance in the replica's log. */
+  readonly logLast: number;
+  /** What the user must know about the data, one sentence each. */
+  readonly remarks: readonly string[];
+}
+
+export interface Salvaged extends Written {
+  readonly summary: SnapshotSummary;
+}
+
+/** @throws CommandExit; QuorateError STORAGE_*, CLUSTER_MISMATCH, SNAPSHOT_INVALID, LEVEL_UNKNOWN */
+export async function salvageSnapshot(options: SalvageOptions): Promise<Salvaged> {
+  const { config, path, onPhase } = options;
+  const known = await knownChain({ path: config.clusterPath, file: config.clusterFile });
+  const written = await inScratchFolder(dirname(path), "data-", async (folder) => {
+    onPhase("copying the data");
+    const survivor = await Survivor.open(config, { folder, known });
+    try {
+      return await writeBest(options, survivor);
+    } finally {
+      await survivor.close();
+    }
+  });
+  onPhase("verifying");
+  return { ...written, summary: await summaryOf(path, options, written.chain) };
+}
+
+async function summaryOf(file: string, { config, path }: SalvageOptions, known: ViewChain): Promise<SnapshotSummary> {
+  const { clusterFile } = config;
+  const { summary, state } = await verifySnapshot({ file, crypto, clusterFile, known, scratchParent: dirname(path) });
+  await state.close();
+  return summary;
+}
+
+async function writeBest(options: SalvageOptions, survivor: Survivor): Promise<Written> {
+  const { base: basePath, path, onPhase } = options;
+  const remarks = survivor.losses.map(({ store, reason }) => `the replica's ${store} cannot be used: ${reason}`);
+  const written = { chain: survivor.chain, logLast: survivor.log.last, remarks };
+  if (basePath !== null) {
+    onPhase(`verifying ${basePath}`);
+    const base = await summaryOf(basePath, options, survivor.chain);
+    await refuseBase(basePath, base, survivor);
+    const obstacle = obstacleTo(base, survivor);
+    if (obstacle === null) {
+      onPhase("appending the log");
+      await writeFile(path, (writer) => addContinued(writer, { basePath, base, survivor }));
+      return { ...written, base: base.instance };
+    }
+    remarks.push(`${basePath} cannot be continued: ${obstacle}`);
+  }
+  onPhase("reading the state");
+  const state = await survivor.newestState();
+  if (state === null) {
+    const todo = "use another replica's data, or a snapshot";
+    throw usageError([`replica ${options.config.replica} has no state to salvage`, ...remarks, todo].join("; "));
+  }
+  await writeFile(path, (writer) => addUnproven(writer, { config: options.config, chain: survivor.chain, state }));
+  return { ...written, remarks: [...remarks, ...doubtsAbout(state, survivor)], base: null };
+}
+
+/** @throws CommandExit (usage) */
+async function refuseBase(path: string, { standing, instance, digest }: SnapshotSummary, survivor: Survivor) {
+  if (standing === "unproven") throw usageError(`--base ${path} is unproven; name a file that kv snapshot save wrote`);
+  const own = await survivor.digestAt(instance);
+  // The last batch of a log may be one that was not decided.
+  if (own === null || own === digest || instance === survivor.log.last) return;
+  const why = `the replica's log has another history than ${path} at instance ${instance}, so one of them is false`;
+  throw usageError(`${why}; keep both as evidence, and use the snapshot alone or another replica's data`);
+}
+
+/** Why the log cannot continue the base; null if it can, or if it has nothing newer. */
+function obstacleTo({ instance, view, chain }: SnapshotSummary, { log }: Survivor): string | null {
+  if (log.last <= instance) return null;
+  if (view.mode === "cft") return "in crash mode the log has no signatures";
+  if (log.after > instance) return `it ends at instance ${instance}, and the log begins only after ${log.after}`;
+  const end = chain.linkFrom(view.id)?.instance ?? log.last;
+  return end < log.last ? `it is of view ${view.id}, which ended at instance ${end}` : null;
+}
+
+function doubtsAbout({ position: { instance }, undecided, unsettled }: NewestState, { log }: Survivor): string[] {
+  const doubts: string[] = [];
+  if (undecided)
+    doubts.push(`the replica had accepted instance ${instance}, but did not know yet whether it was decided`);
+  if (unsettled) doubts.push("the replica had fetched its state from another one, and nobody had confirmed it yet");
+  if (log.last > instance)
+    doubts.push(`the replica could not execute its log from instance ${instance + 1} to ${log.last}`);
+  return doubts;
+}
+
+async function writeFile(path: string, addRecords: (writer: SnapshotWriter) => Promise<void>): Promise<void> {
+  const writer = await SnapshotWriter.create(path);
+  try {
+    await addRecords(writer);
+    await writer.finish();
+  } catch (error) {
+    await writer.abort();
+    throw error;
+  }
+}
+
+/** The records of the base, with the certified log before its roots. */
+async function addContinued(
+  writer: SnapshotWriter,
+  { basePath, base, survivor }: { basePath: string; base: SnapshotSummary; survivor: Survivor },
+): Promise<void> {
+  const reader = await SnapshotReader.open(basePath);
+  try {
+    for await (const { kind, bytes } of reader.records()) {
+      if (kind === "roots") {
+        for await (const history of survivor.certifiedLog(base.instance, base.chain.upTo(base.view.id))) {
+          await writer.add("history", encodeMessage(history));
+        }
+      }
+      await writer.add(kind, bytes);
+    }
+  } finally {
+    await reader.close();
+  }
+}
+
+async function addUnproven(
+  writer: SnapshotWriter,
+  { config, chain, state }: { config: ServerConfig; chain: ViewChain; state: NewestState },
+): Promise<void> {
+  const { view, sign } = signerOf(config, chain, state);
+  // The manifest comes before the chunks, so the entries are read twice.
+  const manifest = await manifestOf(crypto, state.entries());
+  const header = imageHeader(crypto, state.position, manifest);
+  const signature = sign(salvageStatement(view, rootOf(crypto, chain.genesis, header)));
+  await writer.add("cluster", utf8(clusterFileText(config.clusterFile)));
+  await writer.add("salvage", encode(salvageSchema, { replica: config.replica, signature }));
+  for (const link of chain.upTo(view.id).linksFrom(0)) await writer.add("link", encodeLink(link));
+  await writer.add("header", encode(imageHeaderSchema, header));
+  await writer.add("manifest", encodeManifest(manifest));
+  for await (const chunk of chunksOf(state.entries())) await writer.add("chunk", chunk);
+  await writer.addRoots([]);
+}
+
+/** The newest view, from that of the state on, that has a key of this replica. @throws QuorateError KEY_FILE_INVALID */
+function signerOf(config: ServerConfig, chain: ViewChain, state: NewestState): { view: View; sign: Signer } {
+  const { replica, identity, keyPath, clusterPath } = config;
+  const nextPath = `${keyPath}${NEXT_KEY_SUFFIX}`;
+  const identities = existsSync(nextPath) ? [identity, readKeyFile(nextPath, "replica")] : [identity];
+  for (let viewId = chain.newest.id; viewId >= state.view; viewId--) {
+    const view = chain.of(viewId) as View;
+    const signKey = memberOf(view, replica)?.signKey;
+    const own = signKey && identities.find((each) => sameBytes(each.signKey, signKey));
+    if (own) return { view, sign: crypto.signer(own.signSeed) };
+  }
+  const why = `no known view from ${state.view} on has the key in ${keyPath} for replica ${replica}`;
+  throw new QuorateError("KEY_FILE_INVALID", `${why}; use its newest key, and the newest ${clusterPath}.views`);
+}

@@ -1,0 +1,120 @@
+/** What the commands say about a verified snapshot, as text and as JSON. */
+import { hex } from "../../protocol/base/bytes.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { shownName } from "../../protocol/governance/names.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { timeOfLink } from "../../server/snapshot/standing.ts";
+import type { SnapshotSigner, SnapshotSummary } from "../../server/snapshot/verify.ts";
+import { viewsOf } from "../cluster/session.ts";
+import { formatBytes, timeText } from "../terminal/text.ts";
+import type { KnownViews } from "./verified.ts";
+
+const INDENT = " ".repeat(11);
+
+/** For example `revision 40, 12 entries, 1.2 KiB, instance 50`. */
+export function sizeText(summary: SnapshotSummary): string {
+  const { instance, revision, bytes } = summary;
+  return `revision ${revision}, ${entriesText(summary, " entries")}, ${formatBytes(bytes)}, instance ${instance}`;
+}
+
+function entriesText({ entries, leased }: SnapshotSummary, unit = ""): string {
+  return `${entries}${unit}${leased === 0 ? "" : ` (${leased} with a lease, which a new cluster does not get)`}`;
+}
+
+/** Why the snapshot is not current, as a sentence about `path`; null if it is. */
+export function doubtAbout(path: string, { standing, view, chain, signedBy }: SnapshotSummary): string | null {
+  if (standing === "current") return null;
+  if (standing === "unproven") {
+    const { replica, present } = signedBy[0] as SnapshotSigner;
+    const key = present ? "" : ` with a key that view ${chain.newest.id} does not have`;
+    return `${path} is unproven: only replica ${replica} has signed it${key}, and may have invented every value, grant and name`;
+  }
+  const why = `its proof needs keys that view ${chain.newest.id} does not have, and whoever kept them could have forged it`;
+  return `${path} of view ${view.id} is not current: ${why}`;
+}
+
+export function damagedViewsText({ cluster }: KnownViews): string {
+  const todo = `delete it, and run: ${refreshCommand(cluster.path)}`;
+  return `${viewsOf(cluster)} is unreadable, damaged or of another cluster, so replaced keys may count; ${todo}`;
+}
+
+/** Warns on stderr unless the snapshot is current by undamaged views. */
+export function warningsText(path: string, summary: SnapshotSummary, known: KnownViews | null): string {
+  const warnings = [known?.damaged ? damagedViewsText(known) : null, doubtAbout(path, summary)];
+  return warnings.map((warning) => (warning === null ? "" : `kv: warning: ${warning}\n`)).join("");
+}
+
+function refreshCommand(clusterPath: string): string {
+  return `kv view show --cluster ${shellPath(clusterPath)}`;
+}
+
+const VERDICTS = { current: "valid", former: "valid, but only by former keys", unproven: "unproven" } as const;
+
+export function verifiedText(path: string, summary: SnapshotSummary, known: KnownViews | null): string {
+  const { clusterFile, standing, instance, revision, bytes, root, signedBy, contradictedBy, sha256 } = summary;
+  const trust = known === null ? "named by the snapshot itself: compare it" : `of ${known.cluster.path}`;
+  const liars = contradictedBy.map((holder) => `replica ${holder.replica} at ${holder.instance}`).join(", ");
+  const named = signedBy.some(({ name }) => name !== null);
+  return [
+    `${path} is ${VERDICTS[standing]}`,
+    `cluster    ${clusterFile.clusterId} (${trust})`,
+    `view       ${viewText(summary)}`,
+    `time       ${instance === 0 ? "none: nothing was executed" : timeText(summary.timestampMs)}`,
+    `instance   ${instance}`,
+    `revision   ${revision}`,
+    `entries    ${entriesText(summary)}`,
+    `bytes      ${bytes}`,
+    `root       ${hex(root)}`,
+    `signed by  ${signedBy.map(signerText).join(`\n${INDENT}`)}`,
+    ...(named ? [`${INDENT}the names come from the snapshot itself`] : []),
+    ...(liars === "" ? [] : [`not by     ${liars}: signed another root, so it is faulty`]),
+    `sha256     ${hex(sha256)}`,
+    `known      ${knowledgeLines(known).join(`\n${INDENT}`)}`,
+    "",
+  ].join("\n");
+}
+
+function viewText({ view, chain }: SnapshotSummary): string {
+  const end = chain.linkFrom(view.id);
+  if (!end) return `${view.id}, the newest that is known here`;
+  const ended = `${timeText(timeOfLink(nodeCrypto, end))} at instance ${end.instance}`;
+  return `${view.id}, which ended ${ended}; the newest known is ${chain.newest.id}`;
+}
+
+function signerText({ replica, instance, signKey, present, name }: SnapshotSigner): string {
+  return `replica ${replica} at ${instance}, ${present ? "key" : "former key"} ${shownName(name, signKey)}`;
+}
+
+function knowledgeLines(known: KnownViews | null): string[] {
+  if (known === null) return ["no views but those in the snapshot, so replaced keys may count; name --cluster"];
+  const { chain, cluster } = known;
+  const sinceMs = newestSinceMs(chain);
+  return [
+    sinceMs === null
+      ? `only view 0, from ${cluster.path}`
+      : `views up to ${chain.newest.id}, which began ${timeText(sinceMs)}, from ${viewsOf(cluster)}`,
+    `no replica was asked; to learn of later views, run: ${refreshCommand(cluster.path)}`,
+  ];
+}
+
+/** Null for view 0. */
+function newestSinceMs(chain: ViewChain): number | null {
+  const link = chain.linksFrom(0).at(-1);
+  return link ? timeOfLink(nodeCrypto, link) : null;
+}
+
+export function snapshotJson(file: string, summary: SnapshotSummary, known: Pick<KnownViews, "chain"> | null): object {
+  const { clusterFile, instance, revision, entries, leased, bytes, root, timestampMs, checkpoint } = summary;
+  const { standing, view, signedBy, contradictedBy, sha256 } = summary;
+  return {
+    ...{ file, instance, revision: String(revision), entries, leased, bytes, root: hex(root) },
+    ...{ clusterId: clusterFile.clusterId, sha256: hex(sha256), timestampMs, checkpoint },
+    signedBy: signedBy.map(({ replica, instance }) => ({ replica, instance })),
+    contradictedBy,
+    standing,
+    view: view.id,
+    signers: signedBy.map(({ replica, signKey, present, name }) => ({ replica, signKey: hex(signKey), present, name })),
+    known: known && { view: known.chain.newest.id, sinceMs: newestSinceMs(known.chain) },
+  };
+}

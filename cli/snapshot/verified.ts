@@ -1,0 +1,70 @@
+/** Verifies a snapshot file for a command, against the named cluster and the views beside its file. Asks no replica. */
+import { accessSync, constants, existsSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, resolve } from "node:path";
+import { viewFile } from "../../client/files/view-file.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { decodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { type VerifiedSnapshot, verifySnapshot } from "../../server/snapshot/verify.ts";
+import { knownChain, viewsOf } from "../cluster/session.ts";
+import type { ClusterChoice } from "../input/globals.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
+import type { Io } from "../terminal/io.ts";
+import { lineOn } from "../terminal/progress.ts";
+import { formatBytes } from "../terminal/text.ts";
+
+/** What the verifier knows without the snapshot. */
+export interface KnownViews {
+  readonly cluster: ClusterChoice;
+  readonly chain: ViewChain;
+  /** The file of views cannot be used, so `chain` may lack views that were known. */
+  readonly damaged: boolean;
+}
+
+export async function knownViews(cluster: ClusterChoice): Promise<KnownViews> {
+  const chain = await knownChain(cluster);
+  const path = viewsOf(cluster);
+  if (!existsSync(path)) return { cluster, chain, damaged: false };
+  const bytes = await Promise.resolve(viewFile(path).load()).catch(() => null);
+  return { cluster, chain, damaged: !bytes || isRejection(decodeChain(nodeCrypto, chain.genesis, bytes)) };
+}
+
+/**
+ * `use` may read the state until it resolves, and must look at the standing. With `known` null, the snapshot's own
+ * cluster file is trusted. Progress goes to stderr.
+ * @throws QuorateError SNAPSHOT_INVALID, LEVEL_UNKNOWN
+ */
+export async function withVerified<T>(
+  io: Io,
+  { file, known }: { readonly file: string; readonly known: KnownViews | null },
+  use: (snapshot: VerifiedSnapshot) => T | Promise<T>,
+): Promise<T> {
+  const line = lineOn(io);
+  return await inScratchFolder(roomBeside(file), ".quorate-verify-", async (scratchParent) => {
+    const snapshot = await verifySnapshot({
+      file,
+      crypto: nodeCrypto,
+      clusterFile: known?.cluster.file ?? null,
+      known: known?.chain,
+      scratchParent,
+      onProgress: ({ bytes }) => line.draw(() => `verifying · ${formatBytes(bytes)}`),
+    }).finally(() => line.erase());
+    try {
+      return await use(snapshot);
+    } finally {
+      await snapshot.state.close();
+    }
+  });
+}
+
+/** A folder for temporary files as large as the snapshot: its own if that is writable, else the system's. */
+function roomBeside(file: string): string {
+  const folder = dirname(resolve(file));
+  try {
+    accessSync(folder, constants.W_OK);
+    return folder;
+  } catch {
+    return tmpdir();
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Reads what one stopped replica has, from a copy of its stores (docs/internals/snapshot-format.md, "Salvage"): its
+ * certified log, which others can check, and its newest state, which they cannot.
+ */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { HISTORY_BATCHES_MAX } from "../../protocol/base/limits.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { reconfigures } from "../../protocol/ordering/administration.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import { certificateChecksAt, isVerified } from "../../protocol/ordering/certificate.ts";
+import type { Certificate, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Repair, Storage } from "../../storage/base/contract.ts";
+import { copyStores } from "../../storage/directory/copy.ts";
+import { openStorage } from "../../storage/directory/on-disk.ts";
+import { historySegment } from "../archive/log-server.ts";
+import type { ServerConfig } from "../config.ts";
+import { decidedInstance } from "../consensus/state/restart.ts";
+import { Views } from "../membership/views.ts";
+import { loadedExecutor, replay } from "../replica/recover.ts";
+import { settledFrom } from "../replica/settled.ts";
+import { kvService } from "../service/kv-service.ts";
+import { needsFounding } from "../snapshot/founding.ts";
+import { provenBatches, provenPrefix } from "../snapshot/history-proof.ts";
+
+export interface NewestState {
+  readonly position: Position;
+  /** The id of the view in force after it. */
+  readonly view: number;
+  /** The replica had accepted the last batch, but had not learned that it was decided. */
+  readonly undecided: boolean;
+  /** The state was fetched from another replica, and others have not confirmed it yet. */
+  readonly unsettled: boolean;
+  /** In key order. */
+  entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]>;
+}
+
+export class Survivor {
+  readonly #config: ServerConfig;
+  readonly #storage: Storage;
+  /** The views that the replica had stored, or the known ones if they reach further. */
+  readonly chain: ViewChain;
+
+  private constructor(config: ServerConfig, storage: Storage, known: ViewChain) {
+    this.#config = config;
+    this.#storage = storage;
+    const views = new Views({ crypto, genesis: config.cluster.view, nowUs: () => 0, misbehaved: () => {} });
+    views.load(storage.state);
+    this.chain = views.chain.newest.id >= known.newest.id ? views.chain : known;
+  }
+
+  /**
+   * `folder` is empty, and gets the copy. The caller deletes it after `close`.
+   * @throws QuorateError STORAGE_UNFOUNDED; like `copyStores` and `OpenStorage`
+   */
+  static async open(config: ServerConfig, { folder, known }: { folder: string; known: ViewChain }): Promise<Survivor> {
+    const { dataDir, cluster, replica } = config;
+    if (!(await copyStores({ from: dataDir, to: folder }))) {
+      throw new QuorateError("STORAGE_UNFOUNDED", `${dataDir} holds no data; look at dataDir in ${config.file}`);
+    }
+    const founding = { cluster: cluster.id, replica, genesis: cluster.genesis };
+    return new Survivor(config, await openStorage({ directory: folder, founding }), known);
+  }
+
+  /** The stores that are damaged or missing. */
+  get losses(): readonly Repair[] {
+    return this.#storage.repairs;
+  }
+
+  /** The log has the instances above `after`, up to `last`. */
+  get log(): { readonly after: number; readonly last: number } {
+    const { base, last } = this.#storage.journal;
+    return { after: base.instance, last };
+  }
+
+  /** h(instance), if the log has it. */
+  digestAt(instance: number): Promise<Digest | null> {
+    return this.#storage.journal.digestAt(instance);
+  }
+
+  /** The log above `after`, as far as certificates prove it without a gap. They never prove its last batch. */
+  async *certifiedLog(after: number, chain: ViewChain): AsyncGenerator<MessageOf<"HISTORY">> {
+    const { journal } = this.#storage;
+    const source = {
+      journal,
+      lookAhead: HISTORY_BATCHES_MAX,
+      place: () => ({ view: chain.newest.id, regency: 0 }),
+      holds: async (certificate: Certificate) => isValid(chain, certificate),
+    };
+    for (let from = after + 1; from <= journal.last; ) {
+      const history = await historySegment(source, { from, upTo: journal.last });
+      const { length } = provenBatches(crypto, chain, history);
+      if (length === 0) return;
+      yield provenPrefix(crypto, history, length);
+      from += length;
+    }
+  }
+
+  /**
+   * Executes the log on the stored state. Null if the replica has no state after any batch.
+   * @throws QuorateError STORAGE_DAMAGED, STORAGE_FULL, LEVEL_UNKNOWN
+   */
+  async newestState(): Promise<NewestState | null> {
+    const storage = this.#storage;
+    const { cluster } = this.#config;
+    const { state } = storage;
+    if (needsFounding(cluster, state)) return null;
+    const executor = await loadedExecutor({ crypto, cluster, storage, service: kvService });
+    const { decided, last } = await this.#executable();
+    await replay(crypto, storage, executor, last);
+    if (last === 0) return null;
+    return {
+      position: executor.applied,
+      view: executor.view.id,
+      undecided: last > decided,
+      unsettled: last < settledFrom(state),
+      async *entries() {
+        for await (const chunk of state.chunks({ from: "", to: "\u00ff" })) yield* chunk;
+      },
+    };
+  }
+
+  /**
+   * A write may have been acknowledged although this replica has only accepted its batch, so that batch counts too. A
+   * change of the view does not, because it has no view link.
+   */
+  async #executable(): Promise<{ decided: number; last: number }> {
+    const { journal, state } = this.#storage;
+    const applied = state.applied.instance;
+    const newest =
+      applied < journal.base.instance || applied === journal.last ? null : await journal.read(journal.last);
+    const decided = decidedInstance({ applied, newest });
+    if (!newest?.certificate || !isValid(this.chain, newest.certificate)) return { decided, last: decided };
+    const batch = decoded(() => decodeBatch(crypto, newest.batch));
+    return { decided, last: isRejection(batch) || batch.requests.some(reconfigures) ? decided : newest.instance };
+  }
+
+  close(): Promise<void> {
+    return this.#storage.close();
+  }
+}
+
+function isValid(chain: ViewChain, certificate: Certificate): boolean {
+  const checks = certificateChecksAt((instance) => chain.at(instance), certificate);
+  return checks !== null && checks !== "unknown" && checks.every((check) => isVerified(crypto, check));
+}

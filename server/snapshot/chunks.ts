@@ -1,0 +1,20 @@
+/** Cuts entries into the chunks of an image (protocol/ordering/image.ts), with one chunk in memory at a time. */
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { ChunkBuilder, type ChunkSummary } from "../../protocol/ordering/image.ts";
+
+/** In key order. */
+export type Entries = AsyncIterable<readonly [key: string, value: Uint8Array]>;
+
+/** A chunk is valid until the next one is taken. */
+export async function* chunksOf(entries: Entries): AsyncGenerator<Uint8Array> {
+  const builder = new ChunkBuilder();
+  for await (const [key, value] of entries) if (builder.add(key, value)) yield builder.take() as Uint8Array;
+  const last = builder.take();
+  if (last) yield last;
+}
+
+export async function manifestOf(crypto: Crypto, entries: Entries): Promise<ChunkSummary[]> {
+  const manifest: ChunkSummary[] = [];
+  for await (const chunk of chunksOf(entries)) manifest.push({ digest: crypto.sha256(chunk), bytes: chunk.length });
+  return manifest;
+}

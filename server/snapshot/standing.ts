@@ -1,0 +1,96 @@
+/**
+ * Judges a snapshot by the views that the verifier knows (docs/internals/snapshot-format.md, "Standing"). Keys that a
+ * view has replaced may be in anybody's hands, so they prove nothing that is dated after their view, and they never make
+ * a snapshot current.
+ */
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { decidedBy, type Link, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import type { Certificate } from "../../protocol/ordering/messages.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { snapshotInvalid } from "./file.ts";
+
+/**
+ * - "current": keys of the newest known view prove the state. It may still be old.
+ * - "former": the proof needs keys that a later view has replaced.
+ * - "unproven": it is the word of one replica, which may have invented everything.
+ */
+export type Standing = "current" | "former" | "unproven";
+
+export interface RootHolder {
+  readonly replica: ReplicaId;
+  readonly instance: number;
+}
+
+/** The agreed time of the batch that ended a view. */
+export function timeOfLink(crypto: Crypto, link: Link): number {
+  return decodeBatch(crypto, link.batch).timestampMs;
+}
+
+/** The longer chain. @throws QuorateError SNAPSHOT_INVALID if the two disagree on how a view ended */
+export function unitedChain(crypto: Crypto, chains: { inFile: ViewChain; known: ViewChain }): ViewChain {
+  const { inFile, known } = chains;
+  const { cluster } = known.genesis;
+  for (const [viewId, link] of inFile.linksFrom(0).entries()) {
+    const knownLink = known.linkFrom(viewId);
+    // The digest covers the next view, and the instance up to which the old keys may certify the log.
+    if (knownLink && decidedBy(crypto, cluster, knownLink) !== decidedBy(crypto, cluster, link)) {
+      throw snapshotInvalid(
+        `its change to view ${viewId + 1} is not the known one: keys of view ${viewId} have signed two histories; use another snapshot`,
+      );
+    }
+  }
+  return known.newest.id >= inFile.newest.id ? known : inFile;
+}
+
+/** @throws QuorateError SNAPSHOT_INVALID if `view` had ended before this position */
+export function requireWithinView(crypto: Crypto, chain: ViewChain, view: View, position: Position): void {
+  const end = chain.linkFrom(view.id);
+  if (!end) return;
+  const endMs = timeOfLink(crypto, end);
+  if (position.instance <= end.instance && position.timestampMs <= endMs) return;
+  const ended = `view ${view.id}, which ended at instance ${end.instance}, ${timeText(endMs)}`;
+  const claim = `instance ${position.instance}, ${timeText(position.timestampMs)}`;
+  throw snapshotInvalid(
+    `it is signed in ${ended}, but it claims ${claim}: it is not from this cluster's history; use another snapshot`,
+  );
+}
+
+/** Whether the key that this member had in `view` is its key in `newest`. */
+export function hasPresentKey(replica: ReplicaId, { view, newest }: { view: View; newest: View }): boolean {
+  const then = memberOf(view, replica);
+  const now = memberOf(newest, replica);
+  return then !== undefined && now !== undefined && sameBytes(then.signKey, now.signKey);
+}
+
+export interface Proof {
+  /** The view in which the roots were signed. */
+  readonly view: View;
+  /** Each member with its last root that equals the computed one. */
+  readonly signedBy: readonly RootHolder[];
+  /** The last instance of the snapshot. */
+  readonly instance: number;
+  /** That of the end of the log, which covers the whole log; null without a log. */
+  readonly certificate: Certificate | null;
+}
+
+/**
+ * W present keys must have signed a root. Unless they signed the last state, W must also have certified the log:
+ * otherwise former keys could append a false log to a true root.
+ */
+export function isCurrent(chain: ViewChain, { view, signedBy, instance, certificate }: Proof): boolean {
+  const { newest } = chain;
+  const present = signedBy.filter(({ replica }) => hasPresentKey(replica, { view, newest }));
+  if (present.length < newest.weakQuorum) return false;
+  if (certificate === null) return true;
+  if (present.filter((holder) => holder.instance === instance).length >= newest.weakQuorum) return true;
+  const voters = { view: chain.at(certificate.instance), newest };
+  return certificate.votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= newest.weakQuorum;
+}
+
+/** A forged time may be too large for a `Date`. */
+function timeText(ms: number): string {
+  return new Date(ms).toJSON() ?? String(ms);
+}

@@ -1,0 +1,71 @@
+/**
+ * Copies the stores of a stopped replica. Opening a store changes its files, so whoever only wants to read it opens such
+ * a copy. The original is only read, and may be on a read-only file system.
+ */
+import { constants } from "node:fs";
+import { chmod, copyFile, link, mkdir, readdir, stat, symlink } from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
+import { Level } from "level";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { exists } from "../base/files.ts";
+import type { Place } from "./directory.ts";
+
+/** `staging` and `removed` may hold an installation that a crash interrupted. */
+const PLACES: readonly Place[] = ["journal", "state", "staging", "removed"];
+const LOCK = "LOCK";
+
+/** `to` must be an empty folder. False if there is no store. @throws QuorateError STORAGE_LOCKED; errors of the system */
+export async function copyStores({ from, to }: { readonly from: string; readonly to: string }): Promise<boolean> {
+  const lock = await holdLock(from, join(to, "lock"));
+  try {
+    const files = await filesIn(from);
+    for (const name of files.keys()) {
+      const copy = join(to, name);
+      await mkdir(dirname(copy), { recursive: true, mode: 0o700 });
+      await copyFile(join(from, name), copy, constants.COPYFILE_FICLONE);
+      await chmod(copy, 0o600);
+    }
+    if (String([...files]) !== String([...(await filesIn(from))])) throw running(from);
+    return files.size > 0;
+  } finally {
+    await lock?.close();
+  }
+}
+
+/**
+ * Takes the journal's lock through an empty database whose lock file is a link to it, so no server can start meanwhile.
+ * Null if this user may not lock the file; then only changing files reveal a running server.
+ */
+async function holdLock(directory: string, probe: string): Promise<Level | null> {
+  const lock = resolve(directory, "journal", LOCK);
+  if (!(await exists(lock))) return null;
+  await mkdir(probe);
+  try {
+    // Windows lets only some users make symbolic links.
+    await symlink(lock, join(probe, LOCK)).catch(() => link(lock, join(probe, LOCK)));
+    const level = new Level(probe);
+    await level.open();
+    return level;
+  } catch (error) {
+    if ((error as { cause?: { code?: unknown } }).cause?.code === "LEVEL_LOCKED") throw running(directory);
+    return null;
+  }
+}
+
+/** Size and time of change, by relative path. Sub-folders of a store hold only copies for checkpoints. */
+async function filesIn(directory: string): Promise<Map<string, string>> {
+  const files = new Map<string, string>();
+  for (const place of PLACES) {
+    if (!(await exists(join(directory, place)))) continue;
+    for (const name of (await readdir(join(directory, place))).sort()) {
+      const found = await stat(join(directory, place, name));
+      // Closing the lock file after copying it would release the lock.
+      if (found.isFile() && name !== LOCK) files.set(join(place, name), `${found.size} ${found.mtimeMs}`);
+    }
+  }
+  return files;
+}
+
+function running(directory: string): QuorateError {
+  return new QuorateError("STORAGE_LOCKED", `a running server uses ${directory}; stop it first, then run this again`);
+}
