@@ -60,7 +60,7 @@ export interface HostParts {
   readonly checkpointPeriod: number;
   /** The newest level to execute. Default: that of this release; tests may set another. */
   readonly levelNewest?: number;
-  /** Smaller limits of the client table, for the simulator. All replicas must have the same. */
+  /** Smaller limits of the client table and the record, for the simulator. All replicas must have the same. */
   readonly clientLimits?: ExecutorOptions["limits"];
   /** See founding-upgrades.ts. */
   readonly foundingUpgrades?: readonly Request[];

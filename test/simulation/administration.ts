@@ -1,6 +1,6 @@
 /** What administrators order in a simulated world: changes of the view, signed and handed to every replica that runs. */
 
-import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
+import { type Digest, EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { changedView } from "../../protocol/membership/next-view.ts";
@@ -91,7 +91,9 @@ export class Administrator {
     const attached = this.#world.level >= HARDENING_LEVEL && view.id % 2 === 0 ? readyOf(change) : null;
     const signedChange = attached && "ready" in change ? { ...change, ready: null } : change;
     const body = encodeReconfiguration({ expected: view.digest, resulting: made.view.digest, change: signedChange });
-    this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer, attached);
+    this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer, {
+      ready: attached,
+    });
   }
 
   /** The time by a clock that is right. */
@@ -105,10 +107,19 @@ export class Administrator {
     this.#hand({ type: "upgrade", ...statement }, this.#identity);
   }
 
-  #hand(statement: Statement, { signKey, signSeed }: Identity, ready: Ready | null = null): void {
+  /** Sends it to every running replica, in the name of this client. */
+  send(statement: Statement, client: Digest): void {
+    this.#hand(statement, this.#identity, { client });
+  }
+
+  #hand(
+    statement: Statement,
+    { signKey, signSeed }: Identity,
+    more: { ready?: Ready | null; client?: Digest } = {},
+  ): void {
     const { crypto, cluster, machines } = this.#world;
     const signed = signStatement(cluster.id, statement, [{ signKey, sign: crypto.signer(signSeed) }]);
-    const client = crypto.sha256(signKey);
+    const { ready, client = crypto.sha256(signKey) } = more;
     const numbers = { session: 1, sequence: ++this.#sequence, ackedBelow: 0, deadlineMs: 0 };
     const fields = { cluster: cluster.id, client, ...numbers, kind: "administer" } as const;
     const request = decodeRequest(

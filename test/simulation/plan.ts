@@ -5,6 +5,7 @@
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 import { leastPeriod } from "../../server/archive/checkpoints.ts";
 import type { ConsensusOptions } from "../../server/consensus/state/contract.ts";
+import { drawSteps, type StepsPlan } from "./approved-steps.ts";
 import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";
 import { type LeasePlan, withLeaseTrouble } from "./leases/plan.ts";
@@ -86,6 +87,8 @@ export interface Plan {
   /** How many sessions of one client replicas remember. Null: as many as in a release. */
   readonly sessionsMax: number | null;
   readonly leases?: LeasePlan;
+  /** Are approved steps sent in any order and many times? */
+  readonly steps?: StepsPlan;
   /** Does one client lie as well? */
   readonly mallory: boolean;
   /** Do clients come that prove their requests to some replicas only, each under a new identity? */
@@ -116,6 +119,7 @@ const CROWDED_SALT = 0xc218;
 const CLOCKS_SALT = 0xdef0;
 
 const RELEASE_SALT = 0x7e1ea5e;
+const STEPS_SALT = 0x3c217;
 const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
 const LIAR_SHARE = 0.8;
@@ -128,9 +132,18 @@ export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
   const plan = withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
-  const drawn = withLeaseTrouble(plan, seed);
-  // Leases need their time, and only long runs cut their logs.
-  return drawn.leases || random.chance(UNLIMITED_SHARE) ? drawn : { ...drawn, eventsMax: EVENTS_MAX };
+  const drawn = withSteps(withLeaseTrouble(plan, seed), seed);
+  // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
+  return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
+    ? drawn
+    : { ...drawn, eventsMax: EVENTS_MAX };
+}
+
+/** An odd world then reaches level 6 under faults. */
+function withSteps(plan: Plan, seed: number): Plan {
+  const random = seeded(seed ^ STEPS_SALT);
+  if (!random.chance(0.3) || plan.leases?.calm) return plan;
+  return { ...plan, steps: drawSteps(random), storeUs: plan.storeUs ?? (random.next() * plan.safetyUs) / 4 };
 }
 
 function withClientTrouble(plan: Plan, random: Random): Plan {

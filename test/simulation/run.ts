@@ -4,7 +4,8 @@
  */
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";
-import { foundingOf } from "../../server/service/executor.ts";
+import { type ExecutorOptions, foundingOf } from "../../server/service/executor.ts";
+import { ApprovedSteps } from "./approved-steps.ts";
 import type { Character } from "./byzantine/attacker.ts";
 import { Checkers } from "./checkers/all.ts";
 import type { RunObserver } from "./checkers/events.ts";
@@ -170,6 +171,7 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
   return [
     `level: ${level} ${plan.released ? "from the start" : "at the end"}`,
     `settings: ${settings}, ${liars}`,
+    ...(plan.steps ? [`approved steps: ${plan.released ? "at level 6" : "across the upgrades"}`] : []),
     ...(plan.workload.largeShare ? ["values: large"] : []),
     ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
     ...(["mallory", "strangers", "visitors", "crowded", "rights", "leases"] as const)
@@ -187,8 +189,8 @@ function endpointsOf(plan: Plan): Record<"strangers" | "crowding" | "visitors" |
   return { strangers, crowding, visitors, leases, end: leases + (plan.leases ? LEASE_ENDPOINTS : 0) };
 }
 
-function limitsOf({ sessionsMax }: Plan): { sessionsMax?: number } {
-  return sessionsMax === null ? {} : { sessionsMax };
+function limitsOf({ sessionsMax, steps }: Plan): NonNullable<ExecutorOptions["limits"]> {
+  return { ...(sessionsMax === null ? {} : { sessionsMax }), ...(steps && { record: steps.record }) };
 }
 
 function sorted(world: World): Record<string, number> {
@@ -207,6 +209,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   const leases = plan.leases && new LeaseTrouble(world, { ...plan.leases, safetyUs: plan.safetyUs }, endpoints.leases);
   const registrar = plan.mallory && plan.rights ? new Registrar(world) : null;
   const reconfigurer = plan.joining > 0 ? new Reconfigurer(world) : null;
+  const steps = plan.steps && new ApprovedSteps(world, { seed: plan.steps.seed, limits: !plan.crowded });
   world.start();
   if (plan.released) await founding(world);
   mallory?.start();
@@ -216,6 +219,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   visitors?.start();
   leases?.start();
   reconfigurer?.start();
+  steps?.start();
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
   // So the clients use level 2 during all faults. In the other worlds with level 2 there are faults while the level rises.
@@ -235,6 +239,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   visitors?.stop();
   leases?.stop();
   reconfigurer?.stop();
+  steps?.stop();
   // Those who use level 2 wait for it.
   if (plan.storeUs === null) upgrader?.stop();
   world.tell((observer) => observer.healed?.({ nowUs: world.nowUs }));

@@ -67,8 +67,8 @@ export const RIGHTS_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: ADMINISTRATION,
-        find: "return this.#digestOf(signed) === newest.digest ? newest.result : OVERTAKEN;",
-        replace: "return this.#digestOf(signed) === newest.digest ? newest.result : null;",
+        find: "? verdict.result : OVERTAKEN;",
+        replace: "? verdict.result : null;",
       },
     ],
     suite: "targeted",

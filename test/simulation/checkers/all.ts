@@ -21,6 +21,7 @@ import { MultiKeyChecker } from "./multi-key.ts";
 import { type DecidedInstance, Replay, type ReplayOptions } from "./replay.ts";
 import { RightsChecker } from "./rights.ts";
 import { StateRootsChecker } from "./state-roots.ts";
+import { StatementsChecker } from "./statements.ts";
 import { TransactionsChecker } from "./transactions.ts";
 import { ValidityChecker } from "./validity.ts";
 import { VotesChecker } from "./votes.ts";
@@ -65,6 +66,7 @@ export class Checkers implements RunObserver {
     this.#replay.listen(new LeasesChecker(options.count, leaseTimes));
     this.#replay.listen(new LeaseOwnersChecker());
     this.#replay.listen(new TransactionsChecker());
+    this.#replay.listen(new StatementsChecker(options));
     const { cluster, founding } = options;
     if (founding) this.#replay.listen(new RightsChecker({ crypto, cluster, ...founding }));
     this.#all = [

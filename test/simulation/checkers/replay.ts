@@ -9,9 +9,8 @@ import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store/store-commands.ts";
-import type { ClientTableLimits } from "../../../server/service/client-table.ts";
 import type { ExecutionContext, Service, ServiceState } from "../../../server/service/contract.ts";
-import { Executor, type Founding, type OrderedReply } from "../../../server/service/executor.ts";
+import { Executor, type ExecutorOptions, type Founding, type OrderedReply } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { Version } from "../../../server/service/store/contract.ts";
 import { Violation } from "../contract.ts";
@@ -34,7 +33,7 @@ export interface ReplayOptions {
   readonly maxClients: number;
   /** Default: everybody may do everything, nobody administers. */
   readonly founding?: Pick<Founding, "clients" | "view">;
-  readonly limits?: Partial<Omit<ClientTableLimits, "maxClients">>;
+  readonly limits?: ExecutorOptions["limits"];
   readonly service?: (state: ServiceState, level: () => number) => RevisedService;
   /** The newest level that is executed. Default: that of this release. */
   readonly levelNewest?: number | undefined;
@@ -89,6 +88,14 @@ export interface ReplayedRequest {
   readonly commands: readonly ExecutedCommand[];
 }
 
+export interface ExecutedBatch {
+  readonly replies: readonly OrderedReply[];
+  /** The level at which it was executed. */
+  readonly level: number;
+  /** As the batch left it. */
+  readonly executor: Executor;
+}
+
 export interface ReplayListener {
   /** Before a command runs, and before and after the end of each batch: the state is the one at `service.revision`. */
   before?(service: RevisedService): void;
@@ -98,6 +105,8 @@ export interface ReplayListener {
   changed?(change: ExecutedChange): void;
   /** After all requests of a batch, and everything that the service did at its end. */
   batchEnded?(batch: ReplayedBatch): void;
+  /** For the statements of a batch. */
+  administered?(batch: ExecutedBatch): void;
   replayed?(request: ReplayedRequest): void;
 }
 
@@ -179,6 +188,7 @@ export class Replay {
       listener.before?.(this.#service);
       listener.batchEnded?.({ instance, timestampMs, elapsedMs, level, commands: [...this.#ran.values()] });
     }
+    for (const listener of this.#listeners) listener.administered?.({ replies, level, executor: this.#executor });
     for (const reply of replies) {
       const ran = reply.request.commands.map((command) => this.#ran.get(command));
       const commands = ran.filter((executed) => executed !== undefined);

@@ -13,6 +13,7 @@ import {
   administratorsOf,
   decodeAdministrationResult,
   decodeSignedStatement,
+  statementDigest,
 } from "../../../protocol/ordering/administration.ts";
 import { decodeGrant, decodeRevocation } from "../../../protocol/ordering/grants.ts";
 import {
@@ -49,7 +50,7 @@ export interface RightsOptions extends Pick<Founding, "clients" | "view"> {
 export class RightsChecker implements ReplayListener {
   readonly #options: RightsOptions;
   readonly #statements = new Map<Digest, Known>();
-  #newest = 0;
+  readonly #executed = new Set<Digest>();
   /** All keys that ever existed. */
   readonly #keys = new Set<string>();
   /** The client of each lease. */
@@ -82,11 +83,10 @@ export class RightsChecker implements ReplayListener {
       throw new Violation("rights", "a statement of a stranger was executed");
     // Of another view than the one in force it would not be executed.
     if (statement.type === "reconfigure") return;
-    // The newest one may be asked about again.
-    if (statement.number < this.#newest)
-      throw new Violation("rights", `statement ${statement.number} was executed after ${this.#newest}`);
-    if (statement.number === this.#newest) return;
-    this.#newest = statement.number;
+    // A statement may be asked about again. statements.ts checks the order, and that it has no effect then.
+    const digest = statementDigest(this.#options.crypto, this.#options.cluster, statement);
+    if (this.#executed.has(digest)) return;
+    this.#executed.add(digest);
     if (statement.type === "grant") {
       const { keys, read, write } = decodeGrant(statement.body);
       this.#statements.set(clientIdOf(this.#options.crypto, publicKeysFrom(keys)), { read, write });
