@@ -1,5 +1,5 @@
 /**
- * Polls the admin ports for the marks of `kv bench --timeline`: a replica stops answering or answers again, or a weak
+ * Polls the replicas for the marks of `kv bench --timeline`: a replica stops answering or answers again, or a weak
  * quorum names a new leader. The replicas' reports are not proven.
  */
 import { setTimeout as pause } from "node:timers/promises";

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { isThisMachine } from "../../server/ports/this-machine.ts";
-import { adminText, askReplicas, type Member } from "../cluster/replica-status.ts";
+import { askReplicas, type Member, memberText } from "../cluster/replica-status.ts";
 import type { Asker } from "../terminal/io.ts";
 
 /** Linux counts CPU time for /proc in hundredths of a second on every architecture Node runs on. */
@@ -66,7 +66,7 @@ export function cpuUsOfStat(stat: string): number | null {
 }
 
 async function metricsCpuUs(member: Member, asker: Asker | null): Promise<number | null> {
-  const answer = await adminText(member, "/metrics", { timeoutMs: METRICS_TIMEOUT_MS, asker });
+  const answer = await memberText(member, "/metrics", { timeoutMs: METRICS_TIMEOUT_MS, asker });
   return answer.problem === null ? cpuUsOfMetrics(answer.text) : null;
 }
 

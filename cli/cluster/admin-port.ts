@@ -11,11 +11,17 @@ import { dirname, join } from "node:path";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { SEAL_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type AdminRequest, authorizationText } from "../../protocol/gateway/admin-request.ts";
-import { SEALED_PATH, sealRequest, UNSEALED_PARAMETER } from "../../protocol/gateway/sealed-request.ts";
+import {
+  SEALED_PATH,
+  type SealedAnswer,
+  sealRequest,
+  UNSEALED_PARAMETER,
+} from "../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { isLoopback } from "../../server/ports/this-machine.ts";
 import type { ClusterChoice } from "../input/globals.ts";
@@ -61,6 +67,8 @@ export interface Limits {
 export interface AdminGet extends Limits {
   readonly asker: Asker | null;
   readonly secret?: boolean;
+  /** Makes the request a POST. The admin port gets it without encryption, which released replicas need. */
+  readonly body?: Uint8Array;
   readonly fetch?: typeof globalThis.fetch;
 }
 
@@ -69,10 +77,11 @@ export type HttpBytes =
   /** `status` is the HTTP status, if there was an answer. */
   | { readonly problem: string; readonly status?: number };
 
+/** The HTTP status for a client that may not read every key, or whose clock is wrong. */
+export const DENIED = 401;
 export const FORBIDDEN = 403;
-const UNKNOWN_PATH = 404;
-/** An encrypted answer is longer by at most this many bytes. */
-const SEAL_BYTES_MAX = 256;
+export const NOT_FOUND = 404;
+export const NOT_RUNNING = "not running";
 
 export function adminUrl({ host, adminPort, direct }: Omit<AdminAddress, "id">, path: string): string {
   return `${isSecure() && !direct ? "https" : "http"}://${hostPort(host, adminPort)}${path}`;
@@ -82,7 +91,7 @@ export async function adminGet(member: AdminAddress, path: string, options: Admi
   const { asker, secret = false } = options;
   const { boxKey } = member;
   const plain = (): Promise<HttpBytes> => plainGet(member, path, options);
-  if (!asker || boxKey === undefined) return plain();
+  if (!asker || boxKey === undefined || options.body) return plain();
   const sealed = (): Promise<HttpBytes | null> => sealedGet({ ...member, boxKey }, path, { ...options, asker });
   if (!secret && isLoopback(member.host)) {
     const answer = await plain();
@@ -116,11 +125,13 @@ async function sealedGet(
   const sealed = sealRequest(nodeCrypto, { cluster: asker.cluster, replica, boxKey }, request);
   const url = adminUrl(member, SEALED_PATH);
   const answer = await httpBytes(url, { ...options, bytesMax: bytesMax + SEAL_BYTES_MAX, body: sealed.message });
-  if (answer.problem !== null) return answer.status === UNKNOWN_PATH ? null : answer;
+  if (answer.problem !== null) return answer.status === NOT_FOUND ? null : answer;
   const opened = sealed.open(answer.bytes);
-  if (!opened) return { problem: "answers something else" };
-  const { status, body: bytes } = opened;
-  if (status === 200) return { bytes, problem: null };
+  return opened ? sealedBytes(opened) : { problem: "answers something else" };
+}
+
+export function sealedBytes({ status, body: bytes }: SealedAnswer): HttpBytes {
+  if (status === 200 || status === 204) return { bytes, problem: null };
   const why =
     status === FORBIDDEN ? /^[ -~]{1,120}(?=\n$)/.exec(Buffer.from(bytes).toString("latin1"))?.[0] : undefined;
   return { problem: why === undefined ? `HTTP ${status}` : `refuses: ${why}`, status };
@@ -145,7 +156,7 @@ export async function httpBytes(
     const signal = AbortSignal.timeout(timeoutMs);
     const method = body ? { method: "POST", body: Uint8Array.from(body) } : {};
     const response = await fetch(url, { signal, redirect: "error", headers, ...method });
-    if (!response.ok || !response.body) {
+    if (!response.ok) {
       await response.body?.cancel();
       const { status } = response;
       return { problem: status === FORBIDDEN ? "answers only with a key (--identity)" : `HTTP ${status}`, status };
@@ -173,5 +184,5 @@ function problemOf(error: unknown): string {
   if (error instanceof DOMException && error.name === "TimeoutError") return "no answer in time";
   const { code } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "does not speak TLS (--secure)";
-  return code === "ECONNREFUSED" ? "not running" : `unreachable (${code ?? "no connection"})`;
+  return code === "ECONNREFUSED" ? NOT_RUNNING : `unreachable (${code ?? "no connection"})`;
 }

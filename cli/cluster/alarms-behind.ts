@@ -7,7 +7,7 @@ import { chooseCluster, type Globals } from "../input/globals.ts";
 import { newestFile } from "./session.ts";
 import { alarmLines } from "./status-text.ts";
 
-const ANSWER_MS_MAX = 500;
+const ANSWER_MS_MAX = 1_000;
 const ASKED_AFTER: ReadonlySet<ErrorCode> = new Set([
   "TIMEOUT",
   "QUORUM_UNAVAILABLE",

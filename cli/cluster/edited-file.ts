@@ -8,7 +8,7 @@ import { editsOf } from "../../protocol/membership/cluster-edits.ts";
 import type { ClusterChoice } from "../input/globals.ts";
 import type { Asker } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
-import { adminText, type StatusAnswer } from "./replica-status.ts";
+import { memberText, type StatusAnswer } from "./replica-status.ts";
 import { newestFile } from "./session.ts";
 
 /** One line for each other version of the file. Of two versions, the one that more replicas have is the original. */
@@ -25,7 +25,7 @@ export async function editedLines(
   for (const genesis of others) {
     const replicas = holders(genesis);
     const member = (await newestFile(choice)).members.find(({ id }) => id === replicas[0]);
-    const answer = member && (await adminText(member, "/cluster.json", asking));
+    const answer = member && (await memberText(member, "/cluster.json", asking));
     if (answer?.problem !== null) continue;
     try {
       const theirs = clusterFileFrom(utf8(answer.text), "");

@@ -1,5 +1,6 @@
 /** How `kv` reaches the replicas. `--secure` holds for the whole process, so it is kept here and not passed around. */
 
+import type { Transport } from "../../client/base/ports.ts";
 import type { Asker, Io, Network } from "../terminal/io.ts";
 
 let secure = false;
@@ -12,9 +13,11 @@ export function isSecure(): boolean {
   return secure;
 }
 
-export async function networkOf(io: Io, asker: Asker | null = null): Promise<Network> {
-  if (io.network) return { ...io.network, asker };
+export async function realTransport(): Promise<Transport> {
   const { wssTransport, wsTransport } = await import("../../client/transports/transport-ws.ts");
-  // Node loads `fetch` at its first use, which takes time and which most commands do not need.
-  return { transport: secure ? wssTransport : wsTransport, fetch: (...args) => fetch(...args), asker };
+  return secure ? wssTransport : wsTransport;
+}
+
+export async function networkOf(io: Io, asker: Asker | null = null): Promise<Network> {
+  return { ...(io.network ?? { transport: await realTransport() }), asker };
 }

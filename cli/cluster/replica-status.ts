@@ -1,5 +1,5 @@
 /**
- * Reads what replicas report about themselves at their admin ports. Only the form of a report is checked: its content
+ * Reads what replicas report about themselves. Only the form of a report is checked: its content
  * is one replica's word.
  */
 import { z } from "zod";
@@ -9,7 +9,8 @@ import { REPLICAS_MAX } from "../../protocol/base/limits.ts";
 import { type ClusterFile, keySchema } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import type { Asker } from "../terminal/io.ts";
-import { type AdminAddress, adminGet, FORBIDDEN } from "./admin-port.ts";
+import { FORBIDDEN, NOT_RUNNING } from "./admin-port.ts";
+import { askMember, type MemberAddress, type MemberBytes } from "./member-ports.ts";
 
 const count = z.int().min(0);
 /** Since 1970, up to the largest time that a `Date` can hold. */
@@ -162,28 +163,46 @@ export interface StatusAnswer {
   readonly problem: string | null;
   /** The replica answers, but not to this caller. */
   readonly refuses?: boolean;
+  /** The ports that gave no report, each with its problem. */
+  readonly tried?: string;
 }
 
 export type Member = ClusterFile["members"][number];
 
-export function askReplicas(
-  { clusterId, members }: ClusterFile,
+export async function askReplicas(
+  file: ClusterFile,
   timeoutMs: number,
   asker: Asker | null = null,
 ): Promise<StatusAnswer[]> {
-  return Promise.all(members.map((member) => askReplica(member, { clusterId, timeoutMs, asker })));
+  const { clusterId, members } = file;
+  const answers = await Promise.all(members.map((member) => askReplica(member, { clusterId, timeoutMs, asker })));
+  return answers.map((answer) =>
+    answer.problem === NOT_RUNNING && isLinked(answer.replica, answers, file) ? { ...answer, problem: CLOSED } : answer,
+  );
+}
+
+/** A replica that fetches a state has links, but no client port. */
+const CLOSED = "runs, but its ports are closed";
+
+function isLinked(replica: number, answers: readonly StatusAnswer[], file: ClusterFile): boolean {
+  const linked = answers.filter(({ status }) =>
+    status?.peers?.some((peer) => peer.replica === replica && peer.connected),
+  );
+  return linked.length >= weakQuorumOf(file);
 }
 
 /** An answer of another replica or cluster at that address does not count. */
 export async function askReplica(
-  member: AdminAddress,
+  member: MemberAddress,
   { clusterId, ...limits }: { clusterId: string; timeoutMs: number; asker: Asker | null },
 ): Promise<StatusAnswer> {
   const { id: replica, host, adminPort } = member;
   const about = { replica, host, adminPort };
-  const body = await adminText(member, "/status", limits);
-  if (body.problem !== null)
-    return { ...about, status: null, problem: body.problem, refuses: body.status === FORBIDDEN };
+  const body = await memberText(member, "/status", limits);
+  if (body.problem !== null) {
+    const { problem, tried } = body;
+    return { ...about, status: null, problem, refuses: body.status === FORBIDDEN, tried };
+  }
   const status = parseStatus(body.text);
   if (!status) return { ...about, status: null, problem: "answers something else" };
   if (status.cluster !== clusterId) return { ...about, status: null, problem: "belongs to another cluster" };
@@ -205,11 +224,11 @@ function parseJson(text: string): unknown {
 
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
-export async function adminText(
-  member: AdminAddress,
+export async function memberText(
+  member: MemberAddress,
   path: string,
   { timeoutMs, asker }: { readonly timeoutMs: number; readonly asker: Asker | null },
-): Promise<{ readonly text: string; readonly problem: null } | { readonly problem: string; readonly status?: number }> {
-  const answer = await adminGet(member, path, { timeoutMs, bytesMax: ANSWER_BYTES_MAX, asker });
+): Promise<{ readonly text: string; readonly problem: null } | Exclude<MemberBytes, { readonly problem: null }>> {
+  const answer = await askMember(member, path, { timeoutMs, bytesMax: ANSWER_BYTES_MAX, asker });
   return answer.problem === null ? { text: Buffer.from(answer.bytes).toString("utf8"), problem: null } : answer;
 }

@@ -79,6 +79,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     ...historyLines(cluster),
     ...diskLines(cluster),
     ...(wide ? roundTripTable(cluster) : roundTripLines(cluster)),
+    ...triedLines(cluster),
     ...recoveryLines(cluster),
     ...alarmLines(cluster, nowMs),
   ].map((line) => `${line}\n`);
@@ -171,6 +172,12 @@ function roundTripTable({ replicas }: ClusterStatus): string[] {
   };
   const rows = ids.map((from) => [`from ${from}`, ...ids.map((to) => cell(from, to))]);
   return [tableText(["round trips (ms)", ...ids.map((to) => `to ${to}`)], rows).trimEnd()];
+}
+
+function triedLines({ replicas }: ClusterStatus): string[] {
+  return replicas.flatMap(({ replica, host, tried }) =>
+    tried === undefined ? [] : [printableText(`replica ${replica} at ${host}: ${tried}`)],
+  );
 }
 
 export function recoveryLines(cluster: ClusterStatus): string[] {

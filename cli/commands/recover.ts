@@ -30,8 +30,8 @@ export function recoverCommand(io: Io): Command {
           "Stop the replica first. The command moves its journal, state and staging to aside/recover-N in its data directory, and deletes\n" +
           "nothing. At its next start, kv-server fetches the state and the log from the other replicas and verifies them. Recover only\n" +
           "one replica at a time: until it votes again, it counts as one of the f faulty ones. The command first asks the other\n" +
-          "replicas whether they are a quorum. With --yes it stops if they are not (exit code 3), and only warns if their admin ports\n" +
-          "do not answer. --wait has no time limit unless --timeout is given (then exit code 3).",
+          "replicas whether they are a quorum. With --yes it stops if they are not (exit code 3), and only warns if they do not\n" +
+          "answer. --wait has no time limit unless --timeout is given (then exit code 3).",
         json: '{"replica":3,"dataDir","aside":"…/aside/recover-1","moved":["journal","state"]}',
         examples: [
           "kv recover --replica 3",

@@ -114,7 +114,7 @@ function setCommand(io: Io): Command {
     });
 }
 
-/** An administrator need not be a client: a quorum of equal reports at the admin ports also proves the limits. */
+/** An administrator need not be a client: a quorum of equal reports of replicas also proves the limits. */
 async function limitsInForce(
   globals: Globals,
   io: Io,
@@ -135,7 +135,7 @@ async function limitsInForce(
   const { quorum } = await knownView(cluster);
   const agreed = said.find((one) => said.filter((other) => isDeepStrictEqual(one, other)).length >= quorum);
   if (agreed) return agreed;
-  throw usageError("too few admin ports report the limits in force; name all three, or a client's key with --identity");
+  throw usageError("too few replicas report the limits in force; name all three, or a client's key with --identity");
 }
 
 /** Administrators also read this before they sign new limits. */

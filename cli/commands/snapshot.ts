@@ -58,8 +58,8 @@ function saveCommand(io: Io): Command {
       helpTail({
         notes:
           "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
-          "acknowledged before the command began. The command needs a client key that may read every key, and the admin ports of the\n" +
-          "replicas. --timeout limits how long it waits for checkpoints (default: 2m).",
+          "acknowledged before the command began. The command needs a client key that may read every key.\n" +
+          "--timeout limits how long it waits for checkpoints (default: 2m).",
         json: JSON_FORM,
         examples: [
           "kv snapshot save backup.qsnap",

@@ -124,7 +124,7 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
   const { replicas, reachable, quorum, n } = cluster;
   const missing = missingQuorum(replicas, cluster);
   if (missing === null) return EXIT.OK;
-  const answer = `only ${reachable} of ${n} admin ports answer`;
+  const answer = `only ${reachable} of ${n} replicas report`;
   if (await serves()) {
     if (reachable < quorum) io.stderr.write(`kv: the cluster serves, but ${answer}\n`);
     return EXIT.OK;

@@ -121,8 +121,8 @@ async function refuseRunning(config: ServerConfig, admin: AdminAddress): Promise
 interface Shortage {
   readonly text: string;
   /**
-   * They certainly are too few, or they are in a view that `kv` does not know. A member whose admin port is silent may
-   * still vote, because that port may be open only on its own machine.
+   * They certainly are too few, or they are in a view that `kv` does not know. A member that gives no status may still
+   * vote: an older release reports only at its admin port, which may be closed to others.
    */
   readonly certain: boolean;
   readonly remedy: string;

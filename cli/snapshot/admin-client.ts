@@ -1,5 +1,5 @@
 /**
- * Fetches the parts of a snapshot from admin ports, signed and encrypted (cli/cluster/admin-port.ts). An answer has a
+ * Fetches the parts of a snapshot from replicas, signed and encrypted (cli/cluster/member-ports.ts). An answer has a
  * bounded size and the expected type; the caller must verify its content.
  */
 import { setTimeout as pause } from "node:timers/promises";
@@ -7,7 +7,8 @@ import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
-import { type AdminAddress, adminGet } from "../cluster/admin-port.ts";
+import { DENIED, NOT_FOUND } from "../cluster/admin-port.ts";
+import { askMember, type MemberAddress } from "../cluster/member-ports.ts";
 import type { Asker } from "../terminal/io.ts";
 
 const BUSY_MS = 250;
@@ -18,12 +19,9 @@ export type Told<T> =
   /** `status` is the HTTP status, if there was an answer. */
   | { readonly value: null; readonly problem: string; readonly status?: number | undefined };
 
-/** The HTTP status for a client that may not read every key, or whose clock is wrong. */
-export const DENIED = 401;
-
 export interface AdminClientOptions extends Asker {
   /** Addresses that replace those in the view. */
-  readonly members?: readonly AdminAddress[];
+  readonly members?: readonly MemberAddress[];
   /** For each request. */
   readonly timeoutMs: number;
 }
@@ -41,24 +39,24 @@ export class AdminClient {
   }
 
   /** If `rootsFrom` is above 0, the offer must have a root of that instance or a later one. */
-  offer(member: AdminAddress, rootsFrom: number): Promise<Told<MessageOf<"OFFER">>> {
+  offer(member: MemberAddress, rootsFrom: number): Promise<Told<MessageOf<"OFFER">>> {
     return this.#ask(member, rootsFrom > 0 ? `/snapshot/offer?fresh=${rootsFrom}` : "/snapshot/offer", "OFFER");
   }
 
-  manifest(member: AdminAddress, { instance, root }: Checkpoint): Promise<Told<MessageOf<"MANIFEST">>> {
+  manifest(member: MemberAddress, { instance, root }: Checkpoint): Promise<Told<MessageOf<"MANIFEST">>> {
     return this.#ask(member, `/snapshot/manifest?instance=${instance}&root=${hex(root)}`, "MANIFEST");
   }
 
-  chunk(member: AdminAddress, { instance, root }: Checkpoint, index: number): Promise<Told<MessageOf<"CHUNK">>> {
+  chunk(member: MemberAddress, { instance, root }: Checkpoint, index: number): Promise<Told<MessageOf<"CHUNK">>> {
     return this.#ask(member, `/snapshot/chunk?instance=${instance}&root=${hex(root)}&index=${index}`, "CHUNK");
   }
 
-  history(member: AdminAddress, range: { from: number; to: number }): Promise<Told<MessageOf<"HISTORY">>> {
+  history(member: MemberAddress, range: { from: number; to: number }): Promise<Told<MessageOf<"HISTORY">>> {
     return this.#ask(member, `/snapshot/log?from=${range.from}&to=${range.to}`, "HISTORY");
   }
 
   async #ask<T extends "OFFER" | "MANIFEST" | "CHUNK" | "HISTORY">(
-    member: AdminAddress,
+    member: MemberAddress,
     path: string,
     type: T,
   ): Promise<Told<MessageOf<T>>> {
@@ -66,7 +64,7 @@ export class AdminClient {
     const address = members.find(({ id }) => id === member.id) ?? member;
     for (let attempt = 1; ; attempt++) {
       const options = { asker: this.#options, secret: true, timeoutMs, bytesMax: FRAME_BYTES_MAX };
-      const answer = await adminGet(address, path, options);
+      const answer = await askMember(address, path, options);
       if (answer.problem === null) {
         const message = decodeMessage(answer.bytes);
         if (isRejection(message) || message.type !== type) return { value: null, problem: "answers something else" };
@@ -80,7 +78,8 @@ export class AdminClient {
   }
 }
 
-function problemOf({ status, problem }: { status?: number; problem: string }): string {
+function problemOf({ status, problem, tried }: { status?: number; problem: string; tried: string }): string {
   if (status === DENIED) return "refuses this client, or this time (HTTP 401)";
-  return status === 404 ? "does not offer it (HTTP 404)" : problem;
+  if (status === NOT_FOUND) return "does not offer it (HTTP 404)";
+  return status === undefined ? `does not answer (${tried})` : problem;
 }

@@ -16,7 +16,8 @@ import { type Member, memberOf, type View } from "../../protocol/ordering/view.t
 import { SnapshotWriter } from "../../server/snapshot/file.ts";
 import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
 import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
-import { type AdminClient, DENIED } from "./admin-client.ts";
+import { DENIED } from "../cluster/admin-port.ts";
+import type { AdminClient } from "./admin-client.ts";
 import { type CheckedOffer, checkedOffer, credibleDecided, holdsLog, type Plan, plansOf } from "./plan.ts";
 
 const ASK_AGAIN_MS = 500;

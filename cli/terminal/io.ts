@@ -5,7 +5,7 @@ import type { Readable, Writable } from "node:stream";
 import type { Transport } from "../../client/base/ports.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";
-import type { PublicKeys } from "../../protocol/crypto/identity.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { terminalBytes, terminalText } from "./text.ts";
 
 export const FORMATS = ["simple", "json", "table", "raw"] as const;
@@ -31,18 +31,18 @@ export interface Io {
   readonly network?: Network;
 }
 
-/** `transport` reaches the replicas' gateways, `fetch` their admin ports. */
+/** `transport` reaches the replicas' gateways. `fetch` replaces the real way to their admin ports. */
 export interface Network {
   readonly transport: Transport;
-  readonly fetch: typeof fetch;
+  readonly fetch?: typeof fetch;
   /** Some replicas answer only signed requests. */
   readonly asker?: Asker | null;
 }
 
-/** The client or administrator whose key signs requests to admin ports. */
+/** The client or administrator whose key signs requests to single replicas. */
 export interface Asker {
   readonly cluster: Digest;
-  readonly keys: PublicKeys;
+  readonly keys: Identity;
   readonly sign: Signer;
 }
 

@@ -1,6 +1,6 @@
 /**
  * The local server of `kv ui`. It hands the browser the page, the cluster file and the client's keys; the page then
- * talks to the replicas itself. Only status reports pass through here, because a page cannot read admin ports.
+ * talks to the replicas itself. Only status reports pass through here, because a page cannot fall back to admin ports.
  */
 
 import { existsSync, readFileSync } from "node:fs";

@@ -208,11 +208,17 @@ async function readyFor(
   const { joins, invited } = intent;
   if (!joins) return null;
   const { readiness } = await import("./readiness.ts");
-  const { requireLevel } = await import("./levels.ts");
+  const { askStatus, requireLevel } = await import("./levels.ts");
+  const { askingOver } = await import("../cluster/member-ports.ts");
+  const { recoveryText } = await import("../cluster/status-text.ts");
   const line = lineOn(io);
   let said = "";
   const waiting = readiness({
-    network,
+    ask: askingOver(network),
+    async howFar(at) {
+      const recovery = (await askStatus(network, at))?.recovery;
+      return recovery ? recoveryText(recovery) : null;
+    },
     async look() {
       const view = await administration.follow(FOLLOW_MS);
       line.erase();

@@ -1,9 +1,12 @@
-/** The levels that members report at their admin ports. They suggest, but do not prove, that an upgrade can succeed. */
+/** The levels that members report. They suggest, but do not prove, that an upgrade can succeed. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
-import { levelInForce, levelsIn, type ReplicaStatus } from "../cluster/replica-status.ts";
+import { askMember } from "../cluster/member-ports.ts";
+import { levelInForce, levelsIn, parseStatus, type ReplicaStatus } from "../cluster/replica-status.ts";
 import type { Network } from "../terminal/io.ts";
-import { statusAt } from "./readiness.ts";
+
+const REQUEST_MS_MAX = 2_000;
+const STATUS_BYTES_MAX = 1024 * 1024;
 
 export interface Levels {
   /** Null if too few members answer. */
@@ -33,8 +36,13 @@ export function levelsAmong(view: View, statuses: readonly ReplicaStatus[]): Lev
   };
 }
 
-async function askStatus(network: Network, member: Member, timeoutMs?: number): Promise<ReplicaStatus | null> {
-  const status = await statusAt(network, member, timeoutMs);
+export async function askStatus(
+  network: Network,
+  member: Member,
+  timeoutMs = REQUEST_MS_MAX,
+): Promise<ReplicaStatus | null> {
+  const answer = await askMember(member, "/status", { asker: null, ...network, timeoutMs, bytesMax: STATUS_BYTES_MAX });
+  const status = answer.problem === null ? parseStatus(Buffer.from(answer.bytes).toString("utf8")) : null;
   return status?.replica === member.id ? status : null;
 }
 

@@ -7,20 +7,16 @@
  */
 
 import { setTimeout as pause } from "node:timers/promises";
+import type { MemberRequest } from "../../client/admin/member-requests.ts";
+import { textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { hostPort } from "../../protocol/config/host-name.ts";
 import { parseReady, type ReadyAnswer } from "../../protocol/config/member-file.ts";
 import type { Ready } from "../../protocol/membership/reconfiguration.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
-import { adminGet, adminUrl, bodyOf } from "../cluster/admin-port.ts";
-import { parseStatus, type ReplicaStatus } from "../cluster/replica-status.ts";
-import { recoveryText } from "../cluster/status-text.ts";
-import type { Network } from "../terminal/io.ts";
 
 const POLL_MS = 500;
 const LOOK_EVERY_MS = 5_000;
-const REQUEST_MS_MAX = 2_000;
-const ANSWER_BYTES_MAX = 64 * 1024;
+const LIMITS = { timeoutMs: 2_000, bytesMax: 64 * 1024 };
 const FETCHING = "it fetches the state";
 
 export interface Joining {
@@ -34,8 +30,18 @@ export interface Joining {
   readonly invitation: Uint8Array | null;
 }
 
+/** `MemberRequests.ask` is one. It never rejects. */
+export type AskMember = (
+  member: Member,
+  request: MemberRequest,
+) => Promise<
+  { readonly problem: null; readonly status: number; readonly body: Uint8Array } | { readonly problem: string }
+>;
+
 export interface Awaited {
-  readonly network: Network;
+  readonly ask: AskMember;
+  /** The replica's own account of how much it has fetched, or null. */
+  readonly howFar?: (at: Member) => Promise<string | null>;
   /**
    * Called repeatedly, because the view may change. @throws QuorateError REFUSED if the change has become impossible
    */
@@ -49,13 +55,13 @@ export interface Awaited {
 
 /** @throws QuorateError TIMEOUT with the replica's last answer; REFUSED */
 export async function readiness(options: Awaited): Promise<Ready> {
-  const { network, waitMs } = options;
+  const { waitMs } = options;
   const end = performance.now() + waitMs;
   let joining = await invited(options);
   let lookedAt = performance.now();
   for (;;) {
     const { view, member, at } = joining;
-    const told = await askReady(network, at);
+    const told = await askReady(options, at);
     if (typeof told !== "string") {
       const mine = told.replica === member.id && told.view === view.digest;
       if (mine && options.accepts(told.ready)) return told.ready;
@@ -65,7 +71,7 @@ export async function readiness(options: Awaited): Promise<Ready> {
       const message = `replica ${member.id} is not ready: ${said}; check that it is running, read its log, and try again`;
       throw new QuorateError("TIMEOUT", message, { replica: member.id });
     }
-    const detail = told === FETCHING ? await howFar(network, at) : null;
+    const detail = told === FETCHING ? ((await options.howFar?.(at)) ?? null) : null;
     options.onProgress(`waiting for replica ${member.id}: ${said}`, detail);
     await pause(Math.min(POLL_MS, Math.max(1, end - performance.now())));
     if (performance.now() - lookedAt < LOOK_EVERY_MS) continue;
@@ -74,54 +80,19 @@ export async function readiness(options: Awaited): Promise<Ready> {
   }
 }
 
-async function invited({ network: { fetch }, look }: Awaited): Promise<Joining> {
+async function invited({ ask, look }: Awaited): Promise<Joining> {
   const joining = await look();
   const { view, invitation: body } = joining;
-  if (body === null) return joining;
-  const post = async (member: Member): Promise<void> => {
-    const signal = AbortSignal.timeout(REQUEST_MS_MAX);
-    const headers = { "content-type": "application/octet-stream" };
-    const response = await fetch(adminUrl(member, "/invitation"), { method: "POST", body, headers, signal });
-    await response.body?.cancel();
-  };
-  await Promise.allSettled(view.members.map(post));
+  if (body) await Promise.all(view.members.map((member) => ask(member, { path: "/invitation", body, ...LIMITS })));
   return joining;
 }
 
-/** A string is the reason why there is no answer. */
-async function askReady(network: Network, member: Member): Promise<ReadyAnswer | string> {
-  const got = await textAt(network, member, "/ready");
-  if (!got) return `there is no answer from ${hostPort(member.host, member.adminPort)}`;
-  if (got.status === 404) return FETCHING;
-  return parseReady(got.text) ?? `it answers something else (HTTP ${got.status})`;
-}
-
-async function howFar(network: Network, member: Member): Promise<string | null> {
-  const recovery = (await statusAt(network, member))?.recovery;
-  return recovery ? recoveryText(recovery) : null;
-}
-
-export async function statusAt(
-  { fetch, asker = null }: Network,
-  member: Member,
-  timeoutMs = REQUEST_MS_MAX,
-): Promise<ReplicaStatus | null> {
-  const answer = await adminGet(member, "/status", { asker, fetch, timeoutMs, bytesMax: ANSWER_BYTES_MAX });
-  return answer.problem === null ? parseStatus(Buffer.from(answer.bytes).toString("utf8")) : null;
-}
-
-/** Null if there is no answer; the text is empty if it is too long. */
-async function textAt(
-  { fetch }: Network,
-  member: Member,
-  path: string,
-): Promise<{ status: number; text: string } | null> {
-  try {
-    const signal = AbortSignal.timeout(REQUEST_MS_MAX);
-    const response = await fetch(adminUrl(member, path), { signal, redirect: "error" });
-    const body = await bodyOf(response, ANSWER_BYTES_MAX);
-    return { status: response.status, text: body?.toString("utf8") ?? "" };
-  } catch {
-    return null;
+/** A string is the reason why there is no READY. */
+async function askReady({ ask }: Awaited, member: Member): Promise<ReadyAnswer | string> {
+  const answer = await ask(member, { path: "/ready", ...LIMITS });
+  if (answer.problem !== null) {
+    return `it gives no answer at ${member.host} (${answer.problem}); its client port opens when it has fetched the state`;
   }
+  if (answer.status === 404) return FETCHING;
+  return parseReady(textOf(answer.body) ?? "") ?? `it answers something else (HTTP ${answer.status})`;
 }

@@ -118,7 +118,7 @@ function requireEverybody(view: View, { newest }: Levels, without: readonly Repl
   const silent = asked.filter((id) => !newest.has(id));
   if (silent.length === 0) return;
   const todo = "start it, or use --without if it will start again with the new release";
-  const message = `replica ${silent.join(", ")} does not answer at its admin port, so it is not known which level it supports; ${todo}`;
+  const message = `replica ${silent.join(", ")} does not answer at its client port or admin port (kv status shows why), so it is not known which level it supports; ${todo}`;
   throw new QuorateError("QUORUM_UNAVAILABLE", message, { replicas: silent });
 }
 

@@ -72,8 +72,9 @@ interface Call {
   lostOnce: boolean;
 }
 
+export const TOO_OLD: MemberProblem = { problem: "runs a release that is too old for this", cause: "unsupported" };
 const SOMETHING_ELSE: MemberProblem = { problem: "answers something else", cause: "invalid" };
-const OTHER_KEY: MemberProblem = { problem: "has another key, or does not accept this one's proof", cause: "refused" };
+const OTHER_KEY: MemberProblem = { problem: "has another key, or does not accept this one's proof", cause: "invalid" };
 
 export class MemberLine {
   readonly #member: Member;
@@ -87,6 +88,10 @@ export class MemberLine {
   constructor(member: Member, options: LineOptions) {
     this.#member = member;
     this.#options = options;
+  }
+
+  get connected(): boolean {
+    return this.#expected === null;
   }
 
   ask(request: MemberRequest): Promise<MemberAnswer> {
@@ -125,7 +130,7 @@ export class MemberLine {
   /** A request without an answer keeps its place at the gateway, so the others go on with a new channel. */
   #timedOut(call: Call): void {
     this.#end(call, { problem: "no answer in time", cause: "timeout" });
-    if (call.sent || (this.#expected !== null && this.#calls.size === 0)) this.#drop();
+    if (call.sent || (!this.connected && this.#calls.size === 0)) this.#drop();
     this.#advance();
   }
 
@@ -137,7 +142,7 @@ export class MemberLine {
       this.#fail({ problem: "has an address that cannot be dialled", cause: "unreachable" });
       return;
     }
-    if (this.#expected !== null) return;
+    if (!this.connected) return;
     const calls = [...this.#calls];
     const room = SEALED_PER_CONNECTION_MAX - calls.filter(({ sent }) => sent).length;
     for (const call of calls.filter(({ sent, pause }) => !sent && !pause).slice(0, room)) this.#send(call);
@@ -168,7 +173,7 @@ export class MemberLine {
   }
 
   #onClosed(closed: ChannelClosed): void {
-    const worked = this.#expected === null;
+    const worked = this.connected;
     this.#drop();
     for (const call of this.#calls) {
       if (!worked || call.lostOnce) this.#end(call, problemOf(closed));
@@ -184,8 +189,7 @@ export class MemberLine {
     else if (frame.type === "SEALED_ANSWER") this.#onAnswer(frame);
     else if (frame.type !== "CAPABILITIES") this.#expected = null;
     else if (frame.sealedRequests) this.#expected = "WELCOME";
-    else
-      this.#fail({ problem: "runs an older release, which answers this only at its admin port", cause: "unsupported" });
+    else this.#fail(TOO_OLD);
     this.#advance();
   }
 
@@ -235,8 +239,6 @@ function problemOf({ code, reason }: ChannelClosed): MemberProblem {
   // Without a connection, the reason is a text of this machine's system or WebSocket library.
   if (reason.includes("ECONNREFUSED")) return { problem: "not running", cause: "unreachable" };
   if (/wrong version number/i.test(reason)) return { problem: "does not speak TLS (--secure)", cause: "unreachable" };
-  return {
-    problem: `unreachable (${/\bE[A-Z_]{4,}\b/.exec(reason)?.[0] ?? (reason.replace(/[^ -~]/g, "").slice(0, 120) || "no connection")})`,
-    cause: "unreachable",
-  };
+  const what = /\bE[A-Z_]{4,}\b/.exec(reason)?.[0] ?? reason.replace(/[^ -~]/g, "").slice(0, 120);
+  return { problem: `unreachable (${what || "no connection"})`, cause: "unreachable" };
 }

@@ -16,7 +16,7 @@ import type { Member } from "../../protocol/ordering/view.ts";
 import type { Clock, Transport } from "../base/ports.ts";
 import { type LineOptions, type MemberAnswer, MemberLine, type MemberRequest } from "./member-line.ts";
 
-export type { MemberAnswer, MemberProblem, MemberRequest } from "./member-line.ts";
+export { type MemberAnswer, type MemberProblem, type MemberRequest, TOO_OLD } from "./member-line.ts";
 
 export interface MemberRequestsOptions {
   readonly crypto: Crypto;
@@ -26,6 +26,10 @@ export interface MemberRequestsOptions {
   readonly cluster: Digest;
   /** Of a client or an administrator. */
   readonly identity: Identity;
+}
+
+function keyOf({ id, host, clientPort, boxKey }: Member): string {
+  return `${id} ${host} ${clientPort} ${hex(boxKey)}`;
 }
 
 export class MemberRequests {
@@ -41,10 +45,15 @@ export class MemberRequests {
     if ((request.body ?? EMPTY).length > SEALED_BODY_BYTES_MAX) {
       return Promise.resolve({ problem: "cannot take so large a request", cause: "refused" });
     }
-    const key = `${member.id} ${member.host} ${member.clientPort} ${hex(member.boxKey)}`;
+    const key = keyOf(member);
     const line = this.#lines.get(key) ?? new MemberLine(member, this.#options);
     this.#lines.set(key, line);
     return line.ask(request);
+  }
+
+  /** The member has accepted this identity on a connection that is still open. */
+  isConnected(member: Member): boolean {
+    return this.#lines.get(keyOf(member))?.connected === true;
   }
 
   /** Closes the connections, and ends the waiting requests with a problem. A later `ask` connects again. */

@@ -202,7 +202,7 @@ export class Archive {
     this.#images.request(to, request);
   }
 
-  /** Checkpoints and log for the admin port, from which clients save a snapshot. */
+  /** Checkpoints and log from which clients save a snapshot. */
   source(facts: () => OfferFacts): SnapshotSource {
     const { journal } = this.#parts.storage;
     const image = (request: ImageRequest) => this.#images.read(request);

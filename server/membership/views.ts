@@ -54,6 +54,11 @@ export class Views {
     return this.#chain.newest.administrators.some((key) => sameBytes(key, signKey));
   }
 
+  /** Of the newest view. */
+  isMember(signKey: Uint8Array): boolean {
+    return this.#chain.newest.members.some((member) => sameBytes(member.signKey, signKey));
+  }
+
   /** Adds the stored view links that the chain lacks. */
   load(state: Pick<StateStore, "note">): void {
     let viewId = 0;

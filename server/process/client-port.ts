@@ -40,7 +40,8 @@ export function gatewayOptions(
     ...(config.workers > 0 ? { thread: { failed: (error) => replica.halt(error) } } : {}),
     events: {
       admit: (client) => replica.admits(client),
-      administers: (signKey) => views.administers(signKey),
+      // `kv recover` asks the other members with its replica's key.
+      administers: (signKey) => views.administers(signKey) || views.isMember(signKey),
       timeMs: () => replica.core.time.nowMs,
       admitPlain: (client) => {
         plainClients.tried(client);

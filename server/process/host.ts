@@ -15,7 +15,7 @@
  * 3. A problem that the host cannot repair ends the process: a failed sync, a broken invariant, repeated damage.
  */
 
-import { type Digest, sameBytes } from "../../protocol/base/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
@@ -153,9 +153,7 @@ export class Host implements HostView {
    */
   knows(keys: PublicKeys): boolean {
     const { crypto, cluster, clock } = this.#parts;
-    const { chain } = this.#views;
-    if (this.#views.administers(keys.signKey)) return true;
-    if (chain.newest.members.some(({ signKey }) => sameBytes(signKey, keys.signKey))) return true;
+    if (this.#views.administers(keys.signKey) || this.#views.isMember(keys.signKey)) return true;
     const client = clientIdOf(crypto, keys);
     const stage = this.#stage;
     if (stage.type === "replica") return stage.executor.permits(client, clock.wallMs());

@@ -150,7 +150,7 @@ function stateText(
   if (own?.changing) return "is changing…";
   const condition = own && CONDITIONS[own.condition];
   if (condition) return condition;
-  if (!status) return answering.has(replica) ? `admin port: ${problem}` : (problem ?? "does not answer");
+  if (!status) return answering.has(replica) ? `no status: ${problem}` : (problem ?? "does not answer");
   const state = status.state ?? "voting";
   const does = STATES[state] ?? state;
   if (lag < LAG_SHOWN) return does;

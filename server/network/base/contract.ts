@@ -73,7 +73,7 @@ export interface ClientConnection {
 
 export interface GatewayEvents {
   admit(client: Digest): boolean;
-  /** A sender that signs with an administrator's key may connect to send statements. By default no key is one. */
+  /** A sender that signs with such a key may connect without being a client. By default no key is one. */
   administers?(signKey: Uint8Array): boolean;
   /** Whether an authenticated client may stay without encryption. True by default. */
   admitPlain?(client: Digest): boolean;

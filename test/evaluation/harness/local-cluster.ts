@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
-import { adminText, askReplicas, type ReplicaStatus } from "../../../cli/cluster/replica-status.ts";
+import { askReplicas, memberText, type ReplicaStatus } from "../../../cli/cluster/replica-status.ts";
 import { addressesOf, firstTaken } from "../../../cli/local/ports.ts";
 import {
   isExit,
@@ -244,7 +244,7 @@ export class LocalCluster {
   async #get(id: number, path: string): Promise<string | null> {
     const member = this.file.members.find((other) => other.id === id);
     if (!member) return null;
-    const answer = await adminText(member, path, { timeoutMs: DETAIL_MS_MAX, asker: null });
+    const answer = await memberText(member, path, { timeoutMs: DETAIL_MS_MAX, asker: null });
     return answer.problem === null ? answer.text : null;
   }
 

@@ -45,7 +45,7 @@ describe("the headline", () => {
     const one = [...everybody.slice(0, 3), answer(3, null)];
     const { headline, rows } = pictureOf(known(one, { answering: new Set([3]) }));
     expect(headline).not.toContain("does not answer");
-    expect(rows[3]).toMatchObject({ state: "admin port: not running" });
+    expect(rows[3]).toMatchObject({ state: "no status: not running" });
   });
 
   test("without any report, the page does not say who leads", () => {

@@ -185,7 +185,9 @@ describe("kv view add, replace, remove, set-f", () => {
     readies.delete(7052);
     // Long enough that it is not over before the first look.
     const silent = await kv("view", "add", file, "--yes", "--wait", "2s");
-    expect(silent.err).toMatch(/kv: waiting for replica 5: there is no answer from 127.0.0.1:7052\n/);
+    expect(silent.err).toMatch(
+      /kv: waiting for replica 5: it gives no answer at 127.0.0.1 \(client port 7050: .+; admin port 7052: .+\); its client/,
+    );
     expect([silent.code, cluster.view.id]).toEqual([3, 0]);
   });
 

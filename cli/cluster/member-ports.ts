@@ -1,0 +1,210 @@
+/**
+ * Asks one replica at whichever port answers (protocol section 2, "Sealed requests"): the client port first, then the
+ * admin port, which other parties may be unable to reach. Guarantees:
+ * - A request ends within its time limit. A failed one returns its problem and the ports that were tried.
+ * - A port whose packets are dropped delays the answer of the other port by at most `SILENT_MS`.
+ */
+import { lookup } from "node:dns/promises";
+import { connect } from "node:net";
+import {
+  type MemberAnswer,
+  type MemberProblem,
+  type MemberRequest,
+  MemberRequests,
+  TOO_OLD,
+} from "../../client/admin/member-requests.ts";
+import { systemClock } from "../../client/base/clock.ts";
+import type { Transport } from "../../client/base/ports.ts";
+import { EMPTY, fromHex, hex } from "../../protocol/base/bytes.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import { isLoopback, isThisMachine } from "../../server/ports/this-machine.ts";
+import type { Asker, Network } from "../terminal/io.ts";
+import {
+  type AdminAddress,
+  type AdminGet,
+  adminGet,
+  DENIED,
+  FORBIDDEN,
+  type HttpBytes,
+  NOT_RUNNING,
+  sealedBytes,
+} from "./admin-port.ts";
+import { realTransport } from "./network.ts";
+
+/** A port that has not accepted a connection after this time is probably behind a firewall. */
+const SILENT_MS = 400;
+/** Connections are kept for this long after the last answer. */
+const KEEP_MS = 5_000;
+const NO_CONNECTION = "no connection in time";
+const OLD_AND_SHUT = "runs an older release, and its admin port is closed";
+
+/** Without `clientPort` and the keys, only the admin port is asked. */
+export type MemberAddress = AdminAddress & { readonly clientPort?: number; readonly signKey?: Uint8Array | string };
+
+export interface MemberGet extends AdminGet {
+  /** The real network by default. */
+  readonly transport?: Transport;
+}
+
+/** `tried` names each port with its problem. */
+export type MemberBytes = Extract<HttpBytes, { readonly problem: null }> | (Failure & { readonly tried: string });
+
+type Failure = Exclude<HttpBytes, { readonly problem: null }>;
+
+interface Kept {
+  readonly requests: MemberRequests;
+  /** By address: until when the replica counts as too old for its client port. */
+  readonly oldUntilMs: Map<string, number>;
+  asking: number;
+  idle?: NodeJS.Timeout;
+}
+
+const clock = systemClock();
+const kept = new WeakMap<Transport, Map<string, Kept>>();
+
+export async function askMember(address: MemberAddress, path: string, options: MemberGet): Promise<MemberBytes> {
+  const { asker, timeoutMs } = options;
+  const member = memberAt(address);
+  if (!member || !asker) {
+    const answer = await adminGet(address, path, options);
+    if (answer.problem === null) return answer;
+    const hint = member ? "; the client port answers only with a key (--identity)" : "";
+    return { ...answer, tried: `${portText("admin", address.adminPort, answer)}${hint}` };
+  }
+  const connections = keptFor(options.transport ?? (await realTransport()), asker);
+  const startMs = clock.monotonicMs();
+  const elapsedMs = (): number => clock.monotonicMs() - startMs;
+  const atAdmin = (connectMs: number | null): Promise<HttpBytes> =>
+    atAdminPort(address, path, { ...options, connectMs, timeoutMs: Math.max(1, Math.ceil(timeoutMs - elapsedMs())) });
+
+  const atClient = atClientPort(connections, member, { ...options, path });
+  const slow = await isSlowToConnect(atClient, () => connections.requests.isConnected(member), timeoutMs);
+  const early = slow ? atAdmin(null) : null;
+  const first = await Promise.race([atClient.then(() => null), ...(early ? [early] : [])]);
+  if (first?.problem === null) return first;
+
+  const answer = await atClient;
+  const client = answer.problem === null ? sealedBytes(answer) : failureOf(answer, options);
+  if (client.problem === null) return client;
+  const tried = portText("client", member.clientPort, client);
+  // A refused request may need no signature at the admin port, and so no right clock.
+  const isFinal = answer.problem === null ? answer.status !== FORBIDDEN : answer.cause === "timeout" && !early;
+  if (isFinal) return { ...client, tried };
+  const admin = await (early ?? atAdmin(answer === TOO_OLD ? null : Math.max(SILENT_MS, 2 * elapsedMs())));
+  if (admin.problem === null) return admin;
+  const clearer = answer.problem === null ? client : clearerOf(client, admin);
+  return { ...clearer, tried: `${tried}; ${portText("admin", address.adminPort, admin)}` };
+}
+
+/** A key that may not connect gets the status with which the route would refuse it. */
+function failureOf({ problem, cause }: MemberProblem, { secret }: MemberGet): Failure {
+  return cause === "refused" ? { problem, status: secret ? DENIED : FORBIDDEN } : { problem };
+}
+
+/** Of two failures, the one that says more about the replica. */
+function clearerOf(client: Failure, admin: Failure): Failure {
+  const isShut = admin.problem === NOT_RUNNING || admin.problem === NO_CONNECTION;
+  if (client.problem === TOO_OLD.problem) return isShut ? { problem: OLD_AND_SHUT } : admin;
+  return admin.status !== undefined || (client.problem === NOT_RUNNING && !isShut) ? admin : client;
+}
+
+/** `askMember` in the form of `MemberRequests.ask`. The body of an answer with an error status is left out. */
+export function askingOver(network: Network) {
+  return async (member: Member, { path, ...request }: MemberRequest) => {
+    const answer = await askMember(member, path, { asker: null, ...network, ...request });
+    if (answer.problem === null) return { problem: null, status: 200, body: answer.bytes };
+    const { status, tried } = answer;
+    return status === undefined || status === FORBIDDEN ? { problem: tried } : { problem: null, status, body: EMPTY };
+  };
+}
+
+function portText(name: "client" | "admin", port: number, { problem }: Failure): string {
+  return `${name} port ${port}: ${problem === NOT_RUNNING ? "closed" : problem}`;
+}
+
+function memberAt({ id, host, clientPort, adminPort, signKey, boxKey }: MemberAddress): Member | null {
+  if (clientPort === undefined || signKey === undefined || boxKey === undefined) return null;
+  const bytes = (key: Uint8Array | string): Uint8Array => (typeof key === "string" ? fromHex(key) : key);
+  return { id, host, clientPort, peerPort: 0, adminPort, signKey: bytes(signKey), boxKey: bytes(boxKey) };
+}
+
+function keptFor(transport: Transport, { cluster, keys: identity }: Asker): Kept {
+  const byAsker = kept.get(transport) ?? new Map<string, Kept>();
+  const key = `${hex(cluster)} ${hex(identity.signKey)}`;
+  const connections = byAsker.get(key) ?? {
+    requests: new MemberRequests({ crypto: nodeCrypto, transport, clock, cluster, identity }),
+    oldUntilMs: new Map(),
+    asking: 0,
+  };
+  kept.set(transport, byAsker.set(key, connections));
+  return connections;
+}
+
+async function atClientPort(
+  connections: Kept,
+  member: Member,
+  request: MemberGet & { readonly path: string },
+): Promise<MemberAnswer> {
+  const { requests, oldUntilMs } = connections;
+  const address = `${member.host} ${member.clientPort}`;
+  if (clock.monotonicMs() < (oldUntilMs.get(address) ?? 0)) return TOO_OLD;
+  clearTimeout(connections.idle);
+  connections.asking++;
+  const answer = await requests.ask(member, request);
+  if (--connections.asking === 0) connections.idle = setTimeout(() => requests.close(), KEEP_MS).unref();
+  if (answer === TOO_OLD) oldUntilMs.set(address, clock.monotonicMs() + KEEP_MS);
+  return answer;
+}
+
+/** Resolves as soon as there is an answer, and otherwise early enough to leave time for the admin port. */
+function isSlowToConnect(answer: Promise<unknown>, isConnected: () => boolean, timeoutMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = clock.after(Math.min(SILENT_MS, timeoutMs / 4), () => resolve(!isConnected()));
+    void answer.then(() => {
+      timer.cancel();
+      resolve(false);
+    });
+  });
+}
+
+/** With `connectMs`, gives up if the port neither accepts nor refuses a connection in that time. */
+async function atAdminPort(
+  address: AdminAddress,
+  path: string,
+  options: AdminGet & { readonly connectMs: number | null },
+): Promise<HttpBytes> {
+  const { connectMs, timeoutMs, fetch } = options;
+  if (fetch) return await adminGet(address, path, options);
+  const startMs = clock.monotonicMs();
+  const silent = connectMs !== null && (await isSilent(address, Math.min(connectMs, timeoutMs)));
+  if (silent) return { problem: NO_CONNECTION };
+  const left = (): AdminGet => ({
+    ...options,
+    timeoutMs: Math.max(1, Math.ceil(startMs + timeoutMs - clock.monotonicMs())),
+  });
+  const answer = await adminGet(address, path, left());
+  if (answer.problem !== NOT_RUNNING || !(await isOwnOuterAddress(address.host))) return answer;
+  // A party's own replica may have its admin port on loopback alone.
+  const own = await adminGet({ ...address, host: "127.0.0.1", direct: true }, path, left());
+  return own.problem === null ? own : answer;
+}
+
+function isSilent({ host, adminPort: port }: AdminAddress, waitMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port });
+    const end = (silent: boolean): void => {
+      timer.cancel();
+      socket.destroy();
+      resolve(silent);
+    };
+    const timer = clock.after(waitMs, () => end(true));
+    socket.on("connect", () => end(false)).on("error", () => end(false));
+  });
+}
+
+async function isOwnOuterAddress(host: string): Promise<boolean> {
+  if (isLoopback(host)) return false;
+  const found = await lookup(host, { all: true }).catch(() => []);
+  return found.some(({ address }) => isThisMachine(address));
+}
