@@ -41,7 +41,7 @@ import { decodeChain, VIEWS_SUFFIX } from "../protocol/membership/view-chain.ts"
 import { type Member, memberOf, type ReplicaId, type View } from "../protocol/ordering/view.ts";
 import { areErased } from "./ports/erase-keys.ts";
 
-export { prepareDirectory as prepareDataDirectory } from "../storage/directory/on-disk.ts";
+export { FOUNDING_MARKER, prepareDirectory as prepareDataDirectory } from "../storage/directory/on-disk.ts";
 export { NOT_REPORTED } from "../storage/directory/recovered.ts";
 export { isLocked } from "../storage/leveldb/lock-probe.ts";
 

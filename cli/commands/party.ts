@@ -23,11 +23,13 @@ import { placeIn } from "../local/member-place.ts";
 import type { NewPartyFolder } from "../party/write-party.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
+import { foundCommand } from "./party-found.ts";
 
 export function partyCommand(io: Io): Command {
   return new Command("party")
     .description("found a cluster with other parties, or change its parties")
     .addCommand(partyInitCommand(io))
+    .addCommand(foundCommand(io))
     .addCommand(fingerprintCommand(io))
     .addHelpText(
       "after",

@@ -113,7 +113,7 @@ async function writeFiles(directory: string, options: NewCluster): Promise<Clust
 }
 
 /** Each replica gets its own copy, so that a damaged file affects only one. Copies share blocks where they can. */
-async function placeSnapshot(file: string, target: string): Promise<void> {
+export async function placeSnapshot(file: string, target: string): Promise<void> {
   await copyFile(file, target, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
   await chmod(target, 0o600);
   await syncPath(target);

@@ -10,8 +10,8 @@ import { keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import {
   byRole,
+  isPartyName,
   PARTY_FILE_SUFFIX,
-  PARTY_NAME,
   PARTY_NAME_RULE,
   type Party,
   partyFileText,
@@ -39,7 +39,7 @@ export interface NewPartyFolder {
 
 /** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
 export async function writeParty({ directory, name, address, joins }: NewPartyFolder): Promise<Party> {
-  if (!PARTY_NAME.test(name)) throw new QuorateError("INVALID_ARGUMENT", `the name of a party ${PARTY_NAME_RULE}`);
+  if (!isPartyName(name)) throw new QuorateError("INVALID_ARGUMENT", `the name of a party ${PARTY_NAME_RULE}`);
   if (!isAddress(address)) throw new QuorateError("INVALID_ARGUMENT", `"${address.host}" is no host name or address`);
   const identities = byRole(() => newIdentity(nodeCrypto));
   const place = joins ? { join: { clusterId: joins.clusterFile.clusterId, replica: joins.id } } : {};

@@ -126,9 +126,13 @@ export function charterText(charter: Charter): string {
   return `${JSON.stringify(charterSchema.parse(charter), null, 2)}\n`;
 }
 
-/** Null if the JSON has another form. */
-export function charterIn(json: unknown): Charter | null {
-  return charterSchema.safeParse(json).data ?? null;
+/** Null if the text has another form. Only its cluster file shows whether the charter is the right one. */
+export function charterIn(text: string): Charter | null {
+  try {
+    return charterSchema.parse(JSON.parse(text));
+  } catch {
+    return null;
+  }
 }
 
 export function charteredClusterFile(crypto: Crypto, charter: Charter): ClusterFile {

@@ -15,11 +15,11 @@ import { addressUsed } from "../membership/next-view.ts";
 import { type Address, isAddress } from "../membership/reconfiguration.ts";
 import { ALL_RIGHTS, type Grant } from "../ordering/grants.ts";
 import { type Member, type ReplicaId, type View, writeTag } from "../ordering/view.ts";
+import { isName, partyOf } from "./names.ts";
 
 export const PARTY_FILE_SUFFIX = ".party.json";
 /** A party file has about 1,200 bytes, or twice as many in UTF-16. */
 export const PARTY_FILE_BYTES_MAX = 16 * 1024;
-export const PARTY_NAME = /^[a-z0-9-]{1,32}$/;
 export const PARTY_NAME_RULE = "must be 1 to 32 characters from a-z, 0-9 and -";
 export const ROLES: readonly Role[] = ["replica", "admin", "client"];
 
@@ -33,7 +33,7 @@ const { id, host, clientPort, peerPort, adminPort } = memberSchema.shape;
 
 export const partyFileSchema = z.strictObject({
   format: z.literal(1),
-  name: z.string().check(z.regex(PARTY_NAME, PARTY_NAME_RULE)),
+  name: z.string().check(z.refine(isPartyName, PARTY_NAME_RULE)),
   /** The newest level of the party's release. */
   level: z.int().check(z.minimum(HARDENING_LEVEL), z.maximum(LEVEL_MAX)),
   address: z.strictObject({ host, clientPort, peerPort, adminPort }),
@@ -56,6 +56,10 @@ export interface Party {
 }
 
 export type NewParty = Pick<PartyFile, "name" | "level" | "address" | "join">;
+
+export function isPartyName(text: string): boolean {
+  return isName(text) && partyOf(text) === text;
+}
 
 export function signPartyFile(crypto: Crypto, party: NewParty, identities: Record<Role, Identity>): PartyFile {
   const keys = byRole((role) => ({ signKey: hex(identities[role].signKey), boxKey: hex(identities[role].boxKey) }));

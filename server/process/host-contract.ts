@@ -72,7 +72,7 @@ export interface HostParts {
   readonly observer: DriverObserver;
   /** Whether a disk that was full has space again. */
   readonly hasSpace: () => Promise<boolean>;
-  /** Installs the snapshot with which the cluster begins, if necessary. See `foundOrigin` for the results. */
+  /** Installs the state with which the cluster begins, if necessary. See `foundOrigin` for the results. */
   readonly found?: (storage: Storage) => Promise<"ready" | "installed" | "gone">;
   /** The cluster has removed this replica, and nobody needs its data any more. The caller erases the keys and exits. */
   readonly retired: () => void;

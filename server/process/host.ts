@@ -40,7 +40,7 @@ import { Rollback } from "./rollback.ts";
 import { transferStage } from "./transfer-stage.ts";
 
 const UNFOUNDED =
-  "the snapshot that this cluster begins with is missing or damaged in the data directory: the state comes from the other members once they have executed something, or copy the file from one of them and start again";
+  "the charter.json or data/snapshot that this cluster begins with is missing or damaged here: the state comes from the other members once they have executed something, or copy the file from one of them and start again";
 /** Between two attempts to fetch a checkpoint that perhaps nobody has yet. */
 const UNFOUNDED_PAUSE_US = 5_000_000;
 
@@ -263,7 +263,7 @@ export class Host implements HostView {
 
   /**
    * A transfer only if the log certainly cannot complete the state: batches between the two are missing, or the
-   * snapshot with which the cluster begins.
+   * charter or snapshot with which the cluster begins.
    */
   async #firstStage(storage: Storage): Promise<Next> {
     const { found } = this.#parts;

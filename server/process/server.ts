@@ -3,6 +3,7 @@
 import { statfs } from "node:fs/promises";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
+import { isChartered } from "../../protocol/governance/charter.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { openStorage } from "../../storage/directory/on-disk.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
@@ -37,6 +38,7 @@ import type { RequestHooks } from "../requests/request-hooks.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { kvService } from "../service/kv-service.ts";
 import { SnapshotAccess, type SnapshotSource } from "../snapshot/access.ts";
+import { readCharter } from "../snapshot/charter-state.ts";
 import { foundOrigin } from "../snapshot/founding.ts";
 import { AdminEndpoint } from "./admin-endpoint.ts";
 import { gatewayOptions } from "./client-port.ts";
@@ -102,7 +104,9 @@ export async function startServer(
   waiting = new AddressWait(output),
 ): Promise<RunningServer> {
   const { cluster, replica: self, dataDir, workers } = config;
-  if (cluster.origin && application.service !== kvService) {
+  const charter = readCharter(serverCrypto, config);
+  const hasSnapshot = isChartered(cluster) ? charter && "snapshot" in charter : cluster.origin;
+  if (hasSnapshot && application.service !== kvService) {
     const why = "only the key-value store can begin with a snapshot; create the cluster without --from-snapshot";
     throw new QuorateError("CONFIG_INVALID", why);
   }
@@ -182,7 +186,7 @@ export async function startServer(
     hasSpace: () => hasSpace(dataDir),
     heap,
     garbage: new Garbage(),
-    found: (storage) => foundOrigin({ directory: dataDir, cluster, crypto: serverCrypto, storage, logger }),
+    found: (storage) => foundOrigin({ directory: dataDir, cluster, charter, crypto: serverCrypto, storage, logger }),
     retired: () => retire(host.views.chain.newest.id),
     fatal: fail,
   });

@@ -1,12 +1,12 @@
 /**
  * *Founds* a replica: makes its first state from the snapshot of another cluster (docs/internals/snapshot-format.md,
- * "Founding").
+ * "Founding"), from a charter (protocol section 11), or from a charter and the snapshot that it names.
  *
  * Guarantees:
- * 1. Every such *founder* verifies the whole file, and that it is the snapshot that cluster.json names.
+ * 1. Every such *founder* verifies the whole file, and that it is the snapshot that cluster.json or the charter names.
  * 2. The new state has the newest version of each key without a lease, with its revisions. The store's revision rises
- *    by the `revisionOffset` in cluster.json. The level stays, because the meaning of the entries depends on it.
- * 3. Clients and sessions are not taken over.
+ *    by the `revisionOffset` in cluster.json. The level stays, unless a charter raises it.
+ * 3. Sessions are not taken over. Grants, names and settings come only from a charter.
  * 4. After a crash, the founding starts from the beginning.
  */
 import { existsSync } from "node:fs";
@@ -14,14 +14,16 @@ import { join } from "node:path";
 import { type Digest, fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { CHARTER_FILE, type Charter, fingerprintOf, isChartered } from "../../protocol/governance/charter.ts";
+import { type Cluster, ORIGIN_REVISION_OFFSET } from "../../protocol/membership/cluster.ts";
 import { ChunkBuilder } from "../../protocol/ordering/image.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../storage/base/contract.ts";
+import { charterEntries, type ReadCharter } from "./charter-state.ts";
 import { SNAPSHOT_FILE } from "./file.ts";
-import { newestEntries } from "./newest-entries.ts";
+import { type Entry, newestEntries } from "./newest-entries.ts";
 import { isOrigin, verifySnapshot } from "./verify.ts";
 
-/** The note in the state that holds the SHA-256 of the snapshot with which it began. */
+/** The note in the state that holds the SHA-256 of the snapshot or charter with which it began. */
 const ORIGIN_NOTE = "origin";
 const CHUNKS_AT_ONCE = 8;
 
@@ -35,25 +37,40 @@ export interface OriginOptions {
   /** The data directory. */
   readonly directory: string;
   readonly cluster: Cluster;
+  readonly charter?: ReadCharter;
   readonly crypto: Crypto;
   readonly storage: Storage;
   readonly logger: Record<"info" | "warn", (detail: Readonly<Record<string, unknown>>, message: string) => void>;
 }
 
 /**
- * Founds the replica if necessary. "ready": nothing to do. "installed": the snapshot has become the state. "gone": the
- * state must be fetched from the others, because the copy is missing, or is damaged and the replica has run before.
- * @throws QuorateError SNAPSHOT_INVALID
+ * Founds the replica if necessary. "ready": nothing to do. "installed": the first state is in place. "gone": the
+ * state must be fetched from the others, because a file is missing, or is damaged and the replica has run before.
+ * @throws QuorateError SNAPSHOT_INVALID, CONFIG_INVALID (the charter), LEVEL_UNKNOWN
  */
 export async function foundOrigin(options: OriginOptions): Promise<"ready" | "installed" | "gone"> {
-  const { directory, cluster, crypto, storage, logger } = options;
+  const { directory, cluster, charter = null, crypto, storage, logger } = options;
   if (!needsFounding(cluster, storage.state)) return "ready";
+  if (charter instanceof QuorateError) {
+    if (!hasRun(storage) || isAlone(cluster, storage)) throw charter;
+    logger.warn({ error: String(charter) }, "the charter is damaged here: the others are asked for the state");
+    return "gone";
+  }
+  if (isChartered(cluster) && !charter) return "gone";
+  if (charter && !charter.snapshot) {
+    await storage.unstage();
+    await stageEntries({ cluster, crypto, staged: await storage.stage() }, charterEntries(crypto, charter));
+    await storage.install(null);
+    logger.info({ fingerprint: fingerprintOf(cluster) }, "the charter is verified and gives the first state");
+    return "installed";
+  }
   if (!existsSync(join(directory, SNAPSHOT_FILE))) return "gone";
-  logger.info({ snapshot: cluster.origin?.snapshot }, "verifying the snapshot that this cluster begins with");
+  const snapshot = charter?.snapshot?.sha256 ?? cluster.origin?.snapshot;
+  logger.info({ snapshot }, "verifying the snapshot that this cluster begins with");
   await storage.unstage();
   const staged = await storage.stage();
   try {
-    await foundFromSnapshot({ directory, cluster, crypto, staged });
+    await foundFromSnapshot({ directory, cluster, charter, crypto, staged });
   } catch (error) {
     if (!isInvalid(error) || isAlone(cluster, storage)) throw error;
     if (!hasRun(storage)) throw withTodo(error);
@@ -100,11 +117,12 @@ function hasRun({ journal, repairs }: Storage): boolean {
 export async function foundFromSnapshot(options: {
   readonly directory: string;
   readonly cluster: Cluster;
+  readonly charter?: Charter | null;
   readonly crypto: Crypto;
   readonly staged: StagedState;
 }): Promise<void> {
-  const { directory, cluster, crypto, staged } = options;
-  const { origin } = cluster;
+  const { directory, cluster, charter = null, crypto, staged } = options;
+  const origin = charter?.snapshot ? { ...charter.snapshot, snapshot: charter.snapshot.sha256 } : cluster.origin;
   if (!origin)
     throw new QuorateError("CONFIG_INVALID", "the cluster file names no origin; there is nothing to found from");
   const file = join(directory, SNAPSHOT_FILE);
@@ -113,9 +131,12 @@ export async function foundFromSnapshot(options: {
     if (!isOrigin(summary, origin)) {
       const why = `is not the snapshot ${origin.snapshot.slice(0, 8)}… of cluster ${origin.clusterId.slice(0, 8)} that`;
       const found = `it has SHA-256 ${hex(summary.sha256)}`;
-      throw new QuorateError("SNAPSHOT_INVALID", `${file} ${why} cluster.json names: ${found}`);
+      throw new QuorateError(
+        "SNAPSHOT_INVALID",
+        `${file} ${why} ${charter ? CHARTER_FILE : "cluster.json"} names: ${found}`,
+      );
     }
-    await stageOrigin({ cluster, crypto, state, level: summary.level, staged });
+    await stageOrigin({ cluster, charter, crypto, state, level: summary.level, staged });
   } finally {
     await state.close();
   }
@@ -124,17 +145,36 @@ export async function foundFromSnapshot(options: {
 /** Like `foundFromSnapshot`, for a snapshot that is verified already. `level` is the snapshot's. */
 export async function stageOrigin(options: {
   readonly cluster: Cluster;
+  readonly charter?: Charter | null;
   readonly crypto: Crypto;
   readonly state: Parameters<typeof newestEntries>[0];
   readonly level: number;
   readonly staged: StagedState;
 }): Promise<void> {
-  const { cluster, crypto, state, level, staged } = options;
+  const { charter, crypto, state, level } = options;
+  const newLevel = charter?.settings.level ?? level;
+  const store = newestEntries(state, { level, newLevel, revisionOffset: ORIGIN_REVISION_OFFSET });
+  await stageEntries(options, charter ? merged(store, charterEntries(crypto, charter)) : store);
+}
+
+/** Both are in key order. Of two entries with one key, that of `added` counts. */
+async function* merged(entries: AsyncIterable<Entry>, added: readonly Entry[]): AsyncGenerator<Entry> {
+  let at = 0;
+  for await (const entry of entries) {
+    for (let next = added[at]; next && next[0] < entry[0]; next = added[++at]) yield next;
+    if (added[at]?.[0] !== entry[0]) yield entry;
+  }
+  yield* added.slice(at);
+}
+
+async function stageEntries(
+  { cluster, crypto, staged }: { readonly cluster: Cluster; readonly crypto: Crypto; readonly staged: StagedState },
+  entries: AsyncIterable<Entry> | Iterable<Entry>,
+): Promise<void> {
   const { origin } = cluster;
-  assert(origin, "only a cluster with an origin is founded from a snapshot");
+  assert(origin, "only a cluster with an origin has a first state");
   await staged.retain(new Set());
-  const founded = { level, revisionOffset: origin.revisionOffset };
-  for await (const chunks of chunkGroups(crypto, newestEntries(state, founded))) {
+  for await (const chunks of chunkGroups(crypto, entries)) {
     assert(await staged.add(chunks), "entries in key order make chunks that do not overlap");
   }
   const store = await staged.complete({ instance: 0, digest: cluster.genesis, timestampMs: 0 });
@@ -143,11 +183,11 @@ export async function stageOrigin(options: {
 
 async function* chunkGroups(
   crypto: Crypto,
-  entries: AsyncIterable<readonly [key: string, value: Uint8Array]>,
+  entries: AsyncIterable<Entry> | Iterable<Entry>,
 ): AsyncGenerator<StagedChunk[]> {
   const builder = new ChunkBuilder();
   let group: StagedChunk[] = [];
-  let held: (readonly [string, Uint8Array])[] = [];
+  let held: Entry[] = [];
   const end = (): void => {
     const chunk = builder.take();
     if (!chunk) return;

@@ -6,7 +6,8 @@
  */
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
-import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { encodeLevel } from "../service/level.ts";
 import { isStoreEntry, numberName, SERVICE_SPACE } from "../service/state.ts";
 import { CountedEntries } from "../service/store/counted-entries.ts";
 import { SUMMARY_SPACE, writeSummary } from "../service/store/entries.ts";
@@ -15,12 +16,15 @@ import { LeaseTable } from "../service/store/lease-table.ts";
 import { Leases } from "../service/store/leases.ts";
 import type { ScratchState } from "./scratch-state.ts";
 
-type Entry = readonly [key: string, value: Uint8Array];
+export type Entry = readonly [key: string, value: Uint8Array];
 
-/** `level` is the snapshot's. The first entry is the store's revision, raised by `revisionOffset`. */
+/**
+ * `level` is the snapshot's, and `newLevel` that of the new cluster. The first entry is the store's revision, raised by
+ * `revisionOffset`.
+ */
 export async function* newestEntries(
   state: Pick<ScratchState, "get" | "entries">,
-  { level, revisionOffset }: { readonly level: number; readonly revisionOffset: number },
+  { level, newLevel = level, revisionOffset }: { level: number; newLevel?: number; revisionOffset: number },
 ): AsyncGenerator<Entry> {
   const get = (name: string): Uint8Array | undefined => state.get(name);
   const unchanged = { set: () => undefined, delete: () => undefined };
@@ -31,7 +35,7 @@ export async function* newestEntries(
   });
   const leases = new LeaseTable(unchanged);
   for await (const [name, value] of state.entries()) {
-    if (level >= HARDENING_LEVEL && Leases.owns(name)) leases.load(name, value);
+    if (newLevel >= HARDENING_LEVEL && Leases.owns(name)) leases.load(name, value);
     if (name.startsWith(SERVICE_SPACE)) store.load(latin1Part(name, SERVICE_SPACE.length), value);
     else if (level >= STORE_LEVEL && isStoreEntry(name)) store.loadNamed(name, value);
   }
@@ -46,8 +50,7 @@ export async function* newestEntries(
     counted.include(SERVICE_SPACE + key);
     yield [SERVICE_SPACE + key, writer.u53(version.version).raw(value).finish()];
   }
-  const levelValue = get(LEVEL_ENTRY);
-  if (levelValue) yield [LEVEL_ENTRY, levelValue];
+  if (newLevel > FOUNDING_LEVEL) yield [LEVEL_ENTRY, encodeLevel(newLevel)];
   const ids = leases.foundingEntry;
   if (!ids) return;
   counted.include(ids[0]);

@@ -451,7 +451,7 @@ function holdersIn(instances: ReadonlyMap<number, number>): RootHolder[] {
   return all.sort((a, b) => a.replica - b.replica);
 }
 
-export function isOrigin(summary: SnapshotSummary, origin: ClusterOrigin): boolean {
+export function isOrigin(summary: SnapshotSummary, origin: Omit<ClusterOrigin, "revisionOffset">): boolean {
   const same = summary.instance === origin.instance && hex(summary.root) === origin.root;
   return same && hex(summary.sha256) === origin.snapshot && summary.clusterFile.clusterId === origin.clusterId;
 }

@@ -1,0 +1,77 @@
+/** `kv party found`: options and help. The work is in cli/party/, and is loaded on demand. */
+import { Command, Option } from "commander";
+import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
+import { ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
+import { DEFAULT_DIRECTORY, globalsOf, helpTail } from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import type { FoundOptions } from "../party/settings.ts";
+import type { Io } from "../terminal/io.ts";
+
+export function foundCommand(io: Io): Command {
+  const number = (flags: string, text: string, range: { min: number; max: number }): Option =>
+    new Option(flags, text).argParser(integerIn(range));
+  const choice = (flags: string, text: string, choices: readonly string[]): Option =>
+    new Option(flags, text).choices(choices);
+  return new Command("found")
+    .description("found a cluster from the party files of all parties, and print its fingerprint")
+    .argument("<files...>", "the party files of the others; your own may be among them")
+    .option("--dir <dir>", "the directory that kv party init created", DEFAULT_DIRECTORY)
+    .addOption(
+      number("--threshold <t>", "how many parties must approve a change (default: a quorum)", {
+        min: 1,
+        max: ADMINISTRATORS_MAX,
+      }),
+    )
+    .addOption(
+      choice(
+        "--clients <rights>",
+        "each party's client reads everything and writes under NAME/ (own, the default), writes everything (all), or has no rights (none); open: everybody may do everything",
+        ["own", "all", "none", "open"],
+      ),
+    )
+    .addOption(
+      choice("--mode <mode>", "bft (the default): tolerates replicas that lie; cft: only crashes", ["bft", "cft"]),
+    )
+    .addOption(
+      number("--faults <f>", "how many replicas may be faulty (default: as many as possible)", {
+        min: 0,
+        max: ADMINISTRATORS_MAX,
+      }),
+    )
+    .addOption(
+      choice(
+        "--fault-model <model>",
+        "malicious: leaders take turns, slow or unfair leaders are replaced, and requests are signed (default: plain)",
+        ["plain", "malicious"],
+      ),
+    )
+    .addOption(
+      number(
+        "--rotation <k>",
+        `with --fault-model malicious: number of instances that each leader leads (${ROTATION_DEFAULT})`,
+        { min: 1, max: ROTATION_MAX },
+      ),
+    )
+    .option("--signed-requests", "clients must sign every request")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "Every party runs this with the same party files and options. It writes charter.json, cluster.json, node.yaml and data\n" +
+          "into DIR, and asks no other machine. Then compare the whole fingerprint with each other party, by a way that the\n" +
+          "carrier of the files does not control. If they differ, compare charter.json, and run the command again: until the\n" +
+          "replica has started, it replaces the founding. With the same files and options it only restores lost files.",
+        json:
+          '{"directory","cluster","fingerprint","clusterId","written":"founded"|"unchanged"|"replaced","replica",' +
+          '"parties":[{"replica","name","host","clientPort","peerPort","keys":{"replica","admin","client"}}],"settings","warnings"}',
+        examples: [
+          "kv party found --dir q bob.party.json carol.party.json dave.party.json",
+          "kv party found --dir q --fault-model malicious --clients all bob.party.json carol.party.json dave.party.json",
+        ],
+      }),
+    )
+    .action(async (files: string[], options: FoundOptions, command: Command) => {
+      const { found } = await import("../party/found.ts");
+      await found(io, globalsOf(command), files, options);
+    });
+}

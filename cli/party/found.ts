@@ -1,0 +1,103 @@
+/** The work of `kv party found`. Everything is checked before the first file is written. */
+import { join } from "node:path";
+import { hex } from "../../protocol/base/bytes.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import {
+  type CharterSettings,
+  charteredClusterFile,
+  charterOf,
+  fingerprintOf,
+} from "../../protocol/governance/charter.ts";
+import { type Party, partyNamedKeys } from "../../protocol/governance/party-file.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { modeText } from "../cluster/status-text.ts";
+import { type Globals, requireFormat } from "../input/globals.ts";
+import { programWord } from "../input/pasted.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { tableText } from "../terminal/text.ts";
+import { gatherParties } from "./own-party.ts";
+import { type FoundOptions, settingsOf, settingsWarnings } from "./settings.ts";
+import { type Written, writeFounding } from "./write-founding.ts";
+
+/** @throws QuorateError CONFIG_*, KEY_FILE_*, INVALID_ARGUMENT, DIRECTORY_EXISTS, SNAPSHOT_INVALID; CommandExit */
+export async function found(io: Io, globals: Globals, files: readonly string[], options: FoundOptions): Promise<void> {
+  const format = requireFormat(globals, ["simple", "json"]);
+  const { dir: directory } = options;
+  const { parties, own } = await gatherParties(directory, files);
+  const settings = settingsOf(parties, options, {});
+  const charter = charterOf(nodeCrypto, parties, { settings });
+  const file = charteredClusterFile(nodeCrypto, charter);
+  const cluster = clusterOf(nodeCrypto, file);
+  const idOf = (party: Party): number => charter.parties.findIndex(({ name }) => name === party.name);
+  const replica = idOf(own);
+  const written = await writeFounding({ directory, charter, replica, snapshot: options.fromSnapshot ?? null });
+  const rows = parties.map((party) => rowOf(party, idOf(party))).sort((a, b) => a.replica - b.replica);
+  const fingerprint = fingerprintOf(cluster);
+  const warnings = settingsWarnings(parties.length, settings);
+  if (format === "json") {
+    const founded = { directory, cluster: join(directory, "cluster.json"), fingerprint, clusterId: file.clusterId };
+    await writeOut(io, `${JSON.stringify({ ...founded, written, replica, parties: rows, settings, warnings })}\n`);
+  } else {
+    const lines = [
+      `${HEADINGS[written]} ${directory}: you are ${own.name}, replica ${replica}`,
+      partiesTable(rows),
+      ...settingsLines(cluster.view, settings),
+      "",
+      `fingerprint  ${fingerprint}`,
+      "",
+      ...nextSteps(io, directory),
+    ];
+    await writeOut(io, `${lines.join("\n")}\n`);
+  }
+  for (const warning of warnings) io.stderr.write(`kv: warning: ${warning}\n`);
+}
+
+const HEADINGS: Readonly<Record<Written, string>> = {
+  founded: "founded a cluster in",
+  unchanged: "this cluster is founded already in",
+  replaced: "replaced the earlier founding, which had another fingerprint, in",
+};
+
+const CLIENTS: Readonly<Record<CharterSettings["clients"], string>> = {
+  own: "each party's client reads everything, and writes under NAME/",
+  all: "each party's client reads and writes everything",
+  none: "the parties' clients have no rights until they are granted some",
+  open: "everybody may read and write everything",
+};
+
+function rowOf(party: Party, replica: number) {
+  const { host, clientPort, peerPort } = party.address;
+  const [replicaKey = "", admin = "", client = ""] = partyNamedKeys(nodeCrypto, party).map(hex);
+  return { replica, name: party.name, host, clientPort, peerPort, keys: { replica: replicaKey, admin, client } };
+}
+
+function partiesTable(rows: readonly ReturnType<typeof rowOf>[]): string {
+  return tableText(
+    ["ID", "PARTY", "ADDRESS", "REPLICA KEY", "ADMIN KEY", "CLIENT"],
+    rows.map(({ replica, name, host, clientPort, peerPort, keys }) => [
+      ...[`${replica}`, name, `${hostPort(host, clientPort)},${peerPort}`],
+      ...[keys.replica, keys.admin, keys.client].map((key) => key.slice(0, 8)),
+    ]),
+  );
+}
+
+function settingsLines(view: View, { level, threshold, clients, signedRequests }: CharterSettings): string[] {
+  const { n, f, quorum } = view;
+  return [
+    `cluster      n=${n} f=${f} quorum=${quorum} ${modeText(view)} level=${level}${signedRequests ? " signed-requests" : ""}`,
+    `changes      need the approval of ${threshold} of ${n} parties`,
+    `clients      ${CLIENTS[clients]}`,
+  ];
+}
+
+function nextSteps(io: Io, directory: string): string[] {
+  return [
+    "compare the whole fingerprint with each other party, in a call or in person. Only if all have the same:",
+    `  ${programWord("kv-server", io)} --config ${shellPath(join(directory, "node.yaml"))}`,
+    "then:",
+    `  ${programWord("kv", io)} --cluster ${shellPath(join(directory, "cluster.json"))} status`,
+  ];
+}

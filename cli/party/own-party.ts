@@ -1,0 +1,53 @@
+/**
+ * Gathers the parties of a founding. The own party is recognised by the secret key in its folder, never by a file
+ * name, because whoever carries the files may have exchanged any of them.
+ */
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import { PARTY_FILE_SUFFIX, type Party, partyFileText } from "../../protocol/governance/party-file.ts";
+import { readKeyFile } from "../../server/config.ts";
+import { usageError } from "../terminal/exit.ts";
+import { readParty } from "./read-party.ts";
+
+export interface Gathered {
+  /** Includes `own`. */
+  readonly parties: readonly Party[];
+  readonly own: Party;
+}
+
+/**
+ * A file that is named twice counts once. If the own file is not among `files`, it is taken from the folder.
+ * @throws QuorateError CONFIG_*, KEY_FILE_*; CommandExit (usage)
+ */
+export async function gatherParties(directory: string, files: readonly string[]): Promise<Gathered> {
+  const keyFile = join(directory, "replica.key");
+  if (!existsSync(keyFile)) {
+    throw usageError(`${keyFile} does not exist; name the folder that kv party init created with --dir`);
+  }
+  const { signKey } = readKeyFile(keyFile, "replica");
+  // The replica's key has signed only one party file, so a verified file with this key is the unchanged one.
+  const isOwn = (party: Party): boolean => sameBytes(party.replica.signKey, signKey);
+  const given = new Map<string, Party>();
+  for (const path of files) given.set(path, await readParty(path));
+  const own = [...given.values()].find(isOwn) ?? (await partiesIn(directory)).find(isOwn);
+  if (!own) {
+    const why = `no party file here or in ${directory} has the keys of ${keyFile}: yours was exchanged or is lost`;
+    throw usageError(`${why}; get it back from a party that you sent it to, or begin again with kv party init`);
+  }
+  for (const [path, party] of given) {
+    if (party.name !== own.name || isOwn(party)) continue;
+    const why = `${path} has your name ${own.name}, but not your keys: somebody exchanged it, or it is an earlier one`;
+    throw usageError(`${why}; remove it, and send the party file in ${directory} to the others again`);
+  }
+  const byContent = new Map([own, ...given.values()].map((party) => [partyFileText(party.file), party]));
+  return { parties: [...byContent.values()], own };
+}
+
+async function partiesIn(directory: string): Promise<Party[]> {
+  const parties: Party[] = [];
+  for (const name of readdirSync(directory)) {
+    if (name.endsWith(PARTY_FILE_SUFFIX)) parties.push(await readParty(join(directory, name)));
+  }
+  return parties;
+}

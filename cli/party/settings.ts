@@ -1,0 +1,80 @@
+/** The settings of a charter: what the options say, else what a snapshot's cluster had, else the defaults. */
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { CLIENTS_DEFAULT } from "../../protocol/base/limits.ts";
+import type { CharterSettings } from "../../protocol/governance/charter.ts";
+import type { Party } from "../../protocol/governance/party-file.ts";
+import {
+  type FaultModel,
+  faultsTolerated,
+  type Mode,
+  quorumOf,
+  ROTATION_DEFAULT,
+  replicasFor,
+} from "../../protocol/ordering/view.ts";
+import { usageError } from "../terminal/exit.ts";
+
+export interface FoundOptions {
+  readonly dir: string;
+  readonly threshold?: number;
+  readonly clients?: CharterSettings["clients"];
+  readonly mode?: Mode;
+  readonly faults?: number;
+  readonly faultModel?: FaultModel;
+  readonly rotation?: number;
+  readonly signedRequests?: true;
+  readonly fromSnapshot?: string;
+  readonly keep?: true;
+  readonly unproven?: true;
+  readonly formerView?: true;
+  readonly dropClient?: readonly string[];
+}
+
+export type InheritedSettings = Partial<Omit<CharterSettings, "level" | "f">>;
+
+/** @throws CommandExit (usage) */
+export function settingsOf(parties: readonly Party[], options: FoundOptions, old: InheritedSettings): CharterSettings {
+  const n = parties.length;
+  const level = Math.min(...parties.map(({ file }) => file.level));
+  if (level > LEVEL_NEWEST) throw usageError(`the parties are at level ${level}, which needs a later release of kv`);
+  const mode = options.mode ?? old.mode ?? "bft";
+  const f = options.faults ?? faultsTolerated({ n, mode });
+  if (f > faultsTolerated({ n, mode })) {
+    throw usageError(`--faults ${f} needs ${replicasFor({ f, mode })} parties in ${mode} mode; there are ${n}`);
+  }
+  const threshold = options.threshold ?? old.threshold ?? quorumOf({ n, f, mode });
+  if (threshold > n) throw usageError(`${n} parties cannot give ${threshold} approvals; name a lower --threshold`);
+  const faultModel = options.faultModel ?? old.faultModel ?? "plain";
+  const malicious = faultModel === "malicious";
+  if (malicious && mode === "cft") throw usageError("--mode cft trusts every replica; it needs --fault-model plain");
+  if (!malicious && options.rotation !== undefined) {
+    throw usageError("--rotation can be used only with --fault-model malicious");
+  }
+  return {
+    ...{ level, mode, f, threshold, faultModel },
+    ...(malicious ? { rotation: options.rotation ?? old.rotation ?? ROTATION_DEFAULT } : {}),
+    signedRequests: malicious || (options.signedRequests ?? old.signedRequests ?? false),
+    maxClients: old.maxClients ?? CLIENTS_DEFAULT,
+    clients: options.clients ?? old.clients ?? "own",
+  };
+}
+
+export function settingsWarnings(n: number, { mode, f, threshold, clients }: CharterSettings): string[] {
+  const warnings: string[] = [];
+  if (f === 0) {
+    const least = replicasFor({ f: 1, mode });
+    const why = n < least ? `; that takes ${least} parties, and there are ${n}: is a party file missing?` : "";
+    warnings.push(`the cluster tolerates no faulty replica (f=0)${why}`);
+  }
+  if (mode === "cft") warnings.push("in cft mode, one party whose replica lies can falsify everything");
+  if (n > 1 && threshold <= Math.max(f, 1)) {
+    const who = threshold === 1 ? "each party" : `${threshold} faulty parties`;
+    warnings.push(`with the threshold ${threshold}, ${who} can change the cluster alone; name a higher --threshold`);
+  }
+  if (threshold > n - f) {
+    warnings.push(
+      `with the threshold ${threshold}, no change is possible once ${n - threshold + 1} of ${n} parties refuse or lose their key`,
+    );
+  }
+  if (clients === "open") warnings.push("the cluster is open: whoever reaches it may read and write everything");
+  return warnings;
+}

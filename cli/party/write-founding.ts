@@ -1,0 +1,143 @@
+/**
+ * Writes a founding into a party's folder: charter.json, cluster.json, node.yaml and the data directory.
+ *
+ * Invariants:
+ * 1. A data directory that allows a first start is made only once for a charter. A replica that got a second one after
+ *    it lost its disk would vote as if it had never voted.
+ * 2. Another charter replaces the first only while the data directory shows that the replica has never started.
+ * 3. The public files appear last, so a command that was cut off can be run again.
+ */
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { parseDocument, stringify as yamlText } from "yaml";
+import { syncPath } from "../../files/sync.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import {
+  CHARTER_FILE,
+  type Charter,
+  charteredClusterFile,
+  charterIn,
+  charterText,
+} from "../../protocol/governance/charter.ts";
+import { ADDRESSES_SUFFIX } from "../../protocol/membership/address-list.ts";
+import { clusterFileText } from "../../protocol/membership/cluster.ts";
+import { VIEWS_SUFFIX } from "../../protocol/membership/view-chain.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { FOUNDING_MARKER, type NodeFile, parseNodeFile, prepareDataDirectory } from "../../server/config.ts";
+import { SNAPSHOT_FILE } from "../../server/snapshot/file.ts";
+import { giveToOwnerOf } from "../local/owner.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
+import { placeSnapshot } from "../local/write-cluster.ts";
+import { PARTY_LISTEN } from "./write-party.ts";
+
+const CLUSTER_FILE = "cluster.json";
+const NODE_FILE = "node.yaml";
+const SCRATCH = ".founding-";
+/** A new file system, mounted as the data directory, may have the last one. */
+const BEFORE_FIRST_START = [FOUNDING_MARKER, SNAPSHOT_FILE, "lost+found"];
+
+export interface Founding {
+  readonly directory: string;
+  readonly charter: Charter;
+  readonly replica: ReplicaId;
+  /** The path of the snapshot that the charter names. */
+  readonly snapshot: string | null;
+}
+
+/** "unchanged": the folder had this founding already. "replaced": it had another, which never ran. */
+export type Written = "founded" | "unchanged" | "replaced";
+
+/** @throws QuorateError DIRECTORY_EXISTS, CONFIG_INVALID (node.yaml) */
+export async function writeFounding({ directory, charter, replica, snapshot }: Founding): Promise<Written> {
+  const at = (name: string): string => join(directory, name);
+  const file = charteredClusterFile(nodeCrypto, charter);
+  const { clusterId } = file;
+  const texts = {
+    [NODE_FILE]: nodeFileText(at(NODE_FILE), replica),
+    [CHARTER_FILE]: charterText(charter),
+    [CLUSTER_FILE]: clusterFileText(file),
+  };
+  const data = resolve(directory, parseNodeFile(texts[NODE_FILE], at(NODE_FILE)).dataDir);
+  const written = writtenOver({ directory, data }, charter, clusterId);
+  if (written !== "unchanged") {
+    mkdirSync(data, { recursive: true, mode: 0o700 });
+    await inScratchFolder(data, SCRATCH, async (staging) => {
+      await prepareDataDirectory({ directory: staging, clusterId });
+      if (snapshot !== null) await placeSnapshot(snapshot, join(staging, SNAPSHOT_FILE));
+      const stale = [CLUSTER_FILE, CHARTER_FILE, CLUSTER_FILE + VIEWS_SUFFIX, CLUSTER_FILE + ADDRESSES_SUFFIX];
+      for (const path of [...stale.map(at), join(data, SNAPSHOT_FILE)]) rmSync(path, { force: true });
+      await moveFiles(readdirSync(staging), { from: staging, to: data, owner: directory });
+    });
+    giveToOwnerOf(directory, [data]);
+  }
+  await inScratchFolder(directory, SCRATCH, async (staging) => {
+    const changed = Object.entries(texts).filter(([name, text]) => textIn(at(name)) !== text);
+    for (const [name, text] of changed) {
+      writeFileSync(join(staging, name), text, { mode: name === NODE_FILE ? 0o600 : 0o644, flush: true });
+    }
+    const names = changed.map(([name]) => name);
+    await moveFiles(names, { from: staging, to: directory, owner: directory });
+  });
+  return written;
+}
+
+/** `owner` is a folder whose owner gets the files. */
+async function moveFiles(
+  names: readonly string[],
+  folders: { from: string; to: string; owner: string },
+): Promise<void> {
+  const { from, to, owner } = folders;
+  for (const name of names) {
+    giveToOwnerOf(owner, [join(from, name)]);
+    renameSync(join(from, name), join(to, name));
+  }
+  await syncPath(to);
+}
+
+/** @throws QuorateError DIRECTORY_EXISTS */
+function writtenOver(folders: { directory: string; data: string }, charter: Charter, clusterId: string): Written {
+  const { directory, data } = folders;
+  const charterWas = textIn(join(directory, CHARTER_FILE));
+  const clusterWas = textIn(join(directory, CLUSTER_FILE));
+  const earlier = charterIn(charterWas ?? "");
+  // Either file is enough, so that the other one can be restored.
+  if (clusterWas ? clusterWas.includes(clusterId) : earlier && charterText(earlier) === charterText(charter)) {
+    return "unchanged";
+  }
+  const inData = existsSync(data) ? readdirSync(data) : [];
+  const isUnused = inData.every((name) => BEFORE_FIRST_START.includes(name) || name.startsWith(SCRATCH));
+  if (isUnused && charterWas === null && clusterWas === null) return "founded";
+  if (isUnused && inData.includes(FOUNDING_MARKER)) return "replaced";
+  const why = `the replica of ${directory} has started, and these files and options do not give its ${CLUSTER_FILE}`;
+  const todo = "to found another cluster, all parties begin again with kv party init, each in a new folder";
+  throw new QuorateError("DIRECTORY_EXISTS", `${why}; ${todo}`, { directory });
+}
+
+/** An existing file keeps all that its operator has set. @throws QuorateError CONFIG_INVALID */
+function nodeFileText(path: string, replica: ReplicaId): string {
+  const existing = textIn(path);
+  if (existing !== null) {
+    if (parseNodeFile(existing, path).replica === replica) return existing;
+    const document = parseDocument(existing);
+    document.set("replica", replica);
+    return String(document);
+  }
+  const file: NodeFile = {
+    format: 1,
+    replica,
+    cluster: CLUSTER_FILE,
+    keyFile: "replica.key",
+    dataDir: "data",
+    listen: PARTY_LISTEN,
+    admin: { access: "local" },
+    logLevel: "info",
+    requestTimeoutMs: 1_000,
+  };
+  return `# The replica of one party of a Quorate cluster; paths are relative to this file.\n${yamlText(file)}`;
+}
+
+function textIn(path: string): string | null {
+  return existsSync(path) ? fileText(readFileSync(path)) : null;
+}

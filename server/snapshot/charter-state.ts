@@ -1,0 +1,73 @@
+/**
+ * Reads a replica's charter, and derives from it the entries with which the cluster begins (protocol section 11,
+ * "Founding"). A charter counts only if it gives the genesis digest of the cluster file.
+ */
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { systemCause } from "../../files/system-cause.ts";
+import { fromHex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { LEVEL_NEWEST, levelUnknown } from "../../protocol/base/levels.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import {
+  CHARTER_FILE,
+  type Charter,
+  charteredClusterFile,
+  charterIn,
+  isChartered,
+} from "../../protocol/governance/charter.ts";
+import { partyGrant, partyNamedKeys, verifiedParty } from "../../protocol/governance/party-file.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { editsOf } from "../../protocol/membership/cluster-edits.ts";
+import { decodeGrant } from "../../protocol/ordering/grants.ts";
+import type { ServerConfig } from "../config.ts";
+import { foundingEntries } from "../service/founding-entries.ts";
+
+/** Null if there is no such file. An error matters only to a replica that needs its first state. */
+export type ReadCharter = Charter | QuorateError | null;
+
+/** @throws QuorateError CONFIG_INVALID if the cluster file names this charter, but does not follow from it */
+export function readCharter(
+  crypto: Crypto,
+  { cluster, clusterFile, clusterPath }: Pick<ServerConfig, "cluster" | "clusterFile" | "clusterPath">,
+): ReadCharter {
+  if (!isChartered(cluster)) return null;
+  const file = join(dirname(clusterPath), CHARTER_FILE);
+  const wrong = (why: string): QuorateError => {
+    const todo = "run kv party found again, or copy the file of another party";
+    return new QuorateError("CONFIG_INVALID", `${file} ${why}; ${todo}`, { file });
+  };
+  let bytes: Uint8Array;
+  try {
+    bytes = readFileSync(file);
+  } catch (cause) {
+    return (cause as NodeJS.ErrnoException).code === "ENOENT" ? null : wrong(`cannot be read ${systemCause(cause)}`);
+  }
+  const charter = charterIn(fileText(bytes));
+  if (!charter) return wrong("is damaged, or is no charter");
+  const founded = charteredClusterFile(crypto, charter);
+  if (founded.origin?.snapshot !== cluster.origin?.snapshot)
+    return wrong(`is not the charter that ${clusterPath} names`);
+  if (clusterOf(crypto, founded).genesis === cluster.genesis) return charter;
+  const why = `${clusterPath} is not what its charter says: ${editsOf(founded, clusterFile)}`;
+  throw new QuorateError("CONFIG_INVALID", `${why}; restore it, or copy the file of another party`, { file });
+}
+
+/** Level, grants, names and settings, in key order. @throws QuorateError LEVEL_UNKNOWN */
+export function charterEntries(crypto: Crypto, charter: Charter): (readonly [key: string, value: Uint8Array])[] {
+  const { settings, kept } = charter;
+  const { level, clients } = settings;
+  if (level > LEVEL_NEWEST) throw levelUnknown(level, LEVEL_NEWEST);
+  const parties = charter.parties.map((file) => verifiedParty(crypto, file, CHARTER_FILE));
+  const grants = [
+    ...(kept?.grants ?? []).map((body) => decodeGrant(fromHex(body))),
+    ...(clients === "own" || clients === "all" ? parties.map((party) => partyGrant(party, clients)) : []),
+  ];
+  const names = [
+    ...(kept?.names ?? []).map(({ key, name }) => ({ key: fromHex(key), name })),
+    ...parties.flatMap((party) => partyNamedKeys(crypto, party).map((key) => ({ key, name: party.name }))),
+  ];
+  const { history, clientsMustEncrypt } = kept ?? {};
+  return foundingEntries(crypto, { level, grants, names, history, clientsMustEncrypt });
+}
