@@ -94,8 +94,9 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
     case "reconfigure":
       return reconfigurationWords(context, decodeReconfiguration(body));
     case "invite": {
-      const member = decodeInvitation(body);
-      return { title: `let replica ${member.id} fetch all data`, fields: memberFields(member) };
+      const { member, view } = decodeInvitation(body);
+      const during = view === null ? [] : [field("only in view", hex(view))];
+      return { title: `let replica ${member.id} fetch all data`, fields: [...memberFields(member), ...during] };
     }
     case "grant":
       return grantWords(context, decodeGrant(body));

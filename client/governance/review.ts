@@ -238,14 +238,19 @@ function reconfigurationsIn({ steps }: Proposal): Reconfiguration[] {
   });
 }
 
-/** An invitation lets a replica read everything, whether or not it joins. */
+/** An invitation lets a replica read everything, whether or not it joins. So it must end when the join becomes void. */
 function invitationRefusals(proposal: Proposal): Finding[] {
-  const joining = reconfigurationsIn(proposal).flatMap(({ change }) =>
-    "member" in change ? [encodeInvitation(change.member)] : [],
+  const joining = reconfigurationsIn(proposal).flatMap(({ change, expected }) =>
+    "member" in change ? [encodeInvitation(change.member, expected)] : [],
   );
   return proposal.steps.flatMap(({ type, body }, index) =>
     type === "invite" && !joining.some((member) => sameBytes(member, body))
-      ? [{ code: "INVITATION", text: `step ${index + 1}: it invites another replica than one that joins` }]
+      ? [
+          {
+            code: "INVITATION",
+            text: `step ${index + 1}: it invites another replica than one that joins, or for another view`,
+          },
+        ]
       : [],
   );
 }

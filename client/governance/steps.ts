@@ -193,7 +193,8 @@ class ViewSteps {
     const expected = this.view.digest;
     this.view = planOf(this.#crypto, this.view, change).next;
     const body = encodeReconfiguration({ expected, resulting: this.view.digest, change });
-    const invitation: Step[] = "member" in change ? [{ type: "invite", body: encodeInvitation(change.member) }] : [];
+    const invitation: Step[] =
+      "member" in change ? [{ type: "invite", body: encodeInvitation(change.member, expected) }] : [];
     return [...invitation, { type: "reconfigure", body }];
   }
 }

@@ -222,15 +222,24 @@ export function readyStatement(
   return writeMember(writer, claim.member).u53(claim.instance).rawLatin1(claim.root).finish();
 }
 
-/** An invitation lets the members talk to a future member, and send it the state. */
-export function encodeInvitation(member: Member): Uint8Array {
-  return writeMember(new Writer(256), member).finish();
+/** Lets the members talk to a future member, and send it the state. */
+export interface Invitation {
+  readonly member: Member;
+  /** The digest of the only view in which it counts, or null. Releases below level 6 refuse an invitation that has one. */
+  readonly view: Digest | null;
+}
+
+export function encodeInvitation(member: Member, view: Digest | null = null): Uint8Array {
+  return writeMember(new Writer(256), member)
+    .rawLatin1(view ?? "")
+    .finish();
 }
 
 /** @throws Malformed */
-export function decodeInvitation(bytes: Uint8Array): Member {
+export function decodeInvitation(bytes: Uint8Array): Invitation {
   const reader = new Reader(bytes);
   const member = readMember(reader);
+  const view = reader.left === 0 ? null : (reader.rawLatin1(32) as Digest);
   reader.end();
-  return member;
+  return { member, view };
 }

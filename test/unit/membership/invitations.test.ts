@@ -1,6 +1,8 @@
 /** Who may be served before it is a member (protocol section 7). */
 import { expect, test } from "vitest";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
+import { PROPOSAL_VALID_MS_MAX } from "../../../protocol/governance/proposal.ts";
 import { encodeInvitation } from "../../../protocol/membership/reconfiguration.ts";
 import { encodeSignedStatement, signStatement } from "../../../protocol/ordering/administration.ts";
 import type { Member } from "../../../protocol/ordering/view.ts";
@@ -19,9 +21,9 @@ function worldOfInvitations() {
   };
   const invitation = (
     invited: Member,
-    { number = 1, notAfterMs = NOW_MS + 1, signers = world.administrators } = {},
+    { number = 1, notAfterMs = NOW_MS + 1, signers = world.administrators, only = null as Digest | null } = {},
   ) => {
-    const statement = { type: "invite", number, notAfterMs, body: encodeInvitation(invited) } as const;
+    const statement = { type: "invite", number, notAfterMs, body: encodeInvitation(invited, only) } as const;
     const signing = signers.map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
     return encodeSignedStatement(signStatement(view.cluster, statement, signing));
   };
@@ -72,4 +74,22 @@ test("an invitation ends when a view has used its id", () => {
   const [passedOver, later] = [member(view.idsBelow), member(view.idsBelow + 2)];
   for (const guest of [passedOver, later]) expect(take(invitation(guest))).toEqual(guest);
   expect(invitations.at(NOW_MS, { ...view, idsBelow: view.idsBelow + 2 })).toEqual([later]);
+});
+
+test("the invitation of a proposal ends when another change of the view voids the proposal, and cannot be posted again", () => {
+  const { world, view, invitations, member, invitation, take } = worldOfInvitations();
+  const guest = member(4);
+  const approved = invitation(guest, { only: view.digest, notAfterMs: NOW_MS + PROPOSAL_VALID_MS_MAX });
+  expect(take(approved)).toEqual(guest);
+  expect(invitations.at(NOW_MS + PROPOSAL_VALID_MS_MAX, view)).toEqual([guest]);
+  const next = world.step(view, () => ({ type: "setF", f: 0 }), 100).view;
+  expect(invitations.at(NOW_MS, next)).toEqual([]);
+  expect(invitations.take(approved, next, NOW_MS)).toBe(null);
+});
+
+test("at most 16 replicas are invited at a time, and one of them can still be invited again", () => {
+  const { view, invitations, member, invitation, take } = worldOfInvitations();
+  const taken = Array.from({ length: 17 }, (_, index) => take(invitation(member(4 + index))));
+  expect([invitations.at(NOW_MS, view).length, taken.at(-1)]).toEqual([16, null]);
+  expect(take(invitation(member(4), { number: 2 }))).not.toBe(null);
 });

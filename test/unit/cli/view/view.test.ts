@@ -50,7 +50,7 @@ const network: Network = {
     if (url.pathname === "/invitation") {
       const { type, body } = decodeSignedStatement(init?.body as Uint8Array);
       if (init?.method !== "POST" || type !== "invite") throw new Error("no invitation");
-      invitations.set(port, [...(invitations.get(port) ?? []), decodeInvitation(body)]);
+      invitations.set(port, [...(invitations.get(port) ?? []), decodeInvitation(body).member]);
       return new Response(null, { status: 202 });
     }
     const status = statuses.get(port);
