@@ -8,6 +8,7 @@ import { Administration } from "./admin/administration.ts";
 import type { Transport } from "./base/ports.ts";
 import { readClusterFile, readIdentityFile } from "./files/identity-file.ts";
 import { addressesBeside, viewFile, viewsBeside } from "./files/view-file.ts";
+import type { Governance } from "./governance/governance.ts";
 import type { Kv } from "./kv/kv.ts";
 import { checkOptions, type Known } from "./kv/kv-options.ts";
 import {
@@ -151,4 +152,28 @@ export async function connectAdministration(options: AdministrationConnectOption
     timeoutMs,
     views,
   });
+}
+
+/** Options of `connectGovernance()`. */
+export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
+  /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
+  readonly identity: string | Identity;
+}
+
+const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = { ...OWN, views: true, timeoutMs: true, transport: true };
+
+/**
+ * Connects with one key, to make, read, approve and finish proposals. No machine needs the keys of several administrators.
+ * @throws QuorateError: the errors of `connect`
+ * @example
+ * ```ts
+ * const governance = await connectGovernance({ cluster: ".kv/cluster.json", identity: ".kv/admin.key" });
+ * for (const { id, state, review } of await governance.list()) console.log(id, state, review.title);
+ * await governance.close();
+ * ```
+ */
+export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
+  checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
+  const { Governance } = await import("./governance/governance.ts");
+  return await Governance.open({ timeoutMs: options.timeoutMs, ...(await endsOf(options)) });
 }

@@ -32,8 +32,17 @@ export {
   type ConnectServiceOptions,
   connect,
   connectAdministration,
+  connectGovernance,
   connectService,
+  type GovernanceConnectOptions,
   newIdentity,
 } from "./connect.ts";
+export type { Description } from "./governance/describe.ts";
+export type { Governance } from "./governance/governance.ts";
+export type { PartyShare } from "./governance/parties.ts";
+export type * from "./governance/proposal-info.ts";
+export type { LogEntry, LogOptions, LogPage } from "./governance/reads.ts";
+export type { Finding, Review } from "./governance/review.ts";
+export type { JoiningParty, KeyName, ProposedChange } from "./governance/steps.ts";
 
 export * from "./public.ts";

@@ -33,7 +33,6 @@ import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
 import { planText, viewText } from "./text.ts";
 
 const VALID_MS = 10 * 60_000;
-const WAIT_MS = 10 * 60_000;
 /** Time limit for asking the members for the current view, while `kv` waits for a replica. */
 const FOLLOW_MS = 2_000;
 
@@ -139,7 +138,7 @@ export async function applied(
         if (!options.yes) await ask(io);
       }
     };
-    const ready = await readyFor(io, { administration, network, intent, waitMs: options.wait ?? WAIT_MS, replan });
+    const ready = await readyFor(io, { administration, network, intent, waitMs: options.wait, replan });
     await replan();
     const change = intent.change(administration.view, ready);
     if (signOnly !== undefined) {
@@ -199,7 +198,7 @@ async function readyFor(
     administration: ViewAdministration;
     network: Network;
     intent: Intent;
-    waitMs: number;
+    waitMs: number | undefined;
     /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
     replan(): Promise<void>;
   },
@@ -207,13 +206,15 @@ async function readyFor(
   const { administration, network, intent, waitMs, replan } = options;
   const { joins, invited } = intent;
   if (!joins) return null;
-  const { readiness } = await import("./readiness.ts");
+  const { readiness } = await import("../../client/admin/readiness.ts");
+  const { systemClock } = await import("../../client/base/clock.ts");
   const { askStatus, requireLevel } = await import("./levels.ts");
   const { askingOver } = await import("../cluster/member-ports.ts");
   const { recoveryText } = await import("../cluster/status-text.ts");
   const line = lineOn(io);
   let said = "";
   const waiting = readiness({
+    clock: systemClock(),
     ask: askingOver(network),
     async howFar(at) {
       const recovery = (await askStatus(network, at))?.recovery;

@@ -119,15 +119,21 @@ export function readHead(reader: Reader): BallotHead {
   return { administrator, vote, id, notAfterMs, castMs, sizeBytes, contentDigest, signature };
 }
 
-/** Checks the format and the digest of the content, but no signature. */
+/** Checks the format and the digest of the content, but no signature. @throws Malformed */
+export function readBallot(crypto: Hashing, reader: Reader): Ballot {
+  const head = readHead(reader);
+  const content = reader.raw(head.sizeBytes - BALLOT_HEAD_BYTES);
+  if (crypto.sha256(content) !== head.contentDigest) throw new Malformed("BALLOT_CONTENT");
+  return { content, ...head };
+}
+
+/** Like `readBallot`, for exactly one ballot. */
 export function decodeBallot(crypto: Hashing, bytes: Uint8Array): Ballot | Rejection {
   return decoded(() => {
     const reader = new Reader(bytes);
-    const head = readHead(reader);
-    const content = reader.raw(head.sizeBytes - BALLOT_HEAD_BYTES);
+    const ballot = readBallot(crypto, reader);
     reader.end();
-    if (crypto.sha256(content) !== head.contentDigest) throw new Malformed("BALLOT_CONTENT");
-    return { content, ...head };
+    return ballot;
   });
 }
 

@@ -33,7 +33,7 @@ export interface ReadsOptions {
 type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => SealedAnswer;
 
 const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica answers no reads at the moment\n") };
-const FORBIDDEN: SealedAnswer = {
+export const FORBIDDEN: SealedAnswer = {
   status: 403,
   body: utf8("only administrators and clients that may read every key get this\n"),
 };

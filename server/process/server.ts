@@ -3,10 +3,13 @@
 import { statfs } from "node:fs/promises";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
+import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { openStorage } from "../../storage/directory/on-disk.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
+import { ballotFiles } from "../governance/ballot-files.ts";
+import { BallotStore } from "../governance/ballot-store.ts";
 import { governanceRoutes } from "../governance/routes.ts";
 import { ConnectionAlarm } from "../health/connection-alarm.ts";
 import { FoundingWatch } from "../health/founding-watch.ts";
@@ -209,7 +212,13 @@ export async function startServer(
     });
     const alarming = [connections, voters, ...(certificate ? [certificate] : [])];
     const watched = { host, metrics, monitor, voters, heap, alarming, plainClients, mentions };
-    const governance = governanceRoutes({ ...asked, readable: () => host.readable });
+    const chain = () => host.views.chain;
+    const governance = governanceRoutes({
+      ...asked,
+      readable: () => host.readable,
+      ballots: new BallotStore({ ...asked, cluster: cluster.id, files: ballotFiles(dataDir), chain, logger }),
+      oversees: (caller) => host.views.administers(caller.signKey) || host.mayReadAll(clientIdOf(serverCrypto, caller)),
+    });
     const health = new Health({ ...watched, config, access, keys, governance });
     const adminAt = adminOf(listenIn(host.views.chain.newest));
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);

@@ -6,14 +6,16 @@
  * - Apart from the READY, nothing that the replica sends is trusted.
  */
 
-import { setTimeout as pause } from "node:timers/promises";
-import type { MemberRequest } from "../../client/admin/member-requests.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { parseReady, type ReadyAnswer } from "../../protocol/config/member-file.ts";
 import type { Ready } from "../../protocol/membership/reconfiguration.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
+import { aborted, pause } from "../base/cancelling.ts";
+import type { Clock } from "../base/ports.ts";
+import type { MemberRequest } from "./member-requests.ts";
 
+const WAIT_MS = 10 * 60_000;
 const POLL_MS = 500;
 const LOOK_EVERY_MS = 5_000;
 const LIMITS = { timeoutMs: 2_000, bytesMax: 64 * 1024 };
@@ -39,6 +41,7 @@ export type AskMember = (
 >;
 
 export interface Awaited {
+  readonly clock: Clock;
   readonly ask: AskMember;
   /** The replica's own account of how much it has fetched, or null. */
   readonly howFar?: (at: Member) => Promise<string | null>;
@@ -48,17 +51,19 @@ export interface Awaited {
   readonly look: () => Promise<Joining>;
   /** Whether the cluster would accept the change with this READY. */
   accepts(ready: Ready): boolean;
-  readonly waitMs: number;
+  /** 10 minutes by default. */
+  readonly waitMs: number | undefined;
+  readonly signal?: AbortSignal | undefined;
   /** `detail` is the replica's own account of how much it has fetched. */
   onProgress(text: string, detail: string | null): void;
 }
 
-/** @throws QuorateError TIMEOUT with the replica's last answer; REFUSED */
+/** @throws QuorateError TIMEOUT with the replica's last answer; REFUSED, ABORTED */
 export async function readiness(options: Awaited): Promise<Ready> {
-  const { waitMs } = options;
-  const end = performance.now() + waitMs;
+  const { clock, waitMs = WAIT_MS, signal } = options;
+  const end = clock.monotonicMs() + waitMs;
   let joining = await invited(options);
-  let lookedAt = performance.now();
+  let lookedAt = clock.monotonicMs();
   for (;;) {
     const { view, member, at } = joining;
     const told = await askReady(options, at);
@@ -67,16 +72,17 @@ export async function readiness(options: Awaited): Promise<Ready> {
       if (mine && options.accepts(told.ready)) return told.ready;
     }
     const said = typeof told === "string" ? told : "its answer is for another view, or is not signed with its keys";
-    if (performance.now() >= end) {
+    if (clock.monotonicMs() >= end) {
       const message = `replica ${member.id} is not ready: ${said}; check that it is running, read its log, and try again`;
       throw new QuorateError("TIMEOUT", message, { replica: member.id });
     }
     const detail = told === FETCHING ? ((await options.howFar?.(at)) ?? null) : null;
     options.onProgress(`waiting for replica ${member.id}: ${said}`, detail);
-    await pause(Math.min(POLL_MS, Math.max(1, end - performance.now())));
-    if (performance.now() - lookedAt < LOOK_EVERY_MS) continue;
+    await pause(clock, Math.min(POLL_MS, Math.max(1, end - clock.monotonicMs())), signal);
+    if (signal?.aborted) throw aborted(signal);
+    if (clock.monotonicMs() - lookedAt < LOOK_EVERY_MS) continue;
     joining = await invited(options);
-    lookedAt = performance.now();
+    lookedAt = clock.monotonicMs();
   }
 }
 

@@ -1,0 +1,331 @@
+/**
+ * Posts ballots to the members and reads them back (protocol section 11).
+ *
+ * Guarantees:
+ * 1. `post` and `read` each need n - f members. So a correct member that confirmed a ballot is among those that are read.
+ * 2. A member counts for `read` only after it has delivered what it listed. It is not asked again after a false ballot.
+ * 3. A faulty member costs a bounded wait, and no more than the administrators' quotas in bytes. A ballot that several
+ *    members list is fetched once, unless the first is slow.
+ */
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import {
+  BALLOT_BYTES_MAX,
+  BALLOT_KEPT_MS,
+  type Ballot,
+  type BallotHead,
+  encodeHead,
+  isGenuine,
+  slotOf,
+  supersedes,
+  withinQuota,
+} from "../../protocol/governance/ballot.ts";
+import {
+  decodeBallots,
+  decodeHeads,
+  decodeReceipts,
+  encodeBallots,
+  encodeSlots,
+  FETCH_PATH,
+  FETCHED_MAX,
+  HEADS_BYTES_MAX,
+  HEADS_PATH,
+  POST_PATH,
+  POSTED_MAX,
+  pageOf,
+  type Receipt,
+} from "../../protocol/governance/ballot-requests.ts";
+import type { Member, View } from "../../protocol/ordering/view.ts";
+import type { MemberRequest, MemberRequests } from "../admin/member-requests.ts";
+import { aborted, onAbort, pause } from "../base/cancelling.ts";
+import type { Clock } from "../base/ports.ts";
+import type { WaitOptions } from "../session/session.ts";
+
+/** How long the other members are waited for, once n - f have answered. */
+const GRACE_MS = 250;
+/** After this time, a ballot that one member has not delivered is asked of another. */
+const HEDGE_MS = 1_000;
+/** What is not posted back in this time is left to the next reader. */
+const POST_BACK_MS = 1_000;
+const RETRY_MS = 200;
+
+const UNKEPT: Readonly<Record<Exclude<Receipt, "kept" | "approved">, string>> = {
+  stranger: "does not know the key as an administrator's",
+  forged: "finds the signature false",
+  expired: "says that the proposal has expired",
+  ahead: "says that the proposal is valid for more than 30 days; check the clocks",
+  quota: "has newer ballots of this administrator up to the quota; wait until some expire",
+  busy: "is busy with other ballots of this administrator",
+  disk: "cannot write to its disk",
+};
+
+export interface BallotBoxOptions {
+  readonly crypto: Crypto;
+  readonly clock: Clock;
+  readonly members: Pick<MemberRequests, "ask">;
+  /** The newest view, with the addresses at which its members are reached. */
+  readonly view: () => View;
+  readonly nowMs: () => number;
+}
+
+/** Why a member does not count. After a `passing` one, another attempt may succeed. */
+interface Failure {
+  readonly text: string;
+  readonly kind: "passing" | "lasting" | "forbidden";
+}
+
+const FALSE_BALLOT: Failure = { text: "sends a false ballot", kind: "lasting" };
+
+/** One call of `read`. Ballots are named by `nameOf`. */
+interface Reading {
+  readonly timeoutMs: number;
+  readonly ballots: Map<string, Ballot>;
+  /** Heads whose signatures are verified. */
+  readonly genuine: Set<string>;
+  /** Being fetched; the promise resolves when another member should be asked. */
+  readonly claims: Map<string, Promise<void>>;
+  /** What each member has, by slot. */
+  readonly listed: Map<Member, Map<string, BallotHead>>;
+  readonly ended: AbortController;
+}
+
+export class BallotBox {
+  readonly #options: BallotBoxOptions;
+  /** The result of the last `read`, so that the next one fetches and verifies only what is new. */
+  #known: ReadonlyMap<string, Ballot> = new Map();
+
+  constructor(options: BallotBoxOptions) {
+    this.#options = options;
+  }
+
+  /** @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, ABORTED */
+  async post(ballots: readonly Ballot[], wait: WaitOptions): Promise<void> {
+    const outcome = "the ballot is not confirmed, but it counts if any replica has it; look again, or repeat this";
+    await this.#fromEnough(outcome, wait, async (member) => {
+      for (const page of pagesOf(ballots)) {
+        const failure = await this.#postTo(member, page, wait.timeoutMs);
+        if (failure) return failure;
+      }
+      return null;
+    });
+  }
+
+  /**
+   * The ballots of the present administrators, with genuine heads. A faulty administrator may have several for one
+   * proposal. Members get the ballots that they lack. @throws the errors of `post`
+   */
+  async read(wait: WaitOptions): Promise<Ballot[]> {
+    const reading: Reading = {
+      timeoutMs: wait.timeoutMs,
+      ballots: new Map(),
+      genuine: new Set(this.#known.keys()),
+      claims: new Map(),
+      listed: new Map(),
+      ended: new AbortController(),
+    };
+    try {
+      await this.#fromEnough("the proposals cannot be read", wait, (member) => this.#readFrom(member, reading));
+    } finally {
+      reading.ended.abort();
+    }
+    this.#known = new Map(reading.ballots);
+    const ballots = [...this.#known.values()];
+    const endMs = this.#options.clock.monotonicMs() + Math.min(POST_BACK_MS, wait.timeoutMs);
+    await Promise.all(
+      [...reading.listed].map(([member, has]) => this.#postBack(member, this.#lacking(has, ballots), endMs)),
+    );
+    return ballots;
+  }
+
+  async #readFrom(member: Member, reading: Reading): Promise<Failure | null> {
+    const heads = await this.#headsOf(member, reading);
+    if (!Array.isArray(heads)) return heads;
+    const has = new Map(heads.map((head) => [slotOf(head), head]));
+    const missing = new Map(heads.map((head) => [nameOf(head), head]));
+    reading.listed.set(member, has);
+    while (!reading.ended.signal.aborted) {
+      for (const name of missing.keys()) {
+        const ballot = reading.ballots.get(name) ?? this.#known.get(name);
+        if (ballot === undefined) continue;
+        reading.ballots.set(name, ballot);
+        missing.delete(name);
+      }
+      if (missing.size === 0) return null;
+      const free = [...missing].filter(([name]) => !reading.claims.has(name)).map(([, head]) => head);
+      if (free.length === 0) {
+        await Promise.race(new Set([...missing.keys()].map((name) => reading.claims.get(name))));
+        continue;
+      }
+      const page = pageOf(free, FETCHED_MAX);
+      const sent = await this.#claimed(page, reading, this.#fetch(member, page, reading));
+      if (!Array.isArray(sent)) {
+        reading.listed.delete(member);
+        return sent;
+      }
+      for (const head of page) {
+        missing.delete(nameOf(head));
+        has.delete(slotOf(head));
+      }
+      for (const ballot of sent) has.set(slotOf(ballot), ballot);
+    }
+    return { text: "was not waited for", kind: "passing" };
+  }
+
+  /** Leaves out keys that are no administrators here, because the member may be in another view. */
+  async #headsOf(member: Member, reading: Reading): Promise<BallotHead[] | Failure> {
+    const body = await this.#ask(member, { path: HEADS_PATH, timeoutMs: reading.timeoutMs, bytesMax: HEADS_BYTES_MAX });
+    if ("kind" in body) return body;
+    const all = decodeHeads(body);
+    if (isRejection(all)) return FALSE_BALLOT;
+    const nowMs = this.#options.nowMs();
+    const administrators = new Set(this.#options.view().administrators.map(latin1));
+    const heads = withinQuota(all, nowMs).filter(
+      (head) => administrators.has(latin1(head.administrator)) && nowMs <= head.notAfterMs + BALLOT_KEPT_MS,
+    );
+    return heads.every((head) => this.#isGenuine(head, reading)) ? heads : FALSE_BALLOT;
+  }
+
+  /** A correct member may have dropped a ballot since it listed it, or replaced it by an approval. */
+  async #fetch(member: Member, page: readonly BallotHead[], reading: Reading): Promise<Ballot[] | Failure> {
+    const slots = page.map(slotOf);
+    const request = { path: FETCH_PATH, body: encodeSlots(slots), timeoutMs: reading.timeoutMs };
+    const body = await this.#ask(member, { ...request, bytesMax: BALLOT_BYTES_MAX });
+    if ("kind" in body) return body;
+    const sent = decodeBallots(this.#options.crypto, body, page.length);
+    if (isRejection(sent)) return FALSE_BALLOT;
+    if (!sent.every((ballot) => slots.includes(slotOf(ballot)) && this.#isGenuine(ballot, reading)))
+      return FALSE_BALLOT;
+    const listed = new Set(page.map(nameOf));
+    // Larger ballots in the place of the listed ones would get round the quota. The next reading finds a true one.
+    for (const ballot of sent) if (listed.has(nameOf(ballot))) reading.ballots.set(nameOf(ballot), ballot);
+    return sent;
+  }
+
+  /** Keeps other members from being asked for `page` while `fetching` runs, up to `HEDGE_MS`. */
+  async #claimed<T>(page: readonly BallotHead[], { claims, ended }: Reading, fetching: Promise<T>): Promise<T> {
+    const names = page.map(nameOf);
+    const over = new AbortController();
+    const forget = onAbort(ended.signal, () => over.abort());
+    const claim = pause(this.#options.clock, HEDGE_MS, over.signal).then(() => {
+      for (const name of names) claims.delete(name);
+    });
+    for (const name of names) claims.set(name, claim);
+    try {
+      return await fetching;
+    } finally {
+      forget();
+      over.abort();
+    }
+  }
+
+  #isGenuine(head: BallotHead, { genuine }: Reading): boolean {
+    const name = nameOf(head);
+    if (!genuine.has(name) && isGenuine(this.#options.crypto, this.#options.view().cluster, head)) genuine.add(name);
+    return genuine.has(name);
+  }
+
+  /** The ballots that a member with these heads would accept and keep. */
+  #lacking(has: ReadonlyMap<string, BallotHead>, ballots: readonly Ballot[]): Ballot[] {
+    const nowMs = this.#options.nowMs();
+    const added = new Map<string, Ballot>();
+    for (const ballot of ballots) {
+      const slot = slotOf(ballot);
+      if (ballot.notAfterMs >= nowMs && supersedes(ballot, added.get(slot) ?? has.get(slot))) added.set(slot, ballot);
+    }
+    const kept = new Set(withinQuota(new Map([...has, ...added]).values(), nowMs));
+    return [...added.values()].filter((ballot) => kept.has(ballot));
+  }
+
+  async #postBack(member: Member, ballots: readonly Ballot[], endMs: number): Promise<void> {
+    for (const page of pagesOf(ballots)) {
+      const leftMs = endMs - this.#options.clock.monotonicMs();
+      if (leftMs <= 0) return;
+      await this.#postTo(member, page, leftMs);
+    }
+  }
+
+  async #postTo(member: Member, page: readonly Ballot[], timeoutMs: number): Promise<Failure | null> {
+    const body = await this.#ask(member, { path: POST_PATH, body: encodeBallots(page), timeoutMs, bytesMax: 1024 });
+    if ("kind" in body) return body;
+    const receipts = decodeReceipts(body);
+    if (isRejection(receipts) || receipts.length !== page.length)
+      return { text: "answers something else", kind: "lasting" };
+    const unkept = receipts.find((receipt) => receipt !== "kept" && receipt !== "approved");
+    // A member that is behind does not know a new administrator yet.
+    const kind = unkept === "busy" || unkept === "stranger" ? "passing" : "lasting";
+    return unkept === undefined ? null : { text: UNKEPT[unkept], kind };
+  }
+
+  async #ask(member: Member, request: MemberRequest): Promise<Uint8Array | Failure> {
+    const answer = await this.#options.members.ask(member, request);
+    if (answer.problem !== null) {
+      const { problem: text, cause } = answer;
+      return { text, kind: cause === "unreachable" ? "passing" : cause === "refused" ? "forbidden" : "lasting" };
+    }
+    const { status, body } = answer;
+    if (status === 200) return body;
+    if (status === 403)
+      return { text: "refuses this key, or its clock differs by more than a minute", kind: "forbidden" };
+    return { text: `answers with status ${status}`, kind: status === 503 ? "passing" : "lasting" };
+  }
+
+  /** Runs `task` for every member until n - f have succeeded. Members close their ports for a moment in each new view. */
+  async #fromEnough(
+    outcome: string,
+    { timeoutMs, signal }: WaitOptions,
+    task: (member: Member) => Promise<Failure | null>,
+  ): Promise<void> {
+    const { clock } = this.#options;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    const results = new Map<number, Failure | null>();
+    for (;;) {
+      const view = this.#options.view();
+      const succeeded = (): number => view.members.filter(({ id }) => results.get(id) === null).length;
+      const asked = view.members.filter(({ id }) => !results.has(id) || results.get(id)?.kind === "passing");
+      const graceOver = new AbortController();
+      await new Promise<void>((resolve, reject) => {
+        const forget = onAbort(signal, resolve);
+        onAbort(graceOver.signal, forget);
+        const run = async (member: Member): Promise<void> => {
+          results.set(member.id, await task(member));
+          if (succeeded() === view.reachable) void pause(clock, GRACE_MS, graceOver.signal).then(resolve);
+        };
+        Promise.all(asked.map(run)).then(() => resolve(), reject);
+      }).finally(() => graceOver.abort());
+      if (signal?.aborted) throw aborted(signal);
+      if (succeeded() >= view.reachable) return;
+      const passing = view.members.filter(({ id }) => results.get(id)?.kind === "passing").length;
+      if (succeeded() + passing < view.reachable || clock.monotonicMs() >= endMs) throw tooFew(outcome, view, results);
+      await pause(clock, RETRY_MS, signal);
+    }
+  }
+}
+
+/** Differs for any two ballots. */
+function nameOf(head: BallotHead): string {
+  return latin1(encodeHead(head));
+}
+
+function* pagesOf(ballots: readonly Ballot[]): Generator<Ballot[]> {
+  for (let from = 0; from < ballots.length; ) {
+    const page = pageOf(ballots.slice(from), POSTED_MAX);
+    from += page.length;
+    yield page;
+  }
+}
+
+function tooFew(outcome: string, view: View, results: ReadonlyMap<number, Failure | null>): QuorateError {
+  const failures = view.members.flatMap(({ id }) => {
+    const failure = results.get(id);
+    return failure ? [{ id, ...failure }] : [];
+  });
+  const detail = { have: view.n - failures.length, need: view.reachable };
+  const said = failures.map(({ id, text }) => `replica ${id}: ${text}`).join(", ");
+  if (failures.filter(({ kind }) => kind === "forbidden").length >= view.weakQuorum) {
+    const todo = "use an administrator's key, or that of a client that may read everything";
+    return new QuorateError("NOT_PERMITTED", `the replicas refuse the request (${said}); ${todo}`, detail);
+  }
+  const message = `${detail.have} of the ${detail.need} replicas needed have answered (${said}), so ${outcome}`;
+  return new QuorateError("QUORUM_UNAVAILABLE", message, detail);
+}

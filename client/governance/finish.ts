@@ -1,0 +1,245 @@
+/**
+ * Sends the steps of an approved proposal (protocol section 11). It keeps nothing between runs, and the cluster executes
+ * no step twice. So anybody can run it again after a crash, and several parties can run it at once.
+ *
+ * Guarantees:
+ * 1. Steps are sent in their order, each after the one before it is done, and none once any step is void.
+ * 2. A step has only signatures of the administrators of the view that it meets.
+ * 3. An error counts only if the step is still not done, because somebody else may have been quicker.
+ */
+import { z } from "zod";
+import { hex, textOf } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { statementsOf } from "../../protocol/governance/proposal.ts";
+import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
+import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
+import {
+  awaitsReady,
+  type Change,
+  decodeReconfiguration,
+  type Ready,
+  withReady,
+} from "../../protocol/membership/reconfiguration.ts";
+import {
+  decodeUpgrade,
+  encodeSignedStatement,
+  type SignedStatement,
+  type Statement,
+} from "../../protocol/ordering/administration.ts";
+import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
+import type { MemberRequests } from "../admin/member-requests.ts";
+import { readiness } from "../admin/readiness.ts";
+import { aborted, pause } from "../base/cancelling.ts";
+import type { Clock } from "../base/ports.ts";
+import type { WaitOptions } from "../session/session.ts";
+import { DONE, firstOf, isOpen, stateOf, withInvitations } from "./progress.ts";
+import type { FinishOptions, StepInfo } from "./proposal-info.ts";
+import { progressOf, type Sources } from "./survey.ts";
+import { administers, type Tally } from "./tally.ts";
+
+const LOOK_AGAIN_MS = 100;
+const STATUS_BYTES_MAX = 64 * 1024;
+const levelSchema = z.object({ levelNewest: z.int() });
+
+export interface FinishParts extends Sources {
+  readonly clock: Clock;
+  readonly members: Pick<MemberRequests, "ask">;
+  readonly known: () => KnownAddresses;
+  /** Resolves if the statement is executed. */
+  readonly submit: (signed: SignedStatement, wait: WaitOptions) => Promise<unknown>;
+}
+
+export class Finisher {
+  readonly #parts: FinishParts;
+  readonly #tally: Tally;
+  readonly #statements: readonly Statement[];
+  readonly #options: FinishOptions;
+  readonly #wait: WaitOptions;
+  #steps: readonly StepInfo[];
+
+  /** `steps` is what was last read about them. */
+  constructor(parts: FinishParts, tally: Tally, steps: readonly StepInfo[], options: FinishOptions & WaitOptions) {
+    this.#parts = parts;
+    this.#tally = tally;
+    this.#statements = statementsOf(tally.proposal);
+    this.#steps = steps;
+    this.#options = options;
+    this.#wait = { timeoutMs: options.timeoutMs, signal: options.signal };
+  }
+
+  /** Resolves when all steps are done. @throws QuorateError, with `detail.proposal` and `detail.step` */
+  async run(): Promise<readonly StepInfo[]> {
+    for (;;) {
+      const index = firstOf(this.#tally.proposal, this.#steps, "waiting");
+      try {
+        if (this.#isDone()) return this.#steps;
+        await this.#carryOut(index);
+      } catch (error) {
+        if (!(error instanceof QuorateError)) throw error;
+        const detail = { ...error.detail, proposal: hex(this.#tally.id), step: Math.max(0, index) };
+        throw new QuorateError(error.code, error.message, detail, error);
+      }
+    }
+  }
+
+  get #view(): View {
+    return this.#parts.session.chain.newest;
+  }
+
+  /** @throws QuorateError REFUSED if it never will be */
+  #isDone(): boolean {
+    const nowMs = this.#parts.session.clusterMs;
+    const state = stateOf(this.#tally.proposal, { steps: this.#steps, approved: true, nowMs });
+    if (state.state === "done" || isOpen(state)) return state.state === "done";
+    throw closed(state);
+  }
+
+  async #carryOut(index: number): Promise<void> {
+    const signed = this.#signed(index);
+    const title = `step ${index + 1} of ${this.#statements.length}`;
+    try {
+      await this.#send(index, signed);
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
+      // The cluster may also refuse this key by now, if the step removed it. Then the first error says more.
+      await this.#look().catch(() => undefined);
+      if (this.#steps[index]?.state !== "waiting") return;
+      throw new QuorateError(error.code, `${title} is not done: ${error.message}`, error.detail, error);
+    }
+    this.#note(index);
+    this.#report(index, `${title} is done`);
+    const more = this.#steps.some(({ state }) => state === "waiting");
+    if (more && signed.type === "reconfigure") await this.#leave(decodeReconfiguration(signed.body).expected);
+  }
+
+  async #send(index: number, signed: SignedStatement): Promise<void> {
+    if (signed.type === "upgrade") await this.#requireQuorumFor(signed);
+    const complete = signed.type === "reconfigure" ? await this.#completed(index, signed) : signed;
+    await this.#parts.submit(complete, this.#wait);
+  }
+
+  /** @throws QuorateError REFUSED */
+  #signed(index: number): SignedStatement {
+    const view = this.#view;
+    const signed = this.#parts.tallies.signed(view, this.#tally, {
+      index,
+      statement: this.#statements[index] as Statement,
+    });
+    if (signed) return signed;
+    const have = this.#tally.approvals.filter(({ administrator }) => administers(view, administrator)).length;
+    const need = view.administratorThreshold;
+    const message = `the proposal has ${have} of the ${need} approvals that it needs; ask other administrators to approve it`;
+    throw new QuorateError("REFUSED", message, { reason: "PENDING", have, need });
+  }
+
+  /** Attaches the READY, if the change awaits one. */
+  async #completed(index: number, signed: SignedStatement): Promise<SignedStatement> {
+    const { crypto, clock, known } = this.#parts;
+    const { expected, change } = decodeReconfiguration(signed.body);
+    const view = this.#view;
+    const requireView = (): void => {
+      if (this.#view.digest === expected) return;
+      throw new QuorateError("REFUSED", REFUSALS.OTHER_VIEW, { reason: "OTHER_VIEW" });
+    };
+    requireView();
+    const member = awaitsReady(change) ? joinerOf(view, change) : undefined;
+    if (!member) return signed;
+    const invite = this.#statements.findLastIndex(({ type }, at) => at < index && type === "invite");
+    const invitation = invite >= 0 && !memberOf(view, member.id) ? encodeSignedStatement(this.#signed(invite)) : null;
+    const ready = await readiness({
+      clock,
+      ask: (at, request) => this.#parts.members.ask(at, request),
+      look: async () => {
+        // A quorum that is silent for a moment is no reason to give up a long wait.
+        await this.#look().catch(() => undefined);
+        requireView();
+        this.#isDone();
+        const reached = reachedView(known());
+        return { view: reached, member, at: memberOf(reached, member.id) ?? member, invitation };
+      },
+      accepts: (ready: Ready) =>
+        "view" in changedView(crypto, view, { change: { ...change, ready } as Change, instance: ready.instance }),
+      waitMs: this.#options.waitMs,
+      signal: this.#wait.signal,
+      onProgress: (text) => this.#report(index, text),
+    });
+    return withReady(signed, ready);
+  }
+
+  /**
+   * An UPGRADE that too few members know delays all requests for 30 s (protocol section 9), and releases may have
+   * changed since the approvals. @throws QuorateError LEVEL_UNKNOWN
+   */
+  async #requireQuorumFor({ body }: Statement): Promise<void> {
+    const level = decoded(() => decodeUpgrade(body));
+    if (isRejection(level)) return;
+    const { members, quorum } = reachedView(this.#parts.known());
+    const knowing = new Set<number>();
+    await new Promise<void>((resolve) => {
+      const ask = async (member: Member): Promise<void> => {
+        if ((await this.#levelOf(member)) >= level && knowing.add(member.id).size >= quorum) resolve();
+      };
+      void Promise.all(members.map(ask)).then(() => resolve());
+    });
+    if (knowing.size >= quorum) return;
+    const replicas = members.map(({ id }) => id).filter((id) => !knowing.has(id));
+    const message = `${quorum} replicas must know level ${level}, and replica ${replicas.join(", ")} does not say so; start the new release there, and finish the proposal again`;
+    throw new QuorateError("LEVEL_UNKNOWN", message, { level, replicas });
+  }
+
+  /** The newest level that the member claims to know; 0 without an answer. */
+  async #levelOf(member: Member): Promise<number> {
+    const request = { path: "/status", timeoutMs: this.#wait.timeoutMs, bytesMax: STATUS_BYTES_MAX };
+    const answer = await this.#parts.members.ask(member, request);
+    try {
+      return answer.problem === null ? levelSchema.parse(JSON.parse(textOf(answer.body) ?? "")).levelNewest : 0;
+    } catch {
+      return 0;
+    }
+  }
+
+  /** Waits until this client is in a later view, whose administrators must sign the next step. */
+  async #leave(ended: string): Promise<void> {
+    const { clock } = this.#parts;
+    const { timeoutMs, signal } = this.#wait;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    for (await this.#look(); this.#view.digest === ended; await this.#look()) {
+      if (clock.monotonicMs() >= endMs) {
+        const message = "the view has changed, but no quorum of the new one answers yet; finish the proposal again";
+        throw new QuorateError("QUORUM_UNAVAILABLE", message);
+      }
+      await pause(clock, LOOK_AGAIN_MS, signal);
+      if (signal?.aborted) throw aborted(signal);
+    }
+  }
+
+  /** A step that was seen done stays so: below level 6 the cluster forgets it with the next one. */
+  async #look(): Promise<void> {
+    const [steps = []] = (await progressOf(this.#parts, [this.#tally.proposal], this.#wait)).steps;
+    this.#steps = steps.map((step, index) => (this.#steps[index]?.state === "done" ? DONE : step));
+  }
+
+  #note(done: number): void {
+    this.#steps = withInvitations(this.#statements, this.#steps.with(done, DONE));
+  }
+
+  #report(step: number, text: string): void {
+    this.#options.onProgress?.({ step, text, detail: null });
+  }
+}
+
+/** The member as it will be, if the change needs its READY. */
+function joinerOf(view: View, change: Change): Member | undefined {
+  if ("member" in change) return change.member;
+  if (change.type !== "rotateKey") return undefined;
+  const member = memberOf(view, change.id);
+  return member && { ...member, signKey: change.signKey, boxKey: change.boxKey };
+}
+
+/** For a proposal that is not open. */
+export function closed({ state, reason }: ReturnType<typeof stateOf>): QuorateError {
+  const what = state === "expired" ? "cannot be executed any more" : `is ${state}`;
+  const message =
+    reason === null ? `the proposal ${what}` : `the proposal ${what}: ${reason}; propose again what you still need`;
+  return new QuorateError("REFUSED", message, { reason: state.toUpperCase() });
+}

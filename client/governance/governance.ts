@@ -1,0 +1,347 @@
+/** Proposals for one administrator, or for a client that may read everything (protocol section 11). */
+import { hex, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
+import { isChartered } from "../../protocol/governance/charter.ts";
+import {
+  excessOf,
+  PROPOSAL_VALID_MS,
+  PROPOSAL_VALID_MS_MAX,
+  type Proposal,
+} from "../../protocol/governance/proposal.ts";
+import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
+import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { ClientList } from "../admin/administration.ts";
+import { MemberRequests } from "../admin/member-requests.ts";
+import { submitStatement } from "../admin/statements.ts";
+import { onAbort } from "../base/cancelling.ts";
+import { systemClock } from "../base/clock.ts";
+import type { CallOptions } from "../base/kv-types.ts";
+import type { Clock, Transport } from "../base/ports.ts";
+import { timeText } from "../base/text.ts";
+import { storedViews, type ViewStore } from "../connections/view-follower.ts";
+import { SessionNumbers } from "../requests/session-opening.ts";
+import { followToNewest } from "../session/newest-view.ts";
+import { Session, type WaitOptions } from "../session/session.ts";
+import { BallotBox } from "./ballot-box.ts";
+import { closed, Finisher, type FinishParts } from "./finish.ts";
+import { isOpen } from "./progress.ts";
+import {
+  approvalStands,
+  casterIn,
+  hasApproved,
+  proposalFileOf,
+  proposalFileText,
+  readProposalFile,
+} from "./proposal-file.ts";
+import type {
+  ApproveOptions,
+  FinishOptions,
+  ImportOptions,
+  PostOptions,
+  ProposalInfo,
+  ProposeOptions,
+} from "./proposal-info.ts";
+import { GovernanceReads, type LogOptions, type LogPage } from "./reads.ts";
+import { type ReviewContext, requireApprovable, reviewOf } from "./review.ts";
+import { type ProposedChange, stepsOf } from "./steps.ts";
+import { Survey } from "./survey.ts";
+import { idPrefix, Tallies, type Tally } from "./tally.ts";
+
+const TIMEOUT_MS = 5_000;
+const NO_CLIENTS: ClientList = { open: false, clients: [] };
+
+export interface GovernanceOptions {
+  readonly cluster: ClusterFile;
+  readonly identity: Identity;
+  readonly crypto: Crypto;
+  readonly transport: Transport;
+  readonly clock?: Clock | undefined;
+  readonly timeoutMs?: number | undefined;
+  readonly views?: ViewStore | undefined;
+}
+
+const processNumbers = new SessionNumbers();
+
+/**
+ * A connection with one key, for changes that several administrators approve on their own machines. `connectGovernance` opens it.
+ *
+ * `propose`, `approve` and `reject` need an administrator's key. For the other methods, that of a client that may read every key is
+ * enough. An `id` may be shortened to 4 digits, as long as only one proposal begins with them. Every method can throw NOT_PERMITTED,
+ * QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id` INVALID_ARGUMENT.
+ */
+export class Governance implements AsyncDisposable {
+  readonly #identity: Identity;
+  readonly #timeoutMs: number;
+  readonly #session: Session;
+  readonly #members: MemberRequests;
+  readonly #box: BallotBox;
+  readonly #reads: GovernanceReads;
+  readonly #parts: FinishParts;
+  readonly #closing = new AbortController();
+
+  private constructor(options: GovernanceOptions & { readonly clock: Clock }, session: Session) {
+    const { crypto, identity, clock, timeoutMs = TIMEOUT_MS } = options;
+    const { cluster } = session.chain.genesis;
+    const members = new MemberRequests({ ...options, cluster });
+    const known = (): KnownAddresses => session.known;
+    this.#identity = identity;
+    this.#timeoutMs = timeoutMs;
+    this.#session = session;
+    this.#members = members;
+    this.#box = new BallotBox({ crypto, clock, members, view: () => reachedView(known()), nowMs: () => this.nowMs });
+    this.#reads = new GovernanceReads({ crypto, clock, members, session, timeoutMs });
+    this.#parts = {
+      crypto,
+      clock,
+      session,
+      members,
+      known,
+      box: this.#box,
+      reads: this.#reads,
+      tallies: new Tallies(crypto, cluster),
+      chartered: isChartered(options.cluster),
+      submit: (signed, wait) => submitStatement(session, signed, wait),
+    };
+  }
+
+  /** @internal @throws QuorateError CONFIG_INVALID, and the errors of `connect` */
+  static async open(options: GovernanceOptions): Promise<Governance> {
+    const { crypto, views: store = null, clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
+    const parsed = clusterFileSchema.safeParse(options.cluster);
+    if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
+    const cluster = clusterOf(crypto, parsed.data);
+    const known = await storedViews(crypto, cluster.view, store);
+    const own = { cluster, clock, store, numbers: processNumbers, signed: cluster.signedRequests, administers: true };
+    const governance = new Governance({ ...options, clock }, new Session({ ...options, ...known, ...own }));
+    try {
+      await governance.#session.ready({ timeoutMs });
+      await followToNewest(governance.#session, timeoutMs);
+    } catch (error) {
+      await governance.close();
+      throw error;
+    }
+    return governance;
+  }
+
+  /** The newest view that this client has verified, with the members, the administrators and the threshold. */
+  get view(): View {
+    return this.#session.chain.newest;
+  }
+
+  /** @internal */
+  get known(): KnownAddresses {
+    return this.#session.known;
+  }
+
+  /** The cluster's time, in milliseconds since 1970. */
+  get nowMs(): number {
+    return this.#session.clusterMs;
+  }
+
+  /**
+   * Makes a proposal, and approves it. If the threshold is 1, this also finishes it.
+   * @throws QuorateError INVALID_ARGUMENT, and the errors of `approve`
+   * @example
+   * ```ts
+   * const { id } = await governance.propose({ type: "grant", keys, write: ["shared/"] }, { note: "for the billing service" });
+   * ```
+   */
+  propose(change: ProposedChange, options: ProposeOptions = {}): Promise<ProposalInfo> {
+    return this.#call(options, async (wait) => {
+      const { note = "", validMs = PROPOSAL_VALID_MS, dropOldClients: dropsOldClients = false } = options;
+      if (!(validMs >= 1 && validMs <= PROPOSAL_VALID_MS_MAX)) {
+        throw new QuorateError(
+          "INVALID_ARGUMENT",
+          "a proposal is valid for at least a millisecond and at most 30 days",
+        );
+      }
+      const survey = await Survey.take(this.#parts, wait);
+      this.#caster();
+      const { level, highest } = await this.#reads.standing([], wait);
+      const leaves = change.type === "replaceParty" || change.type === "removeParty";
+      const clients = leaves ? await this.#reads.clients(wait) : NO_CLIENTS;
+      const steps = stepsOf(this.#parts.crypto, change, { view: this.view, level, names: survey.names, clients });
+      const nowMs = Math.floor(this.nowMs);
+      const number = Math.max(nowMs * 1_000, highest + 1);
+      const proposal: Proposal = { number, notAfterMs: nowMs + Math.floor(validMs), note, dropsOldClients, steps };
+      const excess = excessOf(proposal);
+      if (excess !== null) throw new QuorateError("INVALID_ARGUMENT", excess);
+      return await this.#approve(survey, proposal, { ...options, ...wait });
+    });
+  }
+
+  /** All proposals that the replicas keep, oldest first. Unlike `get`, it does not warn how they affect each other. */
+  list(options: CallOptions = {}): Promise<ProposalInfo[]> {
+    return this.#call(options, async (wait) => {
+      const survey = await Survey.take(this.#parts, wait);
+      return survey.tallies.map((tally) => survey.infoOf(tally, { rivals: false }));
+    });
+  }
+
+  /** One proposal, with every signed field in `review`. */
+  get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
+    return this.#with(id, options, async (survey, tally) => survey.infoOf(tally));
+  }
+
+  /**
+   * Signs all steps of a proposal. This cannot be taken back, so pass the whole id of a proposal that you have read. The approval that
+   * reaches the threshold also finishes the proposal. If that fails, the approval stays, and the error has the id in `detail.proposal`.
+   * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if the review refuses it, or it is void or expired; the errors of `finish`
+   */
+  approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
+    return this.#with(id, options, async (survey, tally, wait) => {
+      const by = this.#caster();
+      if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
+      requireOpen(survey, tally);
+      if (hasApproved(tally.approvals, by))
+        return await this.#post(hex(tally.id), tally.approvals, { ...options, ...wait });
+      return await this.#approve(survey, tally.proposal, { ...options, ...wait });
+    });
+  }
+
+  /**
+   * Tells the others that you are against a proposal. They can still approve it, and so can you.
+   * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if you have approved it, or it is done, void or expired
+   */
+  reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
+    return this.#with(id, options, async (survey, tally, wait) => {
+      const by = this.#caster();
+      requireOpen(survey, tally);
+      if (hasApproved(tally.approvals, by)) throw approvalStands();
+      const ballot = castRejection(this.#parts.crypto, { id: tally.id, notAfterMs: tally.proposal.notAfterMs }, by);
+      return await this.#post(hex(tally.id), [ballot], { ...wait, finish: false });
+    });
+  }
+
+  /**
+   * Executes the steps that are not done yet. Before a replica joins, it waits until that has the state. It is safe to call this again
+   * after any error, and from several machines at once.
+   * @throws QuorateError REFUSED (`detail.reason` is PENDING, VOID, EXPIRED or SUPERSEDED), TIMEOUT (the joining replica is not ready),
+   * LEVEL_UNKNOWN (too few replicas run the new release), UNKNOWN_OUTCOME
+   */
+  finish(id: string, options: FinishOptions = {}): Promise<ProposalInfo> {
+    return this.#with(id, options, (survey, tally, wait) => this.#finish(survey, tally, { ...options, ...wait }));
+  }
+
+  /** The text of a file with the proposal, its ballots and the chain of views, which `kv sign` signs without a connection. */
+  export(id: string, options: CallOptions = {}): Promise<string> {
+    return this.#with(id, options, async ({ names }, tally) =>
+      proposalFileText(proposalFileOf(this.#parts.crypto, tally, { chain: this.#session.chain, names })),
+    );
+  }
+
+  /**
+   * Posts the ballots in the content of such a file, and finishes the proposal if it then has enough approvals.
+   * @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH, REFUSED if the proposal has expired; the errors of `finish`
+   */
+  import(file: string | Uint8Array, options: ImportOptions = {}): Promise<ProposalInfo> {
+    return this.#call(options, async (wait) => {
+      const { name = "the file" } = options;
+      await this.#reads.standing([], wait);
+      const bytes = typeof file === "string" ? utf8(file) : file;
+      const { id, ballots, proposal } = readProposalFile(this.#parts.crypto, bytes, {
+        name,
+        chain: this.#session.chain,
+      });
+      if (proposal.notAfterMs < this.nowMs)
+        throw closed({ state: "expired", reason: `it expired at ${timeText(proposal.notAfterMs)}` });
+      return await this.#post(id, ballots, { ...options, ...wait });
+    });
+  }
+
+  /** What administrators have changed, when, and who signed. */
+  log(options: LogOptions = {}): Promise<LogPage> {
+    return this.#call(options, (wait) => this.#reads.log({ ...options, ...wait }));
+  }
+
+  /** The names of members, administrators and clients, by signing key or client id in hexadecimal digits. Any client may read them. */
+  names(options: CallOptions = {}): Promise<ReadonlyMap<string, string>> {
+    return this.#call(options, (wait) => this.#reads.names(wait));
+  }
+
+  /** The founding clients and all clients with a grant, in the order of their ids. */
+  clients(options: CallOptions = {}): Promise<ClientList> {
+    return this.#call(options, (wait) => this.#reads.clients(wait));
+  }
+
+  /** @internal For the review of a change that is signed without a proposal. */
+  reviewContext(options: CallOptions = {}): Promise<ReviewContext & { readonly level: number }> {
+    return this.#call(options, async (wait) => (await Survey.take(this.#parts, wait)).reviewContext());
+  }
+
+  /** Closes the connection. Calls that are still running reject with CLOSED. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#members.close();
+    await this.#session.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #caster(): Caster {
+    return casterIn(this.#parts.crypto, this.view, { administrator: this.#identity, nowMs: this.nowMs });
+  }
+
+  async #approve(survey: Survey, proposal: Proposal, options: ApproveOptions & WaitOptions): Promise<ProposalInfo> {
+    const review = reviewOf(proposal, survey.reviewContext());
+    requireApprovable(review, options);
+    await options.confirm?.(review);
+    return await this.#post(review.id, [castApproval(this.#parts.crypto, proposal, this.#caster())], options);
+  }
+
+  /** Reads the ballots again afterwards, so that of two who approve at the same time, at least one sees both. */
+  async #post(id: string, ballots: readonly Ballot[], options: PostOptions & WaitOptions): Promise<ProposalInfo> {
+    const { timeoutMs, signal, finish = true } = options;
+    await this.#box.post(ballots, { timeoutMs, signal });
+    const survey = await Survey.take(this.#parts, { timeoutMs, signal });
+    const tally = survey.find(id);
+    const info = survey.infoOf(tally);
+    const due = finish && isOpen(info) && info.approvals.length >= info.needed;
+    return due ? await this.#finish(survey, tally, options) : info;
+  }
+
+  async #finish(survey: Survey, tally: Tally, options: FinishOptions & WaitOptions): Promise<ProposalInfo> {
+    if (survey.stateOf(tally).state !== "done") requireOpen(survey, tally);
+    const steps = await new Finisher(this.#parts, tally, survey.stepsOf(tally), options).run();
+    const changesView = tally.proposal.steps.some(({ type }) => type === "reconfigure");
+    // Learns the new view, and gives a new member the ballots. It fails if the proposal has removed this key.
+    const after = changesView ? await Survey.take(this.#parts, options).catch(() => survey) : survey;
+    return after.infoOf(tally, { steps });
+  }
+
+  #with<T>(id: string, options: CallOptions, use: (survey: Survey, tally: Tally, wait: WaitOptions) => Promise<T>) {
+    return this.#call(options, async (wait) => {
+      const prefix = idPrefix(id);
+      const survey = await Survey.take(this.#parts, wait);
+      return await use(survey, survey.find(prefix), wait);
+    });
+  }
+
+  /** Gives `run` a signal that `close` aborts too. */
+  async #call<T>(
+    { timeoutMs = this.#timeoutMs, signal }: CallOptions,
+    run: (wait: WaitOptions) => Promise<T>,
+  ): Promise<T> {
+    const stop = new AbortController();
+    const forget = [signal, this.#closing.signal].map((each) => onAbort(each, () => stop.abort(each?.reason)));
+    try {
+      return await run({ timeoutMs, signal: stop.signal });
+    } catch (error) {
+      throw this.#closing.signal.aborted ? new QuorateError("CLOSED", "the connection was closed", {}, error) : error;
+    } finally {
+      for (const each of forget) each();
+    }
+  }
+}
+
+/** @throws QuorateError REFUSED */
+function requireOpen(survey: Survey, tally: Tally): void {
+  const state = survey.stateOf(tally);
+  if (!isOpen(state)) throw closed(state);
+}

@@ -1,0 +1,138 @@
+/**
+ * How far a proposal has got (protocol section 11). The cluster keeps no state for proposals, so this follows from what
+ * became of each step. All functions are pure.
+ */
+import { hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
+import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeUpgrade } from "../../protocol/ordering/administration.ts";
+import { encodeGrant } from "../../protocol/ordering/grants.ts";
+import type { ClientList } from "../admin/administration.ts";
+import { quoted, timeText } from "../base/text.ts";
+import type { ProposalInfo, StepInfo } from "./proposal-info.ts";
+import type { Outcome } from "./reads.ts";
+
+const WAITING: StepInfo = { state: "waiting", reason: null };
+export const DONE: StepInfo = { state: "done", reason: null };
+
+export interface Facts {
+  readonly chain: ViewChain;
+  readonly level: number;
+  /** One for each step. */
+  readonly outcomes: readonly Outcome[];
+  /** What `rightsInForce` gives; needed only if a GRANT or REVOKE is forgotten. */
+  readonly rights: Rights | null;
+}
+
+/** The body of the GRANT in force for each client id, or null for a founding client. Revoked clients are missing. */
+export type Rights = ReadonlyMap<string, Uint8Array | null>;
+
+export function rightsInForce({ clients }: ClientList): Rights {
+  const present = clients.filter(({ state }) => state !== "revoked");
+  return new Map(
+    present.map(({ id, keys, read, write, expiresMs }) => [
+      id,
+      keys && encodeGrant({ keys, expiresMs: expiresMs ?? 0, read: read.map(latin1), write: write.map(latin1) }),
+    ]),
+  );
+}
+
+export function stepInfosOf({ steps }: Proposal, facts: Facts): StepInfo[] {
+  return withInvitations(
+    steps,
+    steps.map((step, index) => stepInfoOf(step, facts.outcomes[index] as Outcome, facts)),
+  );
+}
+
+/** Gives each invitation the state of the next change of the view. */
+export function withInvitations(steps: readonly Step[], infos: readonly StepInfo[]): StepInfo[] {
+  return infos.map((info, index) => {
+    if (steps[index]?.type !== "invite") return info;
+    const prepared = steps.findIndex(({ type }, at) => at > index && type === "reconfigure");
+    return infos[prepared] ?? voided("no change of the view follows this invitation");
+  });
+}
+
+function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
+  if (step.type === "reconfigure") return viewChangeInfo(step, facts.chain);
+  const level = step.type === "upgrade" ? decoded(() => decodeUpgrade(step.body)) : null;
+  if (typeof level === "number" && level <= facts.level) return DONE;
+  switch (outcome.state) {
+    case "open":
+      return WAITING;
+    case "executed":
+      return DONE;
+    case "refused":
+      return voided(`the cluster refused it: ${quoted(outcome.message)}`);
+    case "overtaken":
+      return voided(facts.level < HARDENING_LEVEL ? LATER_CHANGE : "a later change of the same thing came first");
+    case "forgotten":
+      if (level !== null) return voided(LATER_CHANGE);
+      if (facts.rights && isInForce(step, facts.rights)) return DONE;
+      return {
+        state: "superseded",
+        reason: "a later change has come, and the cluster has no record of what was before it",
+      };
+    default:
+      return assertNever(outcome);
+  }
+}
+
+const LATER_CHANGE = "a later change came first, and below level 6 that voids all earlier ones";
+
+/** Another proposal may have made the same view. */
+function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
+  const signed = decoded(() => decodeReconfiguration(body));
+  if (isRejection(signed)) return voided("it is no change of the view");
+  for (let id = 0; id < chain.newest.id; id++) {
+    if (chain.of(id)?.digest !== signed.expected) continue;
+    return chain.of(id + 1)?.digest === signed.resulting ? DONE : voided(`another change of view ${id} came first`);
+  }
+  return WAITING;
+}
+
+function isInForce({ type, body }: Step, rights: Rights): boolean {
+  if (type === "revoke") return !rights.has(hex(body));
+  return type === "grant" && [...rights.values()].some((grant) => grant !== null && sameBytes(grant, body));
+}
+
+function voided(reason: string): StepInfo {
+  return { state: "void", reason };
+}
+
+export function stateOf(
+  proposal: Proposal,
+  {
+    steps,
+    approved,
+    nowMs,
+  }: { readonly steps: readonly StepInfo[]; readonly approved: boolean; readonly nowMs: number },
+): Pick<ProposalInfo, "state" | "reason"> {
+  const done = steps.filter(({ state }) => state === "done").length;
+  if (done === steps.length) return { state: "done", reason: null };
+  const sofar = done === 0 ? "" : `; ${done} of its ${steps.length} steps ${done === 1 ? "is" : "are"} done`;
+  const why = (index: number, reason = steps[index]?.reason): string =>
+    `${steps.length > 1 ? `step ${index + 1}: ` : ""}${reason}${sofar}`;
+  const voidAt = firstOf(proposal, steps, "void");
+  if (voidAt >= 0) return { state: "void", reason: why(voidAt) };
+  const supersededAt = firstOf(proposal, steps, "superseded");
+  if (supersededAt >= 0 && approved) return { state: "superseded", reason: why(supersededAt) };
+  if (supersededAt >= 0) return { state: "void", reason: why(supersededAt, LATER_CHANGE) };
+  if (proposal.notAfterMs < nowMs)
+    return { state: "expired", reason: `it expired at ${timeText(proposal.notAfterMs)}${sofar}` };
+  return { state: done > 0 ? "partly-done" : approved ? "approved" : "pending", reason: null };
+}
+
+/** The first step in this state, or -1. An invitation is named only if no other step has the state. */
+export function firstOf({ steps }: Proposal, infos: readonly StepInfo[], state: StepInfo["state"]): number {
+  const at = infos.findIndex((info, index) => info.state === state && steps[index]?.type !== "invite");
+  return at >= 0 ? at : infos.findIndex((info) => info.state === state);
+}
+
+/** Its remaining steps can still be executed. */
+export function isOpen({ state }: Pick<ProposalInfo, "state">): boolean {
+  return state === "pending" || state === "approved" || state === "partly-done";
+}

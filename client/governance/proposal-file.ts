@@ -1,0 +1,193 @@
+/**
+ * The file that carries a proposal to a key without a connection, and its ballot back (protocol section 11). It is JSON
+ * with short lines, so that mail and editors do not damage it.
+ *
+ * Guarantee: everything in a file that was read is verified from the cluster file alone, except the names. Whoever
+ * carries the file can still leave out ballots and the newest views.
+ */
+import { z } from "zod";
+import { fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
+import { fileText, jsonFileText } from "../../protocol/config/file-text.ts";
+import { settingFault } from "../../protocol/config/json-text.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import {
+  type Ballot,
+  type Caster,
+  castApproval,
+  castRejection,
+  decodeBallot,
+  encodeBallot,
+  isGenuine,
+} from "../../protocol/governance/ballot.ts";
+import { isName } from "../../protocol/governance/names.ts";
+import type { Proposal } from "../../protocol/governance/proposal.ts";
+import { subjectOf } from "../../protocol/governance/record.ts";
+import { firstIssue, keySchema } from "../../protocol/membership/cluster.ts";
+import { decodeChain, encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { administers, Tallies, type Tally } from "./tally.ts";
+
+/** Enough for the largest proposal with every administrator's approval, in UTF-16. */
+export const PROPOSAL_FILE_BYTES_MAX = 24 * 1024 * 1024;
+const LINE = /.{1,64}/g;
+const TYPE = /"type"\s*:\s*"proposal"/;
+/** The type stands at the beginning of the file. */
+const TYPE_WITHIN_BYTES = 1024;
+
+const lines = z.array(z.string());
+const schema = z.strictObject({
+  format: z.literal(1),
+  type: z.literal("proposal"),
+  clusterId: keySchema,
+  id: keySchema,
+  names: z.record(keySchema, z.string().refine(isName, "is no name")),
+  ballots: z.array(lines).max(ADMINISTRATORS_MAX),
+  views: lines,
+});
+
+export interface ProposalFile {
+  /** 64 hexadecimal digits. */
+  readonly id: string;
+  readonly proposal: Proposal;
+  readonly chain: ViewChain;
+  /** At most one for each administrator of the newest view. */
+  readonly ballots: readonly Ballot[];
+  readonly approvers: readonly Uint8Array[];
+  readonly rejecters: readonly Uint8Array[];
+  /** By key or client id, in hexadecimal. Nothing proves them. */
+  readonly names: ReadonlyMap<string, string>;
+}
+
+/** Keeps only the names that a review of the proposal shows. */
+export function proposalFileOf(
+  crypto: Crypto,
+  tally: Tally,
+  known: Pick<ProposalFile, "chain" | "names">,
+): ProposalFile {
+  const { chain, names } = known;
+  const { members, administrators } = chain.newest;
+  const subjects = tally.proposal.steps.map((step) => subjectOf(crypto, step).slice(1));
+  const shown = new Set([...members.map(({ signKey }) => signKey), ...administrators, ...subjects].map(hex));
+  const own = new Map([...names].filter(([key]) => shown.has(key)));
+  const { id, proposal, approvals, rejections } = tally;
+  return withBallots({ id: hex(id), proposal, chain, names: own }, [...approvals, ...rejections]);
+}
+
+function withBallots(file: Pick<ProposalFile, "id" | "proposal" | "chain" | "names">, ballots: Ballot[]): ProposalFile {
+  const voters = (vote: Ballot["vote"]): Uint8Array[] =>
+    ballots.filter((ballot) => ballot.vote === vote).map(({ administrator }) => administrator);
+  return { ...file, ballots, approvers: voters("approve"), rejecters: voters("reject") };
+}
+
+export function proposalFileText({ id, chain, ballots, names }: ProposalFile): string {
+  const linesOf = (bytes: Uint8Array): string[] => hex(bytes).match(LINE) ?? [];
+  const file: z.infer<typeof schema> = {
+    format: 1,
+    type: "proposal",
+    clusterId: hex(chain.genesis.cluster),
+    id,
+    names: Object.fromEntries(names),
+    ballots: ballots.map((ballot) => linesOf(encodeBallot(ballot))),
+    views: linesOf(encodeChain(chain)),
+  };
+  return `${JSON.stringify(file, null, 1)}\n`;
+}
+
+/** Whether the file claims to be one. It may still be damaged. */
+export function isProposalFile(bytes: Uint8Array): boolean {
+  return TYPE.test(fileText(bytes.subarray(0, TYPE_WITHIN_BYTES)));
+}
+
+/**
+ * `chain` has the views that the reader knows; the file may add later ones. Ballots of former administrators are left
+ * out. @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH
+ */
+export function readProposalFile(
+  crypto: Crypto,
+  bytes: Uint8Array,
+  { name, chain: known }: { readonly name: string; readonly chain: ViewChain },
+): ProposalFile {
+  const invalid = (why: string): QuorateError =>
+    new QuorateError("CONFIG_INVALID", `${name} ${why}; write it again with kv proposal export`, { name });
+  if (bytes.length > PROPOSAL_FILE_BYTES_MAX) throw invalid("is too large to be a proposal");
+  const parsed = schema.safeParse(JSON.parse(jsonFileText(bytes, invalid)), { error: settingFault });
+  if (!parsed.success) throw invalid(`is not an exported proposal (${firstIssue(parsed.error)})`);
+  const file = parsed.data;
+  const { cluster } = known.genesis;
+  if (file.clusterId !== hex(cluster)) {
+    throw new QuorateError("CLUSTER_MISMATCH", `${name} was made for another cluster; name that with --cluster`, {
+      name,
+    });
+  }
+  const damaged = (what: string): QuorateError => invalid(`is damaged or was changed: ${what}`);
+  const bytesIn = (text: readonly string[], what: string): Uint8Array => {
+    try {
+      return fromHex(text.join(""));
+    } catch {
+      throw damaged(`${what} is not hexadecimal`);
+    }
+  };
+  const carried = decodeChain(crypto, known.genesis, bytesIn(file.views, "the chain of views"));
+  if (isRejection(carried)) throw damaged("the chain of views is not proven");
+  const [shorter, chain] = carried.newest.id > known.newest.id ? [known, carried] : [carried, known];
+  if (chain.of(shorter.newest.id)?.digest !== shorter.newest.digest) throw damaged("its views are not the known ones");
+  const tallies = new Tallies(crypto, cluster);
+  const ballots = file.ballots.map((text, index) => {
+    const what = `ballot ${index + 1}`;
+    const ballot = decodeBallot(crypto, bytesIn(text, what));
+    if (isRejection(ballot) || !isGenuine(crypto, cluster, ballot)) throw damaged(`${what} is not what was signed`);
+    if (hex(ballot.id) !== file.id) throw damaged(`${what} is for another proposal`);
+    if (!administers(carried.newest, ballot.administrator)) throw damaged(`${what} is not an administrator's`);
+    if (tallies.isOfLaterRelease(ballot)) throw invalid("has a step that this release does not know");
+    if (ballot.vote === "approve" && !tallies.isSound(ballot)) throw damaged(`${what} does not sign every step`);
+    return ballot;
+  });
+  const tally = tallies.verified(chain.newest, ballots);
+  if (!tally) throw invalid("has no approval of a present administrator");
+  return proposalFileOf(crypto, tally, { chain, names: new Map(Object.entries(file.names)) });
+}
+
+export interface Voting {
+  readonly administrator: Identity;
+  readonly nowMs: number;
+}
+
+/** Signs without any check of the proposal, so review it first. @throws QuorateError NOT_ADMINISTRATOR */
+export function withApproval(crypto: Crypto, file: ProposalFile, voting: Voting): ProposalFile {
+  const by = casterIn(crypto, file.chain.newest, voting);
+  return hasApproved(file.ballots, by) ? file : withOwn(file, castApproval(crypto, file.proposal, by));
+}
+
+/** @throws QuorateError NOT_ADMINISTRATOR, REFUSED if this administrator has approved */
+export function withRejection(crypto: Crypto, file: ProposalFile, voting: Voting): ProposalFile {
+  const by = casterIn(crypto, file.chain.newest, voting);
+  if (hasApproved(file.ballots, by)) throw approvalStands();
+  const of = { id: (file.ballots[0] as Ballot).id, notAfterMs: file.proposal.notAfterMs };
+  return withOwn(file, castRejection(crypto, of, by));
+}
+
+function withOwn(file: ProposalFile, own: Ballot): ProposalFile {
+  return withBallots(file, [...file.ballots.filter((each) => !sameBytes(each.administrator, own.administrator)), own]);
+}
+
+/** @throws QuorateError NOT_ADMINISTRATOR */
+export function casterIn(crypto: Crypto, view: View, { administrator, nowMs }: Voting): Caster {
+  const { signKey, signSeed } = administrator;
+  if (!administers(view, signKey)) {
+    const message = `key ${hex(signKey).slice(0, 8)} is not an administrator's in view ${view.id}; name an administrator's key file with --admin-key`;
+    throw new QuorateError("NOT_ADMINISTRATOR", message);
+  }
+  return { cluster: view.cluster, administrator: { signKey, sign: crypto.signer(signSeed) }, nowMs };
+}
+
+export function hasApproved(ballots: readonly Ballot[], { administrator }: Caster): boolean {
+  return ballots.some((ballot) => ballot.vote === "approve" && sameBytes(ballot.administrator, administrator.signKey));
+}
+
+export function approvalStands(): QuorateError {
+  const message = "you have approved this proposal, and an approval cannot be taken back; ask the others to reject it";
+  return new QuorateError("REFUSED", message, { reason: "APPROVED" });
+}

@@ -1,0 +1,128 @@
+/** Reads what the cluster knows about proposals, and puts it together for people (protocol section 11). */
+import { hex } from "../../protocol/base/bytes.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Ballot } from "../../protocol/governance/ballot.ts";
+import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
+import type { Session, WaitOptions } from "../session/session.ts";
+import type { BallotBox } from "./ballot-box.ts";
+import { isOpen, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
+import type { ProposalInfo, StepInfo, Voter } from "./proposal-info.ts";
+import type { GovernanceReads } from "./reads.ts";
+import { type ReviewContext, reviewOf } from "./review.ts";
+import { administers, type Tallies, type Tally } from "./tally.ts";
+
+export interface Sources {
+  readonly crypto: Crypto;
+  readonly session: Pick<Session, "chain" | "clusterMs">;
+  readonly box: Pick<BallotBox, "read">;
+  readonly reads: Pick<GovernanceReads, "names" | "clients" | "standing">;
+  readonly tallies: Tallies;
+  /** The parties founded the cluster together. */
+  readonly chartered: boolean;
+}
+
+/** What became of the steps of these proposals. It also brings the session to the current view. */
+export async function progressOf(
+  { reads, session }: Sources,
+  proposals: readonly Proposal[],
+  wait: WaitOptions,
+): Promise<{ level: number; steps: StepInfo[][] }> {
+  const statements = proposals.flatMap(statementsOf);
+  const { level, statements: all } = await reads.standing(statements, wait);
+  const forgetsRights = statements.some(
+    ({ type }, index) => (type === "grant" || type === "revoke") && all[index]?.state === "forgotten",
+  );
+  const rights = forgetsRights ? rightsInForce(await reads.clients(wait)) : null;
+  let from = 0;
+  const steps = proposals.map((proposal) => {
+    const outcomes = all.slice(from, from + proposal.steps.length);
+    from += outcomes.length;
+    return stepInfosOf(proposal, { chain: session.chain, level, outcomes, rights });
+  });
+  return { level, steps };
+}
+
+/** All proposals at one moment. Ballots are counted by the session's newest view. */
+export class Survey {
+  readonly #sources: Sources;
+  readonly #ballots: readonly Ballot[];
+  readonly #steps: ReadonlyMap<string, readonly StepInfo[]>;
+  readonly names: ReadonlyMap<string, string>;
+  readonly level: number;
+  /** Oldest first. */
+  readonly tallies: readonly Tally[];
+
+  private constructor(
+    sources: Sources,
+    found: Pick<Survey, "names" | "level" | "tallies"> & { ballots: readonly Ballot[]; steps: StepInfo[][] },
+  ) {
+    this.#sources = sources;
+    this.#ballots = found.ballots;
+    this.#steps = new Map(found.tallies.map(({ id }, index) => [id, found.steps[index] ?? []]));
+    this.names = found.names;
+    this.level = found.level;
+    this.tallies = found.tallies;
+  }
+
+  static async take(sources: Sources, wait: WaitOptions): Promise<Survey> {
+    // The names come first, because a quorum of equal answers also shows the current view.
+    const names = await sources.reads.names(wait);
+    const ballots = await sources.box.read(wait);
+    const tallies = sources.tallies.all(sources.session.chain.newest, ballots);
+    const proposals = tallies.map(({ proposal }) => proposal);
+    return new Survey(sources, { names, ballots, tallies, ...(await progressOf(sources, proposals, wait)) });
+  }
+
+  /** With every signature verified. @throws QuorateError INVALID_ARGUMENT */
+  find(digits: string): Tally {
+    return this.#sources.tallies.find(this.#sources.session.chain.newest, this.#ballots, digits);
+  }
+
+  stepsOf({ id }: Tally): readonly StepInfo[] {
+    return this.#steps.get(id) ?? [];
+  }
+
+  /** Without `rivals`, a review does not compare a proposal with all others, which takes long in a flood. */
+  reviewContext({ rivals } = { rivals: true }): ReviewContext & { readonly level: number } {
+    const { crypto, session, chartered } = this.#sources;
+    const pending = (rivals ? this.tallies : [])
+      .filter((tally) => isOpen(this.stateOf(tally)))
+      .map(({ id, proposal, approvals }) => ({
+        id: hex(id),
+        proposal,
+        approvers: approvals.map(({ administrator }) => administrator),
+      }));
+    const { names, level } = this;
+    return { crypto, chain: session.chain, names, nowMs: session.clusterMs, level, chartered, pending };
+  }
+
+  stateOf(tally: Tally, steps = this.stepsOf(tally)): Pick<ProposalInfo, "state" | "reason"> {
+    const { chain, clusterMs: nowMs } = this.#sources.session;
+    const approved = this.#voters(tally.approvals).length >= chain.newest.administratorThreshold;
+    return stateOf(tally.proposal, { steps, approved, nowMs });
+  }
+
+  infoOf(tally: Tally, { steps = this.stepsOf(tally), rivals = true } = {}): ProposalInfo {
+    const state = this.stateOf(tally, steps);
+    const review = reviewOf(tally.proposal, this.reviewContext({ rivals: rivals && isOpen(state) }));
+    return {
+      id: hex(tally.id),
+      ...state,
+      approvals: this.#voters(tally.approvals),
+      rejections: this.#voters(tally.rejections),
+      needed: this.#sources.session.chain.newest.administratorThreshold,
+      steps,
+      // Findings are advice for an approver, and would only confuse once nobody can approve.
+      review: isOpen(state) ? review : { ...review, refusals: [], risks: [], warnings: [] },
+    };
+  }
+
+  #voters(ballots: readonly Ballot[]): Voter[] {
+    return ballots
+      .filter(({ administrator }) => administers(this.#sources.session.chain.newest, administrator))
+      .map(({ administrator, castMs }) => {
+        const key = hex(administrator);
+        return { key, name: this.names.get(key) ?? null, castMs };
+      });
+  }
+}

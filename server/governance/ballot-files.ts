@@ -1,0 +1,67 @@
+/** The files in `data/ballots/`. A write is atomic and synced, so after a crash a ballot is whole or absent. */
+import { mkdir, open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { syncFile, syncPath } from "../../files/sync.ts";
+import { BALLOT_BYTES_MAX } from "../../protocol/governance/ballot.ts";
+
+const FOLDER = "ballots";
+const STAGED = ".new";
+
+export interface BallotFiles {
+  /** Also deletes what an interrupted write has left, so call it before the first write. */
+  names(): Promise<string[]>;
+  /** Null if the file is gone or larger than any ballot. */
+  read(name: string): Promise<Uint8Array | null>;
+  /** Two writes of one name must not overlap. */
+  write(name: string, bytes: Uint8Array): Promise<void>;
+  remove(name: string): Promise<void>;
+}
+
+/** The folder is made with the first ballot. */
+export function ballotFiles(dataDir: string): BallotFiles {
+  const folder = join(dataDir, FOLDER);
+  const remove = (name: string): Promise<void> => rm(join(folder, name), { force: true });
+  return {
+    async names() {
+      const names = (await readdir(folder).catch(unless("ENOENT"))) ?? [];
+      for (const name of names) if (name.endsWith(STAGED)) await remove(name);
+      return names.filter((name) => !name.endsWith(STAGED));
+    },
+    async read(name) {
+      const path = join(folder, name);
+      const found = await stat(path).catch(unless("ENOENT"));
+      return found?.isFile() && found.size <= BALLOT_BYTES_MAX ? await readFile(path).catch(unless("ENOENT")) : null;
+    },
+    async write(name, bytes) {
+      await mkdir(folder, { mode: 0o700 }).catch(unless("EEXIST"));
+      try {
+        await writeSynced(join(folder, name + STAGED), bytes);
+        await rename(join(folder, name + STAGED), join(folder, name));
+      } catch (error) {
+        await remove(name + STAGED).catch(() => undefined);
+        throw error;
+      }
+      await syncPath(folder);
+      // Another write may have made the folder, and not synced that yet.
+      await syncPath(dataDir);
+    },
+    remove,
+  };
+}
+
+async function writeSynced(path: string, bytes: Uint8Array): Promise<void> {
+  const file = await open(path, "w", 0o600);
+  try {
+    await file.writeFile(bytes);
+    await syncFile(file);
+  } finally {
+    await file.close();
+  }
+}
+
+function unless(code: string): (error: unknown) => null {
+  return (error) => {
+    if ((error as NodeJS.ErrnoException).code === code) return null;
+    throw error;
+  };
+}

@@ -1,0 +1,237 @@
+/**
+ * The ballots that one replica keeps (protocol section 11). They are no part of the replicated state, so no failure here
+ * stops the replica. Only the heads are in memory, from the first request on.
+ *
+ * Invariants:
+ * 1. A ballot is on disk before it is confirmed, and only genuine, undamaged ballots are served.
+ * 2. Nothing replaces an approval.
+ * 3. Each administrator has its own quota and its own queue of writes, so it can neither push out nor delay another.
+ */
+import { bytesOf, type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
+import { Reader } from "../../protocol/base/layout.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import {
+  BALLOT_KEPT_MS,
+  type Ballot,
+  type BallotHead,
+  decodeBallot,
+  encodeBallot,
+  encodeHead,
+  isGenuine,
+  readHead,
+  slotOf,
+  supersedes,
+  withinQuota,
+} from "../../protocol/governance/ballot.ts";
+import type { Receipt } from "../../protocol/governance/ballot-requests.ts";
+import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX } from "../../protocol/governance/proposal.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { DriverLogger } from "../ports/logger.ts";
+import type { BallotFiles } from "./ballot-files.ts";
+
+const NAME = /^[0-9a-f]{128}$/;
+/** Writes of one administrator that may wait. */
+const WAITING_MAX = 32;
+
+export interface BallotStoreOptions {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly files: BallotFiles;
+  readonly chain: () => ViewChain;
+  readonly nowMs: () => number;
+  readonly logger: DriverLogger;
+}
+
+/** The ballots of one administrator. Every change of them or their files waits for `tail`. */
+interface Shelf {
+  readonly key: Uint8Array;
+  /** By slot. */
+  readonly heads: Map<string, BallotHead>;
+  tail: Promise<unknown>;
+  waiting: number;
+}
+
+export class BallotStore {
+  readonly #options: BallotStoreOptions;
+  readonly #shelves = new Map<string, Shelf>();
+  #loaded: Promise<void> | null = null;
+  /** A full disk is logged once, not for each ballot. */
+  #failing = false;
+
+  constructor(options: BallotStoreOptions) {
+    this.#options = options;
+  }
+
+  /** Those of the newest view's administrators. Deletes the ballots that have ended. @throws if the folder is unreadable */
+  async heads(): Promise<BallotHead[]> {
+    await this.#load();
+    const { chain, nowMs } = this.#options;
+    const heads: BallotHead[] = [];
+    for (const shelf of this.#shelves.values()) {
+      const kept = this.#kept(shelf, nowMs());
+      if (kept.length < shelf.heads.size && shelf.waiting === 0) await this.#inTurn(shelf, () => this.#trim(shelf));
+      if (administers(chain().newest, shelf.key)) heads.push(...kept);
+    }
+    return heads;
+  }
+
+  /** Without reading the file. */
+  async head(slot: string): Promise<BallotHead | undefined> {
+    await this.#load();
+    return this.#shelves.get(slot.slice(0, 32))?.heads.get(slot);
+  }
+
+  /** Null if the file is gone or damaged. Then it is not listed any more, so that a reader posts the ballot again. */
+  async read(head: BallotHead): Promise<Ballot | null> {
+    const slot = slotOf(head);
+    const ballot = await this.#file(nameOf(slot));
+    if (ballot && sameBytes(encodeHead(ballot), encodeHead(head))) return ballot;
+    const shelf = this.#shelfOf(head.administrator);
+    await this.#inTurn(shelf, async () => {
+      // A write may have replaced the file meanwhile.
+      if (shelf.heads.get(slot) !== head) return;
+      shelf.heads.delete(slot);
+      await this.#discard(nameOf(slot));
+    });
+    return null;
+  }
+
+  /** The digest of the content must have been checked. */
+  async post(ballot: Ballot): Promise<Receipt> {
+    const { crypto, cluster, chain, nowMs } = this.#options;
+    if (!administers(chain().newest, ballot.administrator)) return "stranger";
+    if (ballot.notAfterMs < nowMs()) return "expired";
+    if (ballot.notAfterMs > nowMs() + PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX) return "ahead";
+    if (!isGenuine(crypto, cluster, ballot)) return "forged";
+    const held = await this.head(slotOf(ballot));
+    // A damaged file must not be confirmed.
+    if (held) await this.read(held);
+    const shelf = this.#shelfOf(ballot.administrator);
+    // Judged twice, so that old ballots, which anybody can post again, take no place in the queue.
+    const early = this.#withoutWrite(shelf, ballot);
+    if (early) return early;
+    if (shelf.waiting >= WAITING_MAX) return "busy";
+    return await this.#inTurn(
+      shelf,
+      async () => this.#withoutWrite(shelf, ballot) ?? (await this.#write(shelf, ballot)),
+    );
+  }
+
+  /** Null if the ballot must be written. */
+  #withoutWrite({ heads }: Shelf, ballot: Ballot): Receipt | null {
+    const slot = slotOf(ballot);
+    const held = heads.get(slot);
+    if (!supersedes(ballot, held)) return held?.vote === ballot.vote ? "kept" : "approved";
+    const next = new Map(heads).set(slot, ballot);
+    return withinQuota(next.values(), this.#options.nowMs()).includes(ballot) ? null : "quota";
+  }
+
+  async #write(shelf: Shelf, ballot: Ballot): Promise<Receipt> {
+    const { files, logger } = this.#options;
+    try {
+      await files.write(nameOf(slotOf(ballot)), encodeBallot(ballot));
+    } catch (error) {
+      if (!this.#failing) logger.warn({ error: String(error) }, "a ballot cannot be written");
+      this.#failing = true;
+      return "disk";
+    }
+    this.#failing = false;
+    shelf.heads.set(slotOf(ballot), headOf(ballot));
+    await this.#trim(shelf);
+    return "kept";
+  }
+
+  /** A key that no known view names keeps its ballots: after `kv recover`, the replica has yet to learn the views. */
+  #kept({ key, heads }: Shelf, nowMs: number): BallotHead[] {
+    if (heads.size === 0 || isFormer(this.#options.chain(), key)) return [];
+    return withinQuota(heads.values(), nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS);
+  }
+
+  async #trim(shelf: Shelf): Promise<void> {
+    const kept = new Set(this.#kept(shelf, this.#options.nowMs()));
+    const ended = [...shelf.heads].filter(([, head]) => !kept.has(head)).map(([slot]) => slot);
+    for (const slot of ended) shelf.heads.delete(slot);
+    for (const slot of ended) await this.#remove(nameOf(slot));
+  }
+
+  #load(): Promise<void> {
+    this.#loaded ??= this.#loadFiles().catch((error: unknown) => {
+      this.#loaded = null;
+      throw error;
+    });
+    return this.#loaded;
+  }
+
+  /** One file after the other, so that the event loop serves others in between. */
+  async #loadFiles(): Promise<void> {
+    const { crypto, cluster, files } = this.#options;
+    for (const name of await files.names()) {
+      if (!NAME.test(name)) continue;
+      const ballot = await this.#file(name);
+      const sound = ballot && nameOf(slotOf(ballot)) === name && isGenuine(crypto, cluster, ballot);
+      if (sound) this.#shelfOf(ballot.administrator).heads.set(slotOf(ballot), headOf(ballot));
+      else await this.#discard(name);
+    }
+  }
+
+  /** @throws if the system lacks descriptors or memory, which says nothing about the file */
+  async #file(name: string): Promise<Ballot | null> {
+    const { crypto, files } = this.#options;
+    const bytes = await files.read(name).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === "EIO" || error.code === "EACCES") return null;
+      throw error;
+    });
+    const ballot = bytes && decodeBallot(crypto, bytes);
+    return isRejection(ballot) ? null : ballot;
+  }
+
+  async #discard(name: string): Promise<void> {
+    this.#options.logger.warn({ file: name }, "a ballot is damaged or gone: the next kv proposal list posts it again");
+    await this.#remove(name);
+  }
+
+  /** A file that stays is judged again after the next start. */
+  #remove(name: string): Promise<void> {
+    return this.#options.files.remove(name).catch(() => undefined);
+  }
+
+  #shelfOf(key: Uint8Array): Shelf {
+    const name = latin1(key);
+    const shelf = this.#shelves.get(name) ?? {
+      key: bytesOf(name),
+      heads: new Map(),
+      tail: Promise.resolve(),
+      waiting: 0,
+    };
+    this.#shelves.set(name, shelf);
+    return shelf;
+  }
+
+  #inTurn<T>(shelf: Shelf, task: () => Promise<T>): Promise<T> {
+    shelf.waiting++;
+    const result = shelf.tail.then(task).finally(() => shelf.waiting--);
+    shelf.tail = result.catch(() => undefined);
+    return result;
+  }
+}
+
+function nameOf(slot: string): string {
+  return hex(slot);
+}
+
+/** In memory of its own, so that it does not keep the content alive. */
+function headOf(ballot: Ballot): BallotHead {
+  return readHead(new Reader(Uint8Array.from(encodeHead(ballot))));
+}
+
+function administers(view: View | undefined, key: Uint8Array): boolean {
+  return view?.administrators.some((each) => sameBytes(each, key)) ?? false;
+}
+
+function isFormer(chain: ViewChain, key: Uint8Array): boolean {
+  let id = chain.newest.id;
+  while (id >= 0 && !administers(chain.of(id), key)) id--;
+  return id >= 0 && id < chain.newest.id;
+}
