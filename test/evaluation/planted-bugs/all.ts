@@ -18,6 +18,7 @@ import { REMOVED_MEMBER_BUGS } from "./removed-members.ts";
 import { RESTART_BUGS } from "./restart.ts";
 import { RIGHTS_BUGS } from "./rights.ts";
 import { ROOM_BUGS } from "./room.ts";
+import { SEALED_REQUEST_BUGS } from "./sealed-requests.ts";
 import { SERVICE_BUGS } from "./service.ts";
 import { SHARE_BUGS } from "./shares.ts";
 import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
@@ -68,6 +69,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...WATCH_BUGS,
   ...CLIENT_WATCH_BUGS,
   ...ENCRYPTION_BUGS,
+  ...SEALED_REQUEST_BUGS,
   ...FOLLOWER_BUGS,
   ...GATEWAY_THREAD_BUGS,
 ];

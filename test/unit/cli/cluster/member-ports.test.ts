@@ -1,0 +1,77 @@
+/** Which port of a replica `kv` asks, and what it says if neither answers. */
+import { expect, test } from "vitest";
+import { askerOf } from "../../../../cli/cluster/admin-port.ts";
+import { askMember } from "../../../../cli/cluster/member-ports.ts";
+import type { ChannelEvents, Transport } from "../../../../client/base/ports.ts";
+import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
+import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { encodeCapabilities } from "../../../../protocol/gateway/capabilities.ts";
+import { CLOSE_CODES, encodeHello } from "../../../../protocol/gateway/client-frames.ts";
+
+const asker = askerOf("09".repeat(32), newIdentity(nodeCrypto));
+const { signKey, boxKey } = newIdentity(nodeCrypto);
+const member = { id: 1, signKey, boxKey, host: "127.0.0.1", clientPort: 7010, adminPort: 7012 };
+
+const CLIENT_PORTS = {
+  closed: (events: ChannelEvents) => events.onClosed({ code: 0, reason: "connect ECONNREFUSED 127.0.0.1:7010" }),
+  silent: () => undefined,
+  refusing: (events: ChannelEvents) => events.onClosed({ code: CLOSE_CODES.NOT_A_CLIENT, reason: "\x1b[2J" }),
+  old(events: ChannelEvents) {
+    const cluster = latin1(new Uint8Array(32).fill(9)) as Digest;
+    events.onFrame(encodeHello({ cluster, replica: 1, view: 0, nonce: new Uint8Array(32) }));
+    events.onFrame(encodeCapabilities({ sealedRequests: false }));
+  },
+};
+const ADMIN_PORTS = {
+  open: async () => new Response("report"),
+  closed: () => Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } })),
+};
+
+function networkWith(client: keyof typeof CLIENT_PORTS, admin: keyof typeof ADMIN_PORTS) {
+  const opened: number[] = [];
+  const transport: Transport = {
+    open({ clientPort }, events) {
+      opened.push(clientPort);
+      setImmediate(() => CLIENT_PORTS[client](events));
+      return { send: () => undefined, close: () => undefined, queuedBytes: 0 };
+    },
+  };
+  return { opened, options: { transport, fetch: ADMIN_PORTS[admin], asker, timeoutMs: 600_000, bytesMax: 100 } };
+}
+
+test.each(["closed", "silent", "refusing", "old"] as const)(
+  "if the client port is %s, the admin port answers, long before the time limit",
+  async (client) => {
+    const answer = await askMember(member, "/status", networkWith(client, "open").options);
+    expect(answer).toEqual({ problem: null, bytes: Buffer.from("report") });
+  },
+);
+
+test.each([
+  ["closed", { problem: "not running", tried: "client port 7010: closed; admin port 7012: closed" }],
+  ["refusing", { problem: "does not know this key", status: 403 }],
+  ["old", { problem: "runs an older release, and its admin port is closed" }],
+] as const)("if the client port is %s and the admin port closed, the problem says so", async (client, expected) => {
+  expect(await askMember(member, "/status", networkWith(client, "closed").options)).toMatchObject(expected);
+});
+
+test("a silent client port is named when the time is up", async () => {
+  expect(await askMember(member, "/status", { ...networkWith("silent", "closed").options, timeoutMs: 40 })).toEqual({
+    problem: "no answer in time",
+    tried: "client port 7010: no answer in time; admin port 7012: closed",
+  });
+});
+
+test("an older replica is not asked at its client port each time", async () => {
+  const { opened, options } = networkWith("old", "open");
+  for (let count = 0; count < 3; count++) await askMember(member, "/status", options);
+  expect(opened.length).toBeLessThan(3);
+});
+
+test("without a key only the admin port is asked, and the problem says what the client port needs", async () => {
+  const { opened, options } = networkWith("closed", "closed");
+  const answer = await askMember(member, "/status", { ...options, asker: null });
+  expect(answer).toMatchObject({ tried: expect.stringMatching(/^admin port 7012: closed; .*--identity/) });
+  expect(opened).toEqual([]);
+});
