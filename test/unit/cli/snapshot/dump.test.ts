@@ -1,0 +1,98 @@
+/** `kv snapshot dump`: everything that a new cluster could take over, in lines that two parties can compare. */
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { encodeNaming } from "../../../../protocol/governance/names.ts";
+import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { encodeClientEncryption, encodeClientLimit } from "../../../../protocol/ordering/settings.ts";
+import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { kv, temporaryFolder } from "../streams.ts";
+import { History, Keys, START_MS } from "./histories.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+let keys: Keys;
+let start: History;
+
+beforeEach(async () => {
+  folder = temporaryFolder();
+  keys = await Keys.create(folder.in("c"));
+  start = History.of(keys, foundingEntries(nodeCrypto, { level: HARDENING_LEVEL }));
+});
+afterEach(() => folder.remove());
+
+/** With the log from `checkpoint` on. */
+async function dump(history: History, checkpoint = history.last, options: Parameters<typeof kv>[1] = {}) {
+  const { last } = history;
+  const roots = { 0: last, 1: last };
+  await history.put("later", "").writeSnapshot(folder.in("s.qsnap"), { checkpoint, end: last, roots });
+  return await kv(["snapshot", "dump", folder.in("s.qsnap")], options);
+}
+
+test("settings, grants, revocations, names and keys, with every byte", async () => {
+  const app = newIdentity(nodeCrypto);
+  const id = bytesOf(clientIdOf(nodeCrypto, app));
+  const grant = {
+    keys: Buffer.concat([app.signKey, app.boxKey]),
+    read: [""],
+    write: ["\xff"],
+    expiresMs: 2 * START_MS,
+  };
+  const founder = keys.file.clients[0] as string;
+  const history = start
+    .put("text", "line\nbreak")
+    .put(Uint8Array.of(0xff, 0), Uint8Array.of(0x80))
+    .put("text", "")
+    .administer("grant", encodeGrant(grant))
+    .administer("name", encodeNaming({ key: id, name: "bob/app" }))
+    .administer("limit", encodeClientLimit(77))
+    .administer("encryption", encodeClientEncryption(true))
+    .administer("revoke", Buffer.from(founder, "hex"));
+  const { code, out, err } = await dump(history, 0);
+  expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining("instance 8, 2030-01-01T00:00:08.000Z\n") });
+  const lines = out.trim().split("\n");
+  const records = lines.map((line) => JSON.parse(line) as { type: string });
+  expect(records).toEqual(
+    expect.arrayContaining([
+      { type: "setting", name: "maxClients", value: 77 },
+      { type: "setting", name: "clientsMustEncrypt", value: true },
+      { type: "administrator", signKey: keys.file.administrators[0] },
+      { type: "client", id: founder, state: "revoked" },
+      {
+        ...{ type: "client", id: hex(id), state: "granted", keys: hex(grant.keys) },
+        ...{ read: [{ text: "", hex: "" }], write: [{ hex: "ff" }], expires: new Date(2 * START_MS).toISOString() },
+      },
+      { type: "name", of: hex(id), name: "bob/app" },
+    ]),
+  );
+  expect(records.filter(({ type }) => type === "key")).toEqual([
+    { type: "key", key: "text", value: "", createRevision: "1", modRevision: "3", version: 2 },
+    { type: "key", keyBase64: "/wA=", valueBase64: "gA==", createRevision: "2", modRevision: "2", version: 1 },
+  ]);
+  expect(readdirSync(folder.path).sort()).toEqual(["c", "s.qsnap"]);
+});
+
+test("equal content gives equal lines, from a checkpoint or a log, and a put changes one line", async () => {
+  const named = (history: History, byte: number) =>
+    history.administer("name", encodeNaming({ key: new Uint8Array(32).fill(byte), name: "bob" }));
+  const history = named(named(start.put("b", "1").put("a", "2"), 9), 1);
+  const { out } = await dump(history);
+  expect((await dump(history, 0)).out).toBe(out);
+  const lines = out.split("\n");
+  const later = (await dump(history.put("a", "3"))).out.split("\n");
+  expect(later.filter((line, index) => line !== lines[index])).toEqual([expect.stringContaining('"value":"3"')]);
+});
+
+test("on a terminal, a value cannot move the cursor", async () => {
+  const { out } = await dump(start.put("a", utf8("\u001b[2J\u009b\u202e")), 1, { terminal: true });
+  expect(out).toContain('"value":"\\u001b[2J\\u009b\\u202e"');
+});
+
+test("nothing of an invalid file is printed", async () => {
+  await dump(start.put("a", "1"));
+  const path = folder.in("s.qsnap");
+  writeFileSync(path, readFileSync(path).subarray(0, -1));
+  expect(await kv(["snapshot", "dump", path])).toMatchObject({ code: 2, out: "" });
+});

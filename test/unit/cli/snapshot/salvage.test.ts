@@ -1,0 +1,283 @@
+/** Snapshots from one replica's data: what is proven, and what a lying survivor achieves (docs/internals/snapshot-format.md, "Salvage"). */
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { decode, encode } from "../../../../protocol/base/codec.ts";
+import { keyFileText } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { rootOf } from "../../../../protocol/ordering/image.ts";
+import { imageHeaderSchema } from "../../../../protocol/ordering/messages.ts";
+import {
+  rootsSchema,
+  SnapshotReader,
+  type SnapshotRecord,
+  SnapshotWriter,
+  salvageSchema,
+} from "../../../../server/snapshot/file.ts";
+import type { InstanceRecord } from "../../../../storage/base/contract.ts";
+import { kv, temporaryFolder } from "../streams.ts";
+import { dumpedValues, History, Keys } from "./histories.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+let path: string;
+let base: string;
+let keys: Keys;
+/** Up to instance 2, where `base` ends. */
+let early: History;
+/** Up to instance 5. */
+let truth: History;
+
+beforeEach(async () => {
+  folder = temporaryFolder();
+  path = folder.in("s.qsnap");
+  base = folder.in("base.qsnap");
+  keys = await Keys.create(folder.in("c"));
+  early = History.of(keys).put("owner", "alice").put("a", "2");
+  truth = early.put("a", "3").put("b", "4").put("c", "5");
+  await truth.writeSnapshot(base, { checkpoint: 1, end: 2, roots: { 0: 1, 1: 2 } });
+});
+afterEach(() => folder.remove());
+
+const salvage = (...options: string[]) => kv(["snapshot", "salvage", keys.of(3, "node.yaml"), path, ...options]);
+const verify = (...options: string[]) => kv(["snapshot", "verify", path, "--cluster", keys.clusterPath, ...options]);
+
+async function salvaged(...options: string[]): Promise<unknown> {
+  const { code, out, err } = await salvage(...options, "-o", "json");
+  expect({ code, err }).toEqual({ code: 0, err: "" });
+  return JSON.parse(out);
+}
+
+async function expectRefused(why: RegExp, ...options: string[]): Promise<void> {
+  expect(await salvage(...options)).toEqual({ code: 2, out: "", err: expect.stringMatching(why) });
+  expect(readdirSync(folder.path).sort()).toEqual(["base.qsnap", "c"]);
+}
+
+/** Every name, content and time of change. */
+function imageOf(directory: string): unknown {
+  return ["", ...readdirSync(directory, { recursive: true, encoding: "utf8" })].sort().map((name) => {
+    const found = statSync(join(directory, name));
+    return [name, found.ctimeMs, found.isFile() && readFileSync(join(directory, name), "base64")];
+  });
+}
+
+async function recordsIn(file: string): Promise<SnapshotRecord[]> {
+  const reader = await SnapshotReader.open(file);
+  const records: SnapshotRecord[] = [];
+  for await (const record of reader.records()) records.push(record);
+  await reader.close();
+  return records;
+}
+
+async function write(records: readonly SnapshotRecord[]): Promise<void> {
+  const writer = await SnapshotWriter.create(path);
+  for (const { kind, bytes } of records) await writer.add(kind, bytes);
+  await writer.finish();
+}
+
+describe("without a base", () => {
+  test("the file has the whole log, also the batch that was only accepted, and is unproven", async () => {
+    await truth.writeData(3, { applied: 2 });
+    const before = imageOf(keys.directory);
+    const { code, out } = await salvage();
+    expect(code).toBe(0);
+    expect(out).toMatch(/instance 5, .*\nthe replica had accepted instance 5, .*\n.* is unproven: .*\nnever proven: /);
+    expect(imageOf(keys.directory)).toEqual(before);
+    expect(readdirSync(folder.path).sort()).toEqual(["base.qsnap", "c", "s.qsnap"]);
+    expect(await dumpedValues(path)).toEqual({ owner: "alice", a: "3", b: "4", c: "5" });
+    const verified = await verify("-o", "json");
+    expect(verified).toMatchObject({ code: 4, err: expect.stringContaining("only replica 3 has signed it") });
+    expect(JSON.parse(verified.out)).toMatchObject({ standing: "unproven", signedBy: [{ replica: 3, instance: 5 }] });
+  });
+
+  test("a last batch with a false certificate is left out", async () => {
+    await early.put("a", "3", { voters: [0, 3] }).writeData(3, { applied: 1 });
+    expect(await salvaged()).toMatchObject({ instance: 2, leftOut: 1 });
+  });
+
+  test("a change of the view that was only accepted is left out", async () => {
+    await early.rotate(0).withChain(early.chain).writeData(3, { applied: 2 });
+    expect(await salvaged()).toMatchObject({ instance: 2, view: 0, leftOut: 1 });
+  });
+
+  test("after changes of the view it has the replica's view links, and the signature of its next key", async () => {
+    const changed = truth.rotate(1, 3).put("d", "8");
+    await changed.writeData(3, { applied: 8 });
+    await expectRefused(/no known view from 2 on has the key in/);
+    const next = keyFileText("replica", keys.identity(changed.chain.newest, 3));
+    writeFileSync(keys.of(3, "replica.key.next"), next, { mode: 0o600 });
+    expect(await salvaged()).toMatchObject({ view: 2, instance: 8, signers: [{ replica: 3, present: true }] });
+  });
+
+  test("a lost store is named, and the other one is used", async () => {
+    await truth.writeData(3, { applied: 4 });
+    writeFileSync(keys.of(3, "data/journal/CURRENT"), "MANIFEST-999999\n");
+    const before = imageOf(keys.directory);
+    expect(await salvaged()).toMatchObject({
+      instance: 4,
+      remarks: [expect.stringContaining("journal cannot be used")],
+    });
+    expect(imageOf(keys.directory)).toEqual(before);
+  });
+
+  test("without its state, a replica has only its log to give", async () => {
+    await truth.writeData(3, { applied: 4, logFrom: 3 });
+    rmSync(keys.of(3, "data/state"), { recursive: true });
+    await expectRefused(/replica 3 has no state to salvage; the replica's state cannot be used/);
+    expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 4 });
+  });
+
+  test("only --unproven founds a cluster from it", async () => {
+    await truth.writeData(3, { applied: 5 });
+    await salvaged();
+    const init = (...options: string[]) => kv(["init", "--dir", folder.in("new"), "--from-snapshot", path, ...options]);
+    expect(await init()).toMatchObject({ code: 4, err: expect.stringContaining("add --unproven") });
+    expect(existsSync(folder.in("new"))).toBe(false);
+    expect(await init("--unproven")).toMatchObject({ code: 0, err: expect.stringContaining("is unproven") });
+  });
+});
+
+describe("with a base", () => {
+  test("the certified log is appended, and the file is proven", async () => {
+    await truth.writeData(3, { applied: 5, logFrom: 3 });
+    const { out } = await salvage("--base", base);
+    expect(out).toMatch(/\nproven: .* from instance 3 on\nleft out: instance 5, .*\nnever proven: /);
+    expect(await verify("--current")).toMatchObject({ code: 0, err: "" });
+    expect(await dumpedValues(path)).toEqual({ owner: "alice", a: "3", b: "4" });
+  });
+
+  test("a later certificate proves batches that were fetched without one", async () => {
+    const large = new Uint8Array(1_000_000);
+    let caughtUp = early;
+    for (let count = 0; count < 5; count++) caughtUp = caughtUp.put("a", large, { voters: null });
+    for (let count = 0; count < 70; count++) caughtUp = caughtUp.put("a", "small", { voters: null });
+    await caughtUp.put("a", "last").writeData(3, { applied: 0 });
+    expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 77, base: 2, leftOut: 1 });
+  });
+
+  test("a replica that is behind the base adds nothing", async () => {
+    await History.of(keys).put("owner", "alice").writeData(3, { applied: 1 });
+    expect((await salvage("--base", base)).out).toContain("to which the log adds nothing");
+    expect(readFileSync(path).equals(readFileSync(base))).toBe(true);
+  });
+
+  test.each<[string, () => Promise<void>, string]>([
+    ["the log begins later", () => truth.writeData(3, { applied: 5, logFrom: 4 }), "the log begins only after 3"],
+    [
+      "the view has changed",
+      () => truth.rotate(0).put("d", "7").writeData(3, { applied: 7 }),
+      "it is of view 0, which ended at instance 6",
+    ],
+  ])("if %s, the file is unproven and the command says why", async (_, writeData, why) => {
+    await writeData();
+    const remarks = [expect.stringContaining(why)];
+    expect(await salvaged("--base", base)).toMatchObject({ standing: "unproven", base: null, leftOut: 0, remarks });
+  });
+
+  test("a base that is cut, unproven or of another history is refused", async () => {
+    await truth.writeData(3, { applied: 5 });
+    writeFileSync(base, readFileSync(base).subarray(0, -1));
+    await expectRefused(/base.qsnap: .* cut off/, "--base", base);
+    await History.of(keys)
+      .put("owner", "bob")
+      .writeSnapshot(base, { roots: { 0: 1, 1: 1 } });
+    await expectRefused(/another history than .* at instance 1/, "--base", base);
+    rmSync(base);
+    await kv(["snapshot", "salvage", keys.of(3, "node.yaml"), base]);
+    await expectRefused(/--base .* is unproven/, "--base", base);
+  });
+});
+
+describe("a survivor that lies", () => {
+  test("can invent values, but only in an unproven file", async () => {
+    const entries = early.put("a", "3").put("b", "4").put("owner", "mallory").entriesAt(5);
+    await truth.writeData(3, { applied: 5, entries });
+    expect(await salvaged()).toMatchObject({ standing: "unproven" });
+    expect(await dumpedValues(path)).toMatchObject({ owner: "mallory" });
+    rmSync(path);
+    expect(await salvaged("--base", base)).toMatchObject({ standing: "current" });
+    expect(await dumpedValues(path)).toMatchObject({ owner: "alice" });
+  });
+
+  test.each<[string, readonly number[] | null, (record: InstanceRecord) => InstanceRecord]>([
+    ["without certificates", null, (record) => record],
+    ["with its own vote alone", [3], (record) => record],
+    [
+      "with its own signature under the names of a quorum",
+      [3],
+      (record) => {
+        const { certificate } = record;
+        if (certificate?.votes.length !== 1) return record;
+        const votes = [0, 1, 3].flatMap((replica) => certificate.votes.map((vote) => ({ ...vote, replica })));
+        return { ...record, certificate: { ...certificate, votes } };
+      },
+    ],
+  ])("cannot add a log %s to a proven file", async (_, voters, edit) => {
+    const forged = truth.put("owner", "mallory", { voters }).put("a", "7", { voters });
+    await forged.writeData(3, { applied: 7, edit });
+    expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 4, leftOut: 3 });
+    expect(await dumpedValues(path)).toMatchObject({ owner: "alice" });
+  });
+
+  test("cannot write such a log into the file by hand", async () => {
+    const forged = early.put("owner", "mallory").put("a", "4", { voters: [3] });
+    await forged.writeSnapshot(path, { checkpoint: 2, end: 3, roots: { 0: 2, 1: 2 } });
+    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("is not certified") });
+  });
+
+  test("cannot name another replica as the source, remove the mark, or use its signature as a root", async () => {
+    await truth.writeData(3, { applied: 5 });
+    await salvaged();
+    const records = await recordsIn(path);
+    const bytesOf = (wanted: string) => records.find(({ kind }) => kind === wanted)?.bytes as Uint8Array;
+    const mark = decode(salvageSchema, bytesOf("salvage"));
+    const root = rootOf(nodeCrypto, keys.cluster.view, decode(imageHeaderSchema, bytesOf("header")));
+    const roots = encode(rootsSchema, [{ ...mark, instance: 5, root }]);
+    const cases: [Record<string, Uint8Array | null>, string][] = [
+      [{ salvage: encode(salvageSchema, { ...mark, replica: 0 }) }, "names replica 0 of view 0 as its source, but"],
+      [{ salvage: null }, "vouched for by 0 of the 2"],
+      [{ salvage: null, roots }, "the signature of replica 3 on its root at instance 5 is wrong"],
+    ];
+    for (const [changed, why] of cases) {
+      const edited = records.map(({ kind, bytes }) => ({ kind, bytes: kind in changed ? changed[kind] : bytes }));
+      await write(edited.filter((record): record is SnapshotRecord => Boolean(record.bytes)));
+      expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining(why) });
+    }
+    const withLog = [...records.slice(0, -1), { kind: "history", bytes: roots } as const, ...records.slice(-1)];
+    await write(withLog);
+    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("but has a log or signed roots") });
+  });
+
+  test("is named as a former member once its key is replaced, and cannot date its file after that", async () => {
+    await truth.writeData(3, { applied: 5 });
+    await salvaged();
+    truth.rotate(3).publishViews();
+    expect(await verify()).toMatchObject({ code: 4, err: expect.stringContaining("a key that view 1 does not have") });
+    early.rotate(3).publishViews();
+    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("which ended at instance 3") });
+  });
+});
+
+describe("nothing is written", () => {
+  test("for a replica that never ran", () => expectRefused(/holds no data; look at dataDir/));
+
+  test("over an existing file, or into the data directory", async () => {
+    await truth.writeData(3, { applied: 5 });
+    path = base;
+    await expectRefused(/base.qsnap exists; name a new file/);
+    path = keys.of(3, "data/state/s.qsnap");
+    await expectRefused(/is in the data directory/);
+  });
+
+  test("for the state of another service", async () => {
+    await truth.writeData(3, { applied: 5, entries: new Map([["ktotal", Uint8Array.of(5)]]) });
+    await expectRefused(/is of another service than the key-value store/);
+  });
+
+  test("when the disk fills at the last write", async () => {
+    await truth.writeData(3, { applied: 5 });
+    const full = Object.assign(new Error("ENOSPC: no space left on device"), { code: "ENOSPC", syscall: "write" });
+    const spy = vi.spyOn(SnapshotWriter.prototype, "finish").mockRejectedValue(full);
+    onTestFinished(() => spy.mockRestore());
+    await expectRefused(/the disk of .* is full: it needs up to three times/);
+  });
+});

@@ -1,0 +1,167 @@
+/** What replaced keys can prove, and what `kv snapshot verify` says about it (docs/internals/snapshot-format.md, "Standing"). */
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { kv, temporaryFolder } from "../streams.ts";
+import { History, Keys, START_MS } from "./histories.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+let path: string;
+let keys: Keys;
+/** Instance 1, in view 0. */
+let early: History;
+/** View 0 ends at instance 5, and view 4 begins after instance 8, with four new keys. */
+let truth: History;
+
+beforeEach(async () => {
+  folder = temporaryFolder();
+  path = folder.in("s.qsnap");
+  keys = await Keys.create(folder.in("c"));
+  early = History.of(keys).put("owner", "alice");
+  truth = early.put("a", "2").put("a", "3").put("a", "4").rotate(0, 1, 2, 3).put("a", "9").put("a", "10");
+  truth.publishViews();
+});
+afterEach(() => folder.remove());
+
+const verify = (...options: string[]) => kv(["snapshot", "verify", path, "--cluster", keys.clusterPath, ...options]);
+const standing = async () => (JSON.parse((await verify("-o", "json")).out) as { standing: string }).standing;
+const invalid = (why: RegExp) => ({ code: 2, out: "", err: expect.stringMatching(why) });
+
+describe("W keys of a former view", () => {
+  const forge = () => early.put("owner", "mallory").writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
+
+  test("can forge a snapshot dated within that view", async () => {
+    await forge();
+    const { code, out, err } = await verify();
+    expect(code).toBe(0);
+    expect(out).toContain("is valid, but only by former keys\n");
+    expect(out).toContain("view       0, which ended 2030-01-01T00:00:05.000Z at instance 5; the newest known is 4\n");
+    expect(out).toMatch(/signed by {2}replica 0 at 2, former key \w{8}\n {11}replica 1 at 2, former key/);
+    expect(err).toMatch(/^kv: warning: .* is not current: .* could have forged it\n$/);
+  });
+
+  test("can deceive a verifier that has no later view, which is told so", async () => {
+    await forge();
+    rmSync(`${keys.clusterPath}.views`);
+    const { code, out } = await verify("--current");
+    expect(code).toBe(0);
+    expect(out).toMatch(/known {6}only view 0, from .*\n +no replica was asked; .* kv view show --cluster /);
+    expect((await kv(["snapshot", "verify", path])).out).toContain("so replaced keys may count; name --cluster");
+  });
+
+  test("cannot make it current", async () => {
+    await forge();
+    expect(await standing()).toBe("former");
+    expect(await verify("--current")).toMatchObject({ code: 4, err: expect.stringContaining("is not current") });
+  });
+
+  test("cannot make it current with f present keys", async () => {
+    early.put("a", "2").put("a", "3").rotate(0, 2, 3).publishViews();
+    await forge();
+    expect(await standing()).toBe("former");
+  });
+
+  test("cannot date it after the last instance of the view", async () => {
+    let forged = early;
+    for (let count = 0; count < 5; count++) forged = forged.put("owner", "mallory", { timestampMs: START_MS + 1_000 });
+    await forged.writeSnapshot(path, { roots: { 0: 6, 1: 6 } });
+    expect(await verify()).toEqual(invalid(/signed in view 0, which ended at instance 5, .* claims instance 6/));
+  });
+
+  test("cannot date it after the time at which the view ended", async () => {
+    const forged = early.put("owner", "mallory", { timestampMs: START_MS + 5_001 });
+    await forged.writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
+    expect(await verify()).toEqual(invalid(/00:00:05.000Z, but it claims instance 2, 2030-01-01T00:00:05.001Z/));
+  });
+
+  test("cannot carry it beyond the end of the view with a log", async () => {
+    let forged = early;
+    for (let count = 0; count < 6; count++) forged = forged.put("owner", "mallory");
+    await forged.writeSnapshot(path, { checkpoint: 1, end: 6, roots: { 0: 1, 1: 1 } });
+    expect(await verify()).toEqual(invalid(/claims instance 6/));
+  });
+});
+
+describe("Q keys of a former view", () => {
+  test("cannot lead to views of their own, however many", async () => {
+    const forged = early.put("owner", "mallory").rotate(0, 1, 2, 3, 0, 1);
+    await forged.writeSnapshot(path, { roots: { 0: 8, 1: 8 } });
+    expect(await verify()).toEqual(invalid(/its change to view 1 is not the known one/));
+  });
+
+  test("cannot append a current log to an old root that present keys signed again", async () => {
+    await truth.writeSnapshot(path, { checkpoint: 1, roots: { 0: 1, 1: 1 } });
+    expect(await standing()).toBe("current");
+    const forged = early.put("owner", "mallory").put("a", "3").withChain(truth.chain);
+    await forged.writeSnapshot(path, { checkpoint: 1, end: 2, roots: { 0: 1, 1: 1 } });
+    expect(await standing()).toBe("former");
+    // One present member may lie.
+    await forged.writeSnapshot(path, { checkpoint: 1, end: 2, roots: { 0: 1, 1: 2 } });
+    expect(await standing()).toBe("former");
+  });
+});
+
+describe("a true snapshot", () => {
+  test("of the newest view is current, also with a log that crosses views", async () => {
+    await truth.writeSnapshot(path, { checkpoint: 2, end: 9, roots: { 1: 2, 3: 6 } });
+    const { code, out, err } = await verify("--current");
+    expect({ code, err }).toEqual({ code: 0, err: "" });
+    expect(out).toContain("view       4, the newest that is known here\ntime       2030-01-01T00:00:09.000Z\n");
+    expect(out).toContain(`views up to 4, which began 2030-01-01T00:00:08.000Z, from ${keys.clusterPath}.views`);
+    const known = { view: 4, sinceMs: START_MS + 8_000 };
+    expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ standing: "current", view: 4, known });
+  });
+
+  test("with a log of former views is current if W present keys signed its end", async () => {
+    await truth.writeSnapshot(path, { checkpoint: 1, end: 3, roots: { 1: 3, 3: 3 } });
+    expect(await standing()).toBe("current");
+  });
+
+  test("stays current while W of its signers keep their keys, up to the last batch of its view", async () => {
+    const changed = early.rotate(0);
+    changed.publishViews();
+    const inViewZero = changed.withChain(early.chain);
+    await inViewZero.writeSnapshot(path, { roots: { 0: 2, 1: 2, 2: 2 } });
+    const signers = [false, true, true].map((present) => ({ present }));
+    expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ standing: "current", view: 0, signers });
+  });
+
+  test("may have later views than the verifier", async () => {
+    truth.withChain(truth.chain.upTo(2)).publishViews();
+    await truth.writeSnapshot(path, { roots: { 0: 10, 1: 10 } });
+    const said = JSON.parse((await verify("-o", "json")).out);
+    expect(said).toMatchObject({ standing: "current", view: 4, known: { view: 2 } });
+  });
+
+  test("shows the names of its signers with their keys, and where the names come from", async () => {
+    const { signKey } = keys.identity(keys.cluster.view, 1);
+    const first = foundingEntries(nodeCrypto, { level: HARDENING_LEVEL, names: [{ key: signKey, name: "bob" }] });
+    await History.of(keys, first).writeSnapshot(path, { roots: { 0: 0, 1: 0 } });
+    const names = `bob (${hex(signKey).slice(0, 8)})\n           the names come from the snapshot itself\n`;
+    expect((await verify()).out).toContain(names);
+  });
+});
+
+test("views that cannot be used are reported, and --current refuses to go without", async () => {
+  await truth.writeSnapshot(path, { roots: { 0: 10, 1: 10 } });
+  const views = `${keys.clusterPath}.views`;
+  for (const bytes of [readFileSync(views).subarray(0, 100), Buffer.alloc(0)]) {
+    writeFileSync(views, bytes);
+    expect(await verify()).toMatchObject({ code: 0, err: expect.stringMatching(/warning: .*views is unreadable/) });
+    expect(await verify("--current")).toEqual(invalid(/damaged or of another cluster/));
+  }
+  expect(await kv(["snapshot", "verify", path, "--current"])).toEqual(invalid(/add --cluster FILE/));
+});
+
+test("kv init warns of former keys, and refuses a snapshot after the end of its view", async () => {
+  const init = (dir: string) =>
+    kv(["init", "--dir", folder.in(dir), "--from-snapshot", path, "--cluster", keys.clusterPath]);
+  await early.writeSnapshot(path, { roots: { 0: 1, 1: 1 } });
+  expect(await init("warned")).toMatchObject({ code: 0, err: expect.stringContaining("is not current") });
+  await early.put("a", "b", { timestampMs: 2 * START_MS }).writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
+  expect(await init("refused")).toEqual(invalid(/which ended at instance 5/));
+  expect(readdirSync(folder.path).sort()).toEqual(["c", "s.qsnap", "warned"]);
+});
