@@ -86,7 +86,8 @@ export function isCurrent(chain: ViewChain, { view, signedBy, instance, certific
   if (present.length < newest.weakQuorum) return false;
   if (certificate === null) return true;
   if (present.filter((holder) => holder.instance === instance).length >= newest.weakQuorum) return true;
-  const voters = { view: chain.at(certificate.instance), newest };
+  // Not the view of its instance: a forged certificate may claim an instance after the end of its own view.
+  const voters = { view: chain.of(certificate.view) as View, newest };
   return certificate.votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= newest.weakQuorum;
 }
 

@@ -23,6 +23,7 @@ import { SERVICE_BUGS } from "./service.ts";
 import { SHARE_BUGS } from "./shares.ts";
 import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
+import { SNAPSHOT_BUGS } from "./snapshots.ts";
 import { STORAGE_BUGS } from "./storage.ts";
 import { STORE_BUGS } from "./store.ts";
 import { STORE_CLIENT_BUGS } from "./store-clients.ts";
@@ -64,6 +65,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...VOUCHING_BUGS,
   ...ONE_ANSWER_BUGS,
   ...STORAGE_BUGS,
+  ...SNAPSHOT_BUGS,
   ...LEVEL_BUGS,
   ...TRANSACTION_BUGS,
   ...WATCH_BUGS,

@@ -92,6 +92,13 @@ describe("Q keys of a former view", () => {
     expect(await verify()).toEqual(invalid(/its change to view 1 is not the known one/));
   });
 
+  test("cannot pass as the present keys of their replicas, with a certificate for an instance of a later view", async () => {
+    early.put("a", "2").rotate(0, 1).publishViews();
+    const forged = early.put("owner", "mallory").put("a", "3").put("a", "4");
+    await forged.writeSnapshot(path, { checkpoint: 1, end: 3, roots: { 2: 1, 3: 1 } });
+    expect(await standing()).toBe("former");
+  });
+
   test("cannot append a current log to an old root that present keys signed again", async () => {
     await truth.writeSnapshot(path, { checkpoint: 1, roots: { 0: 1, 1: 1 } });
     expect(await standing()).toBe("current");
