@@ -154,6 +154,7 @@ class Poll<Q, P> {
     if (this.#count("forbidden") >= blocking) return forbidden();
     const equal = (vote: Vote<P> | undefined): number => (vote?.type === "page" ? this.#equalTo(vote) : 0);
     const have = Math.max(0, ...[...this.#votes.values()].map(equal));
+    if (have + this.#count("unsupported") >= need) return unsupported();
     const problems = members.flatMap(({ id }) => {
       const vote = this.#votes.get(id);
       if (vote?.type !== "page") return [`; replica ${id}: ${vote?.problem ?? "no answer in time"}`];

@@ -13,6 +13,7 @@ import { LIVENESS_BUGS } from "./liveness.ts";
 import { LOAD_BUGS } from "./load.ts";
 import type { Mutation } from "./mutation.ts";
 import { ONE_ANSWER_BUGS } from "./one-answer.ts";
+import { RECORD_BUGS } from "./record.ts";
 import { RECOVERY_BUGS } from "./recovery.ts";
 import { REMOVED_MEMBER_BUGS } from "./removed-members.ts";
 import { RESTART_BUGS } from "./restart.ts";
@@ -54,6 +55,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...CRASH_MODE_BUGS,
   ...LOAD_BUGS,
   ...ROOM_BUGS,
+  ...RECORD_BUGS,
   ...VIEW_BUGS,
   ...REMOVED_MEMBER_BUGS,
   ...TIME_BUGS,

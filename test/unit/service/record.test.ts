@@ -108,7 +108,9 @@ describe("subjects", () => {
 
   test("a LIST names the highest number, with which a released program changes the history only once", () => {
     const replica = at(6, { entriesMax: 1 });
-    replica.order(granting(90, APP), granting(40, OTHER));
+    replica.order(granting(90, APP));
+    expect(listedNumber(replica)).toBe(90);
+    replica.order(granting(40, OTHER));
     expect(listedNumber(replica)).toBe(90);
     replica.restart();
     expect(listedNumber(replica)).toBe(90);

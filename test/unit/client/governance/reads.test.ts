@@ -137,6 +137,8 @@ describe("equal answers", () => {
       code: "REFUSED",
       detail: { reason: "OLDER_RELEASE" },
     });
+    cluster.behaviours.set(1, "silent");
+    await expect(cluster.reads().names(SOON)).rejects.toMatchObject({ detail: { reason: "OLDER_RELEASE" } });
     await expect(cluster.reads().names({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: "ABORTED" });
   });
 });

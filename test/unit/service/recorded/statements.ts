@@ -1,9 +1,10 @@
 /** Random statements of administrators for the recordings (script.ts), also changes of the view. The rule of commands.ts applies, too. */
 
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
-import { ENCRYPTION_LEVEL } from "../../../../protocol/base/levels.ts";
+import { ENCRYPTION_LEVEL, HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { changedView } from "../../../../protocol/membership/next-view.ts";
 import { type Change, encodeReconfiguration } from "../../../../protocol/membership/reconfiguration.ts";
 import {
@@ -48,6 +49,7 @@ const TYPES = [
 ];
 /** The types that level 3 knows, without RECONFIGURE. */
 const TYPES_OF_LEVEL_3 = [...TYPES, "encryption", "encryption"] as const;
+const TYPES_OF_LEVEL_6 = [...TYPES_OF_LEVEL_3, "name", "name"] as const;
 
 function signedBy({ signKey, signSeed }: Identity, statement: Statement): Uint8Array {
   const signers = [{ signKey, sign: nodeCrypto.signer(signSeed) }];
@@ -69,7 +71,9 @@ export class Statements {
   /** A statement as the command of a request. Some are old, late, signed by a stranger, changed, or of a type of a later level. */
   next(at: { readonly level: number; readonly nowMs: number }): Uint8Array {
     const random = this.#random;
-    const type = random.pick(at.level >= ENCRYPTION_LEVEL ? TYPES_OF_LEVEL_3 : TYPES);
+    const type = random.pick(
+      at.level >= HARDENING_LEVEL ? TYPES_OF_LEVEL_6 : at.level >= ENCRYPTION_LEVEL ? TYPES_OF_LEVEL_3 : TYPES,
+    );
     if (random.chance(0.08)) return this.#last;
     const body = random.chance(0.04) ? utf8("no body") : this.#body(type, at);
     const signed = this.#signed(type, body, at.nowMs);
@@ -111,7 +115,7 @@ export class Statements {
     return signedBy(random.chance(0.95) ? ADMINISTRATOR : STRANGER, { type, number, notAfterMs, body });
   }
 
-  #body(type: (typeof TYPES_OF_LEVEL_3)[number], { level, nowMs }: { level: number; nowMs: number }): Uint8Array {
+  #body(type: (typeof TYPES_OF_LEVEL_6)[number], { level, nowMs }: { level: number; nowMs: number }): Uint8Array {
     const random = this.#random;
     const client = random.pick(GRANTED);
     switch (type) {
@@ -138,6 +142,8 @@ export class Statements {
           bytes: random.pick([500, 1e5, 1e9]),
         });
       }
+      case "name":
+        return encodeNaming({ key: client.signKey, name: random.pick(["", "alice", "bob/app", "No name"]) });
       case "encryption":
         return random.chance(0.1) ? Uint8Array.of(2) : encodeClientEncryption(random.chance(0.5));
     }
