@@ -1,11 +1,11 @@
 /** `kv` and real replicas whose admin ports it cannot reach (protocol section 2, "Sealed requests"). */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { MemberRequests } from "../../client/admin/member-requests.ts";
 import { systemClock } from "../../client/base/clock.ts";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { wsTransport } from "../../client/transports/transport-ws.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
+import { type Identity, parseKeyFile } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
@@ -56,7 +56,7 @@ test.skipIf(!PROXY_WORKS)(
     const etcd = await connectEtcd3(await startApiServer(cluster)).maintenance.status();
     expect(Number(etcd.dbSize)).toBeGreaterThan(0);
 
-    const third = await readIdentityFile(join(cluster.home(3), "replica.key"));
+    const third = parseKeyFile(readFileSync(join(cluster.home(3), "replica.key"), "utf8"), "replica.key").identity;
     expect((await answersTo(cluster, third)).slice(0, 4)).toEqual([200, 200, 200, 401]);
     const { folder } = await prepared(cluster, 4);
     await change(cluster, ["replace", "3", join(folder, "join.json")]);
@@ -66,7 +66,7 @@ test.skipIf(!PROXY_WORKS)(
     const { clientPort, adminPort } = cluster.member(2);
     expect(await kv("status")).toContain(`client port ${clientPort}: closed; admin port ${adminPort}: closed\n`);
     // It asks the others with the replica's key, and would warn if they gave no status.
-    const recover = ["recover", "--config", join(cluster.home(2), "node.yaml"), "--yes"];
+    const recover = ["recover", "--replica", "2", "--yes"];
     expect(await kv(...recover)).not.toContain("warning");
   },
   300_000,
