@@ -25,7 +25,7 @@ import { integerIn } from "../input/numbers.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { placeIn } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
-import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
 export interface InitOptions {
@@ -35,6 +35,8 @@ export interface InitOptions {
   readonly host: string;
   readonly basePort: number;
   readonly clients: "open" | "listed";
+  /** The ids of clients that are listed besides the new one. */
+  readonly keptClients?: readonly string[];
   readonly signedRequests?: true;
   readonly faultModel?: FaultModel;
   readonly rotation?: number;
@@ -47,6 +49,7 @@ const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 
 interface InitCommandOptions extends InitOptions {
   readonly unproven?: true;
+  readonly formerView?: true;
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
@@ -143,6 +146,7 @@ export function initCommand(io: Io): Command {
     .option("--signed-requests", "clients must sign every request")
     .option("--from-snapshot <file>", "begin with the data of a file that kv snapshot save or salvage wrote")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
+    .option("--former-view", "with --from-snapshot: accept a file whose proof needs keys that were replaced since")
     .option("--join", "write the files of one new replica for the cluster of --cluster; kv view add then adds it")
     .addOption(
       new Option(
@@ -168,8 +172,9 @@ export function initCommand(io: Io): Command {
           "replica.key and data into DIR/replica-N. For several hosts, copy cluster.json and one replica-N directory to each.\n" +
           "--from-snapshot verifies the file and copies it into every data directory. Each kv-server verifies its copy again at its\n" +
           "first start. Keys, values and revisions stay the same; the revision of the store rises by 2^32; clients open new sessions.\n" +
-          "With --cluster (or $KV_CLUSTER) the snapshot must belong to that cluster. Without it the command trusts the cluster file\n" +
-          "inside the snapshot, so compare the cluster id that it prints.\n" +
+          "With --cluster (or $KV_CLUSTER) the snapshot must belong to that cluster, whose listed clients, fault model and signed\n" +
+          "requests become the defaults. Without it the command trusts the cluster file inside the snapshot, so compare the cluster\n" +
+          "id that it prints. Grants are not taken over. Parties that do not trust each other use kv party instead.\n" +
           "--join writes DIR/join.json (public), node.yaml, replica.key and data. Run it on the host of the new replica, start\n" +
           "kv-server there, and give join.json to an administrator. --base-port is then the port for clients of this replica. The\n" +
           "command refuses ids that were used before and ports that another replica of this host uses, if it knows them.\n" +
@@ -194,7 +199,10 @@ export function initCommand(io: Io): Command {
       refuseMixed(options, command);
       if (options.join) return await prepareMember(io, { globals: globalsOf(command), options, format });
       if (options.rotateKey !== undefined) return await prepareKeys(io, globalsOf(command), options.rotateKey);
-      const file = await createCluster(options, await originOf(io, options, globalsOf(command)));
+      const { fromSnapshot } = options;
+      const file = await (fromSnapshot === undefined
+        ? createCluster(options)
+        : restoreCluster(io, fromSnapshot, options, command));
       const sizes = sizesOf(file);
       const { mode, n, f, quorum } = sizes;
       if (format === "json") {
@@ -211,11 +219,12 @@ export function initCommand(io: Io): Command {
 
 /** @throws CommandExit (usage) */
 function refuseMixed(options: InitCommandOptions, command: Command): void {
-  const { join, rotateKey, id, replaces, unproven, fromSnapshot } = options;
+  const { join, rotateKey, id, replaces, unproven, formerView, fromSnapshot } = options;
   if (join && rotateKey !== undefined) throw usageError("--join and --rotate-key cannot be used together");
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
   if (replaces !== undefined && !join) throw usageError("--replaces can be used only with --join");
   if (unproven && fromSnapshot === undefined) throw usageError("--unproven can be used only with --from-snapshot");
+  if (formerView && fromSnapshot === undefined) throw usageError("--former-view can be used only with --from-snapshot");
   if (!join && rotateKey === undefined) return;
   const founding = FOUNDING_OPTIONS.find((name) => command.getOptionValueSource(name) === "cli");
   if (founding === undefined) return;
@@ -266,23 +275,30 @@ async function prepareKeys(io: Io, globals: Globals, nodeFile: string | true): P
 /**
  * @throws CommandExit; QuorateError SNAPSHOT_INVALID (also for another cluster than the named one), CONFIG_MISSING, CONFIG_INVALID
  */
-async function originOf(io: Io, options: InitCommandOptions, globals: Globals): Promise<NewOrigin | null> {
-  const { fromSnapshot: file, unproven } = options;
-  if (file === undefined) return null;
-  const named = namedCluster(globals);
-  const { knownViews, withVerified } = await import("../snapshot/verified.ts");
-  const { doubtAbout, warningsText } = await import("../snapshot/text.ts");
-  const known = named && (await knownViews(named));
-  const summary = await withVerified(io, { file, known }, (snapshot) => snapshot.summary);
-  const { clusterFile, standing, instance, root, sha256, level } = summary;
-  if (standing === "unproven" && !unproven) {
-    throw new CommandExit(EXIT.REFUSED, `${doubtAbout(file, summary)}; if you trust that replica, add --unproven`);
-  }
+async function restoreCluster(
+  io: Io,
+  file: string,
+  options: InitCommandOptions,
+  command: Command,
+): Promise<ClusterFile> {
+  const { foundable } = await import("../snapshot/foundable.ts");
+  const { restoredSettings } = await import("../snapshot/restored-settings.ts");
+  const { warningsText } = await import("../snapshot/text.ts");
+  const old = await foundable(io, { file, old: namedCluster(globalsOf(command)) }, options);
+  const { clusterFile, standing, instance, root, sha256, level } = old.summary;
   const kind = standing === "unproven" ? "an unproven" : "a valid";
   io.stderr.write(`kv: ${file} is ${kind} snapshot of cluster ${clusterFile.clusterId} at instance ${instance}\n`);
-  io.stderr.write(warningsText(file, summary, known));
+  io.stderr.write(warningsText(file, old.summary, old.known));
+  const given = <K extends "clients" | "faultModel">(name: K): InitOptions[K] | undefined =>
+    command.getOptionValueSource(name) === "cli" ? options[name] : undefined;
+  const { mode, rotation, signedRequests } = options;
+  const chosen = { mode, rotation, signedRequests, clients: given("clients"), faultModel: given("faultModel") };
+  const restored = restoredSettings(old, chosen);
   const from = { clusterId: clusterFile.clusterId, root: hex(root), instance, snapshot: hex(sha256) };
-  return { file, level, origin: { ...from, revisionOffset: ORIGIN_REVISION_OFFSET } };
+  const origin = { file, level, origin: { ...from, revisionOffset: ORIGIN_REVISION_OFFSET } } as const;
+  const created = await createCluster({ ...options, ...restored.options }, origin);
+  for (const line of restored.lines) io.stderr.write(`kv: ${line}\n`);
+  return created;
 }
 
 /** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
@@ -299,6 +315,7 @@ export async function createCluster(
     hosts: options.host.split(","),
     basePort: options.basePort,
     clients: options.clients,
+    keptClients: options.keptClients ?? [],
     signedRequests: options.signedRequests === true || options.faultModel === "malicious",
     ...(options.faultModel === undefined ? {} : { faultModel: options.faultModel }),
     ...(options.rotation === undefined ? {} : { rotation: options.rotation }),

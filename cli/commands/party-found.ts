@@ -53,6 +53,15 @@ export function foundCommand(io: Io): Command {
       ),
     )
     .option("--signed-requests", "clients must sign every request")
+    .option("--from-snapshot <file>", "begin with the data of a snapshot of the cluster that --cluster names")
+    .option("--keep", "with --from-snapshot: take over the clients' rights and names, the limits and the threshold")
+    .option(
+      "--drop-client <id>",
+      "with --keep: leave this client out; may be repeated",
+      (id, earlier: readonly string[] = []) => [...earlier, id.toLowerCase()],
+    )
+    .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
+    .option("--former-view", "with --from-snapshot: accept a file whose proof needs keys that were replaced since")
     .addHelpText(
       "after",
       helpTail({
@@ -60,13 +69,17 @@ export function foundCommand(io: Io): Command {
           "Every party runs this with the same party files and options. It writes charter.json, cluster.json, node.yaml and data\n" +
           "into DIR, and asks no other machine. Then compare the whole fingerprint with each other party, by a way that the\n" +
           "carrier of the files does not control. If they differ, compare charter.json, and run the command again: until the\n" +
-          "replica has started, it replaces the founding. With the same files and options it only restores lost files.",
+          "replica has started, it replaces the founding. With the same files and options it only restores lost files.\n" +
+          "--from-snapshot founds a new cluster after more than f losses. Every party needs the same file and a new DIR. Mode,\n" +
+          "fault model and signed requests are by default those of the old cluster. The command says what the file proves.",
         json:
           '{"directory","cluster","fingerprint","clusterId","written":"founded"|"unchanged"|"replaced","replica",' +
-          '"parties":[{"replica","name","host","clientPort","peerPort","keys":{"replica","admin","client"}}],"settings","warnings"}',
+          '"parties":[{"replica","name","host","clientPort","peerPort","keys":{"replica","admin","client"}}],"settings","warnings"}, ' +
+          'with --from-snapshot also "snapshot" (as kv snapshot verify prints it) and "keptClients":[{"id","name","read","write","expiresMs"}]',
         examples: [
           "kv party found --dir q bob.party.json carol.party.json dave.party.json",
           "kv party found --dir q --fault-model malicious --clients all bob.party.json carol.party.json dave.party.json",
+          "kv party found --dir q --from-snapshot backup.qsnap --cluster cluster.json --keep *.party.json",
         ],
       }),
     )

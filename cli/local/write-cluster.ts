@@ -34,6 +34,8 @@ export interface NewCluster {
   readonly basePort: number;
   /** "open" accepts every client, for development; "listed" only the new client.key. */
   readonly clients: "open" | "listed";
+  /** The ids of further clients to list. */
+  readonly keptClients?: readonly string[];
   readonly signedRequests: boolean;
   /** "plain" by default; "malicious" requires signed requests. */
   readonly faultModel?: FaultModel;
@@ -128,7 +130,7 @@ function clusterFileOf(
   options: NewCluster,
   keys: { replicas: readonly Identity[]; administrator: Identity; client: Identity },
 ): ClusterFile {
-  const { replicas, hosts, basePort, mode = "bft" } = options;
+  const { replicas, hosts, basePort, mode = "bft", keptClients = [] } = options;
   const id = latin1(nodeCrypto.random(32)) as Digest;
   return {
     format: 1,
@@ -145,7 +147,7 @@ function clusterFileOf(
       boxKey: hex(identity.boxKey),
     })),
     administrators: [hex(keys.administrator.signKey)],
-    clients: options.clients === "open" ? "open" : [hex(clientIdOf(nodeCrypto, keys.client))],
+    clients: options.clients === "open" ? "open" : [hex(clientIdOf(nodeCrypto, keys.client)), ...keptClients],
     signedRequests: options.signedRequests,
     ...(options.faultModel === "malicious"
       ? { faultModel: "malicious", rotation: options.rotation ?? ROTATION_DEFAULT }

@@ -14,11 +14,15 @@ import { type Party, partyNamedKeys } from "../../protocol/governance/party-file
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { modeText } from "../cluster/status-text.ts";
-import { type Globals, requireFormat } from "../input/globals.ts";
+import { type Globals, namedCluster, requireFormat } from "../input/globals.ts";
 import { programWord } from "../input/pasted.ts";
+import { foundable } from "../snapshot/foundable.ts";
+import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { tableText } from "../terminal/text.ts";
 import { gatherParties } from "./own-party.ts";
+import { type Refounding, refoundingOf } from "./refounding.ts";
+import { refoundingJson, refoundingLines, refoundingSteps, refoundingWarnings } from "./refounding-text.ts";
 import { type FoundOptions, settingsOf, settingsWarnings } from "./settings.ts";
 import { type Written, writeFounding } from "./write-founding.ts";
 
@@ -27,32 +31,54 @@ export async function found(io: Io, globals: Globals, files: readonly string[], 
   const format = requireFormat(globals, ["simple", "json"]);
   const { dir: directory } = options;
   const { parties, own } = await gatherParties(directory, files);
-  const settings = settingsOf(parties, options, {});
-  const charter = charterOf(nodeCrypto, parties, { settings });
+  const old = await refoundingFor(io, globals, options, parties.length);
+  const settings = settingsOf(parties, options, old?.inherited ?? {});
+  const charter = charterOf(nodeCrypto, parties, { settings, ...old?.inCharter });
   const file = charteredClusterFile(nodeCrypto, charter);
   const cluster = clusterOf(nodeCrypto, file);
   const idOf = (party: Party): number => charter.parties.findIndex(({ name }) => name === party.name);
   const replica = idOf(own);
-  const written = await writeFounding({ directory, charter, replica, snapshot: options.fromSnapshot ?? null });
+  const written = await writeFounding({ directory, charter, replica, snapshot: old?.file ?? null });
   const rows = parties.map((party) => rowOf(party, idOf(party))).sort((a, b) => a.replica - b.replica);
   const fingerprint = fingerprintOf(cluster);
-  const warnings = settingsWarnings(parties.length, settings);
+  const warnings = [...(old ? refoundingWarnings(old, parties) : []), ...settingsWarnings(parties.length, settings)];
   if (format === "json") {
     const founded = { directory, cluster: join(directory, "cluster.json"), fingerprint, clusterId: file.clusterId };
-    await writeOut(io, `${JSON.stringify({ ...founded, written, replica, parties: rows, settings, warnings })}\n`);
+    const about = { written, replica, parties: rows, settings, warnings, ...(old && refoundingJson(old)) };
+    await writeOut(io, `${JSON.stringify({ ...founded, ...about })}\n`);
   } else {
     const lines = [
       `${HEADINGS[written]} ${directory}: you are ${own.name}, replica ${replica}`,
       partiesTable(rows),
       ...settingsLines(cluster.view, settings),
+      ...(old ? ["", ...refoundingLines(old)] : []),
       "",
       `fingerprint  ${fingerprint}`,
       "",
-      ...nextSteps(io, directory),
+      ...nextSteps(io, directory, old),
     ];
     await writeOut(io, `${lines.join("\n")}\n`);
   }
   for (const warning of warnings) io.stderr.write(`kv: warning: ${warning}\n`);
+}
+
+/** Null without --from-snapshot. */
+async function refoundingFor(
+  io: Io,
+  globals: Globals,
+  options: FoundOptions,
+  parties: number,
+): Promise<Refounding | null> {
+  const { fromSnapshot: file, keep, unproven, formerView, dropClient } = options;
+  if (dropClient && !keep) throw usageError("--drop-client can be used only with --keep");
+  if (file === undefined) {
+    if (!keep && !unproven && !formerView) return null;
+    throw usageError("--keep, --unproven and --former-view can be used only with --from-snapshot");
+  }
+  const old = namedCluster(globals);
+  if (!old)
+    throw usageError("--from-snapshot needs --cluster with your own copy of the old cluster.json, to verify the file");
+  return refoundingOf(file, await foundable(io, { file, old }, options), options, parties);
 }
 
 const HEADINGS: Readonly<Record<Written, string>> = {
@@ -93,11 +119,15 @@ function settingsLines(view: View, { level, threshold, clients, signedRequests }
   ];
 }
 
-function nextSteps(io: Io, directory: string): string[] {
+function nextSteps(io: Io, directory: string, old: Refounding | null): string[] {
+  const kv = programWord("kv", io);
+  const { before = [], after = [] } = old ? refoundingSteps(old, kv) : {};
   return [
+    ...before,
     "compare the whole fingerprint with each other party, in a call or in person. Only if all have the same:",
     `  ${programWord("kv-server", io)} --config ${shellPath(join(directory, "node.yaml"))}`,
     "then:",
-    `  ${programWord("kv", io)} --cluster ${shellPath(join(directory, "cluster.json"))} status`,
+    `  ${kv} --cluster ${shellPath(join(directory, "cluster.json"))} status`,
+    ...after,
   ];
 }

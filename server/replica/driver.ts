@@ -11,6 +11,7 @@ import { type Digest, keepable } from "../../protocol/base/bytes.ts";
 import { assertNever, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { ENCRYPTION_LEVEL } from "../../protocol/base/levels.ts";
 import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
+import { isChartered } from "../../protocol/governance/charter.ts";
 import { decodeMessage, type Message, type MessageOf } from "../../protocol/ordering/messages.ts";
 import { leaderOf, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
@@ -97,6 +98,7 @@ export class Driver {
         levelNewest: executor.levelNewest,
         level: () => executor.level,
         wakeMs: () => executor.wakeMs,
+        wantsFirstBatch: isChartered(cluster),
         executedMs: () => executor.applied.timestampMs,
         foundingUpgrades: parts.foundingUpgrades,
       },

@@ -11,6 +11,8 @@
  * 4. A correct leader never counts as late, whatever the clocks show (`AgreedTime.patienceMs`).
  * 5. A leader is blamed only for time in which Q members, this one included, show that they are alive and have decided
  *    nothing further. So a replica that was paused or missed a batch blames nobody.
+ * 6. A cluster with a charter wants its first batch as soon as Q members are alive, because instance 0 has no checkpoint
+ *    for a joining replica or a snapshot. A leader that proposed earlier would find its timestamp too old.
  */
 import type { CoreContext } from "../state/context.ts";
 import { ALIVE_HEARTBEATS } from "./elapsed-time.ts";
@@ -41,6 +43,7 @@ export class WakeTime {
 
   get #wantedMs(): number | null {
     const { executedUpTo, lastDecided } = this.#ordering.chain;
+    if (lastDecided.instance === 0 && this.#context.wantsFirstBatch) return this.#quorumAt(0) ? 0 : null;
     return executedUpTo < lastDecided.instance ? null : this.#context.wakeMs();
   }
 

@@ -43,6 +43,8 @@ export interface ContextOptions {
   readonly level?: () => number;
   /** See `Service.wakeMs`. */
   readonly wakeMs?: () => number | null;
+  /** Whether the cluster orders an empty batch at its start (wake-time.ts). Default false. */
+  readonly wantsFirstBatch?: boolean;
   readonly executedMs?: () => number;
   /** See `Founding` in batching.ts. */
   readonly foundingUpgrades?: readonly Request[];
@@ -61,6 +63,7 @@ export class CoreContext {
   readonly levelNewest: number;
   readonly level: () => number;
   readonly wakeMs: () => number | null;
+  readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
   readonly foundingUpgrades: readonly Request[];
   #observes: boolean;
@@ -90,6 +93,7 @@ export class CoreContext {
     this.levelNewest = options.levelNewest ?? LEVEL_NEWEST;
     this.level = options.level ?? (() => FOUNDING_LEVEL);
     this.wakeMs = options.wakeMs ?? (() => null);
+    this.wantsFirstBatch = options.wantsFirstBatch ?? false;
     this.executedMs = options.executedMs ?? (() => 0);
     this.foundingUpgrades = options.foundingUpgrades ?? [];
     this.#observes = !memberOf(options.view, options.self);

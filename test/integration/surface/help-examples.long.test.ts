@@ -40,12 +40,18 @@ const joining = (...ids: number[]): string =>
 const added = (...ids: number[]): string => ids.map((id) => `kv view add replica-${id}/join.json --yes`).join("; ");
 const ADMINISTRATORS =
   "rm -f alice*; for name in alice bob carol; do kv admin-key $name-admin.key -o json >$name.pub; done";
+const PARTIES = `kv party init alice --host alice.example --dir q
+  for name in bob carol dave; do kv party init $name --host $name.example --dir $name; cp $name/*.party.json .; done`;
 const CHANGE = { options: "--yes", place: "alone" } as const;
 
 /** The first case whose pattern fits counts. An example without a case needs nothing. */
 const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv dev.*--base-port/, { place: "empty", until: /Ctrl-C stops/ }],
   [/^kv dev/, { place: "empty", options: "--base-port $PORT", until: /Ctrl-C stops/ }],
+  [/^kv party found.*--from-snapshot/, { place: "alone", before: `${PARTIES}; kv snapshot save backup.qsnap` }],
+  [/^kv party found/, { place: "empty", before: PARTIES }],
+  [/^kv party init.*--join/, { place: "alone" }],
+  [/^kv party init/, { place: "empty" }],
   [/^kv init.*--from-snapshot/, { before: "kv snapshot save backup.qsnap" }],
   [/^kv init --(join|rotate-key)/, { place: "alone" }],
   [/^kv init/, { place: "empty" }],

@@ -1,0 +1,81 @@
+/**
+ * What a charter takes from a snapshot (protocol section 11, "Founding"). It depends only on the file and the options,
+ * never on the clock or on the views that one party knows, so that all parties get the same bytes.
+ */
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import type { Charter } from "../../protocol/governance/charter.ts";
+import { rotationOf } from "../../protocol/membership/cluster.ts";
+import { encodeGrant, type ListedClient } from "../../protocol/ordering/grants.ts";
+import type { Foundable } from "../snapshot/foundable.ts";
+import { usageError } from "../terminal/exit.ts";
+import type { FoundOptions, InheritedSettings } from "./settings.ts";
+
+export interface Refounding extends Foundable {
+  readonly file: string;
+  readonly inherited: InheritedSettings;
+  readonly inCharter: Pick<Charter, "snapshot" | "kept">;
+  /** The clients whose rights go on; null without --keep. */
+  readonly keptClients: readonly ListedClient[] | null;
+}
+
+/** @throws CommandExit (usage) */
+export function refoundingOf(file: string, old: Foundable, options: FoundOptions, parties: number): Refounding {
+  const { clusterFile, view, instance, root, sha256 } = old.summary;
+  const { clusterId, mode, faultModel = "plain", signedRequests } = clusterFile;
+  const snapshot = {
+    ...{ sha256: hex(sha256), clusterId, instance, root: hex(root) },
+    ...{ unproven: options.unproven === true, formerView: options.formerView === true },
+  };
+  const rotation = faultModel === "malicious" ? { rotation: rotationOf(clusterFile) } : {};
+  const always = { mode, faultModel, signedRequests, ...rotation };
+  if (!options.keep) return { ...old, file, inherited: always, inCharter: { snapshot }, keptClients: null };
+  const { open, maxClients, history, clientsMustEncrypt } = old.contents.settings;
+  const clients = options.clients ?? (open ? "open" : "own");
+  const keptClients = clientsToKeep(old, options.dropClient ?? []);
+  if (clients === "open" && keptClients.length > 0) {
+    throw usageError("--clients open gives everybody all rights, so --keep cannot keep the grants; leave one out");
+  }
+  const kept = {
+    clients: keptClients.filter(({ type }) => type === "founding").map(({ id }) => hex(id)),
+    grants: keptClients.flatMap((client) => (client.type === "granted" ? [grantText(client)] : [])),
+    names: namesToKeep(old, keptClients),
+    history,
+    clientsMustEncrypt,
+  };
+  const inherited: InheritedSettings = {
+    ...always,
+    clients,
+    threshold: view.administratorThreshold,
+    // The parties' new clients count, too.
+    maxClients: Math.max(maxClients, keptClients.length + parties),
+  };
+  return { ...old, file, inherited, inCharter: { snapshot, kept }, keptClients };
+}
+
+/** Those with rights at the time of the snapshot. @throws CommandExit (usage) */
+function clientsToKeep({ summary, contents }: Foundable, dropped: readonly string[]): ListedClient[] {
+  const withRights = contents.clients.filter((client) => {
+    if (client.type !== "granted") return client.type === "founding";
+    return client.expiresMs === 0 || client.expiresMs > summary.timestampMs;
+  });
+  const listed = new Set(contents.clients.map(({ id }) => hex(id)));
+  const unknown = dropped.find((id) => !listed.has(id));
+  if (unknown !== undefined) {
+    throw usageError(`--drop-client ${unknown}: the snapshot has no such client; kv snapshot dump shows the whole ids`);
+  }
+  return withRights.filter(({ id }) => !dropped.includes(hex(id)));
+}
+
+function grantText({ keys, expiresMs, read, write }: Extract<ListedClient, { type: "granted" }>): string {
+  return hex(encodeGrant({ keys, expiresMs, read: read.map(latin1), write: write.map(latin1) }));
+}
+
+/** In an open cluster a client has no record, so all names stay but those of members and administrators. */
+function namesToKeep({ summary, contents }: Foundable, kept: readonly ListedClient[]): { key: string; name: string }[] {
+  const { members, administrators } = summary.view;
+  const leaving = new Set([...members.map(({ signKey }) => signKey), ...administrators].map(latin1));
+  const staying = new Set(kept.map(({ id }) => latin1(id)));
+  return [...contents.names]
+    .filter(([key]) => (contents.settings.open ? !leaving.has(key) : staying.has(key)))
+    .map(([key, name]) => ({ key: hex(key), name }));
+}

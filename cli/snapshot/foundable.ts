@@ -1,0 +1,48 @@
+/**
+ * Verifies the snapshot from which a cluster is to be founded. A file that is not current needs the option that accepts
+ * its doubt, because the new cluster will vouch for its content for ever.
+ */
+import type { SnapshotContents } from "../../server/snapshot/contents.ts";
+import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
+import type { ClusterChoice } from "../input/globals.ts";
+import { CommandExit, EXIT } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
+import { damagedViewsText, doubtAbout } from "./text.ts";
+import { type KnownViews, knownViews, withVerified } from "./verified.ts";
+
+export interface Accepted {
+  readonly unproven?: true | undefined;
+  readonly formerView?: true | undefined;
+}
+
+export interface Foundable {
+  readonly summary: SnapshotSummary;
+  readonly contents: Omit<SnapshotContents, "keys">;
+  readonly known: KnownViews | null;
+}
+
+/** `old` is the snapshot's cluster, if the user named it. @throws CommandExit (refused); QuorateError SNAPSHOT_INVALID */
+export async function foundable(
+  io: Io,
+  { file, old }: { readonly file: string; readonly old: ClusterChoice | null },
+  { unproven, formerView }: Accepted,
+): Promise<Foundable> {
+  const known = old && (await knownViews(old));
+  const refused = (why: string): CommandExit => new CommandExit(EXIT.REFUSED, why);
+  if (known?.damaged && !formerView) throw refused(`${damagedViewsText(known)}; or accept that with --former-view`);
+  const { summary, contents } = await withVerified(io, { file, known }, (snapshot) => snapshot);
+  const { standing, signedBy } = summary;
+  const doubt = doubtAbout(file, summary);
+  if (standing === "unproven" && !unproven) {
+    throw refused(`${doubt}; compare its kv snapshot dump with your last backup, and if you trust it, add --unproven`);
+  }
+  if (standing === "former" && !formerView) {
+    throw refused(`${doubt}; if you know where the file has been since it was saved, add --former-view`);
+  }
+  if (standing === "unproven" && !signedBy.every(({ present }) => present) && !formerView) {
+    throw refused(
+      `${file} is signed by a key that the cluster has replaced; if you trust it all the same, add --former-view`,
+    );
+  }
+  return { summary, contents, known };
+}
