@@ -21,7 +21,9 @@ import { exportCommand, importCommand } from "./commands/import.ts";
 import { initCommand } from "./commands/init.ts";
 import { leaseCommand } from "./commands/lease.ts";
 import { lockCommand } from "./commands/lock.ts";
+import { nameCommand } from "./commands/name.ts";
 import { partyCommand } from "./commands/party.ts";
+import { proposalCommand } from "./commands/proposal.ts";
 import { casCommand, putCommand } from "./commands/put.ts";
 import { rangeCommand } from "./commands/range.ts";
 import { recoverCommand } from "./commands/recover.ts";
@@ -94,6 +96,8 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
     recoverCommand(io),
     clientCommand(io),
     viewCommand(io),
+    nameCommand(io),
+    proposalCommand(io),
     benchCommand(io),
     idCommand(io),
     clientKeyCommand(io),

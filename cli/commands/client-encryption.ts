@@ -1,38 +1,27 @@
 /** `kv client encryption`: decides whether clients must encrypt their connections. */
 
 import { Argument, Command } from "commander";
+import { encryptionText } from "../../client/base/text.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import { askerFor } from "../cluster/admin-port.ts";
 import { followViews } from "../cluster/follow.ts";
 import { networkOf } from "../cluster/network.ts";
 import { knownAddresses } from "../cluster/session.ts";
-import {
-  type ClusterChoice,
-  chooseCluster,
-  type Globals,
-  globalsOf,
-  helpTail,
-  requireFormat,
-} from "../input/globals.ts";
+import { type ClusterChoice, type Globals, helpTail } from "../input/globals.ts";
+import { invocationOf } from "../proposal/connection.ts";
+import { handedOn } from "../proposal/handing-on.ts";
+import { PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { ask } from "../view/change.ts";
 import { statusesOf } from "../view/levels.ts";
 import { plainClientsAmong, plainClientsText } from "../view/plain-clients.ts";
-import { signedTo } from "../view/sign-only.ts";
-
-interface EncryptionOptions {
-  readonly adminKey?: readonly string[];
-  readonly signOnly?: string;
-  readonly yes?: true;
-}
 
 export function encryptionCommand(io: Io): Command {
-  return new Command("encryption")
+  return withPropose(new Command("encryption"))
     .description("decide whether clients must encrypt their connections")
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
-    .option("--yes", "do not ask for confirmation")
     .addArgument(new Argument("<rule>", "required or optional").choices(["required", "optional"]))
     .addHelpText(
       "after",
@@ -41,32 +30,25 @@ export function encryptionCommand(io: Io): Command {
           "Only clients of release 0.1.0 do not encrypt. With the rule required, the cluster refuses them, and closes their connections.\n" +
           "The command first shows which clients this concerns. The rule stays in force until administrators change it. The command\n" +
           "needs level 3 (kv view upgrade). From that level on, links between replicas are always encrypted.",
-        json: '{"encryption":"required"}',
+        json: `{"encryption":"required"}; ${PROPOSED_JSON}`,
         examples: ["kv client encryption required", "kv client encryption optional"],
       }),
     )
-    .action(async (rule: "required" | "optional", options: EncryptionOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
-      const cluster = chooseCluster(globals);
+    .action(async (rule: "required" | "optional", options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { globals, format, cluster } = invocation;
       const required = rule === "required";
       if (required) io.stderr.write(await concerned(io, globals, cluster));
-      if (options.signOnly !== undefined) {
-        const { encodeClientEncryption } = await import("../../protocol/ordering/settings.ts");
-        const statement = { type: "encryption", body: encodeClientEncryption(required) } as const;
-        return await signedTo(options.signOnly, { ...options, globals, io }, statement);
-      }
+      if (await handedOn(invocation, options, () => ({ type: "requireEncryption", required }))) return;
       if (required && !options.yes) await ask(io);
       await administered({ globals, io, cluster, adminKey: options.adminKey }, (administration) =>
         administration.requireEncryption(required),
       );
-      await writeOut(io, format === "json" ? `${JSON.stringify({ encryption: rule })}\n` : encryptionText(required));
+      await writeOut(
+        io,
+        format === "json" ? `${JSON.stringify({ encryption: rule })}\n` : `${encryptionText(required)}\n`,
+      );
     });
-}
-
-/** Administrators also read this before they sign the change. */
-export function encryptionText(required: boolean): string {
-  return required ? "clients must encrypt their connections\n" : "clients need not encrypt their connections\n";
 }
 
 /** Names the clients that the cluster would refuse if they had to encrypt. */

@@ -13,11 +13,14 @@ import { bytesOption } from "../input/exact-arguments.ts";
 import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
+import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
+import { handedOn } from "../proposal/handing-on.ts";
+import { keyMeant, mayName } from "../proposal/keys.ts";
+import { nameOption, PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
-import { signedTo } from "../view/sign-only.ts";
 import { encryptionCommand } from "./client-encryption.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -26,10 +29,10 @@ const EXPIRES_MS_MAX = 3_650 * DAY_MS;
 
 interface AdminOptions {
   readonly adminKey?: readonly string[];
-  readonly signOnly?: string;
 }
 
-interface GrantCommandOptions extends AdminOptions, ArgumentForm {
+interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
+  readonly name?: string;
   readonly id?: string;
   readonly keys?: string;
   readonly keyFile?: string;
@@ -59,10 +62,11 @@ function hexPrefixes(flags: string, text: string): Option {
 }
 
 function grantCommand(io: Io): Command {
-  return new Command("grant")
+  return withPropose(new Command("grant"))
     .description("give rights to a client; they replace its earlier rights")
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
+    .addOption(nameOption("the client"))
     .option("--id <id>", "the client's id; the command checks that it belongs to the keys")
     .option("--keys <hex>", "the client's public keys, as kv id prints them")
     .option("--key-file <file>", "a file with the public keys: the output of kv id -o json, or 128 hexadecimal digits")
@@ -84,16 +88,19 @@ function grantCommand(io: Io): Command {
           "A cluster that was created with kv init --clients listed accepts only the clients in cluster.json and clients with a grant.\n" +
           "To read a range, a client needs the right to read every key between its ends. A client that may write a key learns its\n" +
           "revisions, but not its value.",
-        json: '{"id","keys","read":[{"text":"a/","hex":"612f"}],"write":[],"expires":"2026-01-31T00:00:00.000Z" or null}',
+        json:
+          '{"id","keys","read":[{"text":"a/","hex":"612f"}],"write":[],"expires":"2026-01-31T00:00:00.000Z" or null}; ' +
+          PROPOSED_JSON,
         examples: [
           "kv client grant --key-file alice.pub --read shared/ --write alice/ --read alice/",
           "kv client grant --keys HEX --read '' --expires 30d",
+          "kv client grant --key-file alice.pub --name alice/app --write shared/ --propose",
         ],
       }),
     )
     .action(async (options: GrantCommandOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+      const invocation = invocationOf(io, command);
+      const { globals, format, cluster } = invocation;
       const keys = keysOf(options);
       const id = hex(clientIdOf(nodeCrypto, publicKeysFrom(keys)));
       if (options.id !== undefined && options.id.toLowerCase() !== id) {
@@ -105,18 +112,14 @@ function grantCommand(io: Io): Command {
       const write = [...prefixes(options.write, "--write"), ...(options.writeHex ?? [])];
       if (read.length + write.length === 0) throw usageError("name at least one prefix with --read or --write");
       let expiresMs = options.expires === undefined ? undefined : Date.now() + options.expires;
-      if (options.signOnly !== undefined) {
-        const { grantBody } = await import("../../client/admin/administration.ts");
-        const body = grantBody({ keys, read, write, expiresMs });
-        return await signedTo(options.signOnly, { ...options, globals, io }, { type: "grant", body });
-      }
-      await administered(
-        { globals, io, cluster: chooseCluster(globals), adminKey: options.adminKey },
-        (administration) => {
-          if (options.expires !== undefined) expiresMs = administration.nowMs + options.expires;
-          return administration.grant({ keys, read, write, expiresMs });
-        },
-      );
+      const { name } = options;
+      if (await handedOn(invocation, options, () => ({ type: "grant", keys, read, write, expiresMs, name }))) return;
+      await administered({ globals, io, cluster, adminKey: options.adminKey }, async (administration) => {
+        // The name comes first, so that nothing changes if the level has no names.
+        if (name !== undefined) await administration.name(id, name);
+        if (options.expires !== undefined) expiresMs = administration.nowMs + options.expires;
+        await administration.grant({ keys, read, write, expiresMs });
+      });
       if (format === "simple") await writeOut(io, `granted ${id}\n`);
       else {
         const shown = { id, keys: hex(keys), read: read.map(prefixJson), write: write.map(prefixJson) };
@@ -129,34 +132,40 @@ function grantCommand(io: Io): Command {
 }
 
 function revokeCommand(io: Io): Command {
-  return new Command("revoke")
+  return withPropose(new Command("revoke"))
     .description("take all rights away from a client")
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
-    .argument("<id>", "the client's id: 64 hexadecimal digits", (id) => id.toLowerCase())
+    .argument("<client>", "its id (64 hexadecimal digits, or at least the first 8), or its name", (id) =>
+      id.toLowerCase(),
+    )
     .addHelpText(
       "after",
       helpTail({
         notes:
           "This works also for clients in cluster.json. Commands that the client sent earlier may still be executed first.",
-        json: '{"id","revoked":true}',
-        examples: ["kv client revoke ID"],
+        json: `{"id","revoked":true}; ${PROPOSED_JSON}`,
+        examples: ["kv client revoke ID", "kv client revoke alice/app --propose"],
       }),
     )
-    .action(async (id: string, options: AdminOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
-      if (options.signOnly !== undefined) {
-        const { revocationBody } = await import("../../client/admin/administration.ts");
-        const body = revocationBody(id);
-        return await signedTo(options.signOnly, { ...options, globals, io }, { type: "revoke", body });
-      }
-      await administered(
-        { globals, io, cluster: chooseCluster(globals), adminKey: options.adminKey },
-        (administration) => administration.revoke(id),
+    .action(async (client: string, options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { globals, format, cluster } = invocation;
+      const id = mayName(client) ? await clientMeant(invocation, options, client) : client;
+      if (await handedOn(invocation, options, () => ({ type: "revoke", id }))) return;
+      await administered({ globals, io, cluster, adminKey: options.adminKey }, (administration) =>
+        administration.revoke(id),
       );
       await writeOut(io, format === "json" ? `${JSON.stringify({ id, revoked: true })}\n` : `revoked ${id}\n`);
     });
+}
+
+async function clientMeant(invocation: Invocation, options: ProposeOptions, word: string): Promise<string> {
+  const [names, { clients }] = await reading(invocation, options, (governance) =>
+    Promise.all([governance.names(), governance.clients()]),
+  );
+  const keys = clients.filter(({ state }) => state !== "revoked").map(({ id }) => id);
+  return keyMeant(word, { keys, names, what: "client with rights" });
 }
 
 function listCommand(io: Io): Command {
@@ -186,7 +195,7 @@ function listCommand(io: Io): Command {
 }
 
 function limitCommand(io: Io): Command {
-  return new Command("limit")
+  return withPropose(new Command("limit"))
     .description("change how many clients there may be (maxClients)")
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
@@ -199,21 +208,16 @@ function limitCommand(io: Io): Command {
           "longest time. In a cluster that was created with kv init --clients listed, this is also the largest number of clients with\n" +
           "rights. The command needs level 1 (kv view upgrade). The new limit replaces maxClients of cluster.json, but the file does\n" +
           "not change. /status of a replica shows the limit in force.",
-        json: '{"maxClients":50000}',
+        json: `{"maxClients":50000}; ${PROPOSED_JSON}`,
         examples: ["kv client limit 50000"],
       }),
     )
-    .action(async (maxClients: number, options: AdminOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
-      if (options.signOnly !== undefined) {
-        const { limitBody } = await import("../../client/admin/administration.ts");
-        const body = limitBody(maxClients);
-        return await signedTo(options.signOnly, { ...options, globals, io }, { type: "limit", body });
-      }
-      await administered(
-        { globals, io, cluster: chooseCluster(globals), adminKey: options.adminKey },
-        (administration) => administration.limitClients(maxClients),
+    .action(async (maxClients: number, options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { globals, format, cluster } = invocation;
+      if (await handedOn(invocation, options, () => ({ type: "limitClients", maxClients }))) return;
+      await administered({ globals, io, cluster, adminKey: options.adminKey }, (administration) =>
+        administration.limitClients(maxClients),
       );
       await writeOut(io, format === "json" ? `${JSON.stringify({ maxClients })}\n` : `at most ${maxClients} clients\n`);
     });

@@ -23,10 +23,11 @@ import { placeIn } from "../local/member-place.ts";
 import type { NewPartyFolder } from "../party/write-party.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
+import { partyChangeCommands } from "./party-changes.ts";
 import { foundCommand } from "./party-found.ts";
 
 export function partyCommand(io: Io): Command {
-  return new Command("party")
+  const party = new Command("party")
     .description("found a cluster with other parties, or change its parties")
     .addCommand(partyInitCommand(io))
     .addCommand(foundCommand(io))
@@ -41,6 +42,8 @@ export function partyCommand(io: Io): Command {
         examples: ["kv party init alice --host q.alice.example --dir q", "kv party fingerprint"],
       }),
     );
+  for (const command of partyChangeCommands(io)) party.addCommand(command);
+  return party;
 }
 
 interface PartyInitOptions {

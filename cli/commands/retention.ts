@@ -3,12 +3,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import type { HistoryLimits } from "../../client/base/kv-types.ts";
+import { historyText } from "../../client/base/text.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { knownView, newestFile, withKv } from "../cluster/session.ts";
 import {
   type ClusterChoice,
-  chooseCluster,
   DEFAULT_TIMEOUT_MS,
   type Globals,
   globalsOf,
@@ -16,10 +16,12 @@ import {
   requireFormat,
 } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
+import { invocationOf } from "../proposal/connection.ts";
+import { handedOn } from "../proposal/handing-on.ts";
+import { PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "../view/administrators.ts";
-import { signedTo } from "../view/sign-only.ts";
 
 const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED"];
 
@@ -53,15 +55,12 @@ function showCommand(io: Io): Command {
       const format = requireFormat(globals, ["simple", "json"]);
       const { oldest, revision, ...limits } = await withKv(globals, io, (kv) => kv.historyState());
       const json = { oldest: String(oldest), revision: String(revision), ...limits };
-      const text = `revisions ${oldest} to ${revision} can be read\n${historyLimitsText(limits)}`;
+      const text = `revisions ${oldest} to ${revision} can be read\n${historyText(limits)}\n`;
       await writeOut(io, format === "json" ? `${JSON.stringify(json)}\n` : text);
     });
 }
 
-interface SetOptions extends Partial<HistoryLimits> {
-  readonly adminKey?: readonly string[];
-  readonly signOnly?: string;
-}
+interface SetOptions extends Partial<HistoryLimits>, ProposeOptions {}
 
 const limitOption = (name: keyof HistoryLimits, text: string): Option =>
   new Option(`--${name} <n>`, `${text}, at least ${HISTORY_LIMITS[name].min}`).argParser(
@@ -69,7 +68,7 @@ const limitOption = (name: keyof HistoryLimits, text: string): Option =>
   );
 
 function setCommand(io: Io): Command {
-  return new Command("set")
+  return withPropose(new Command("set"))
     .description("change how much history the cluster keeps")
     .option(...ADMIN_KEY_OPTION)
     .option(...SIGN_ONLY_OPTION)
@@ -83,34 +82,29 @@ function setCommand(io: Io): Command {
           "A limit that you do not name stays. The cluster deletes its oldest changes as soon as the history exceeds a limit, so a lower\n" +
           "limit deletes history that you cannot get back. The newest value of each key always stays. A change takes about 30 bytes of\n" +
           "memory at each replica, and disk space for its key and value.",
-        json: '{"seconds":86400,"changes":5000000,"bytes":4294967296}',
+        json: `{"seconds":86400,"changes":5000000,"bytes":4294967296}; ${PROPOSED_JSON}`,
         examples: [
           "kv retention set --seconds 86400",
           "kv retention set --seconds 86400 --changes 5000000 --bytes 4294967296",
         ],
       }),
     )
-    .action(async ({ adminKey, signOnly, ...named }: SetOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "json"]);
+    .action(async (options: SetOptions, command: Command) => {
+      const { adminKey, seconds, changes, bytes } = options;
+      const named = Object.fromEntries(
+        Object.entries({ seconds, changes, bytes }).filter(([, limit]) => limit !== undefined),
+      );
       if (Object.keys(named).length === 0) throw usageError("name a limit: --seconds, --changes or --bytes");
-      const cluster = chooseCluster(globals);
-      const { seconds, changes, bytes } = named;
+      const invocation = invocationOf(io, command);
+      const { globals, format, cluster } = invocation;
       const all = seconds && changes && bytes ? { seconds, changes, bytes } : null;
       const next = async (): Promise<HistoryLimits> =>
         all ?? { ...(await limitsInForce(globals, io, { cluster, adminKey })), ...named };
-      if (signOnly !== undefined) {
-        const { historyBody } = await import("../../client/admin/administration.ts");
-        return await signedTo(
-          signOnly,
-          { adminKey, globals, io },
-          { type: "history", body: historyBody(await next()) },
-        );
-      }
+      if (await handedOn(invocation, options, async () => ({ type: "limitHistory", limits: await next() }))) return;
       const limits = await administered({ globals, io, cluster, adminKey }, (administration) =>
         all ? administration.limitHistory(all).then(() => all) : administration.changeHistory(next),
       );
-      await writeOut(io, format === "json" ? `${JSON.stringify(limits)}\n` : historyLimitsText(limits));
+      await writeOut(io, format === "json" ? `${JSON.stringify(limits)}\n` : `${historyText(limits)}\n`);
     });
 }
 
@@ -136,9 +130,4 @@ async function limitsInForce(
   const agreed = said.find((one) => said.filter((other) => isDeepStrictEqual(one, other)).length >= quorum);
   if (agreed) return agreed;
   throw usageError("too few replicas report the limits in force; name all three, or a client's key with --identity");
-}
-
-/** Administrators also read this before they sign new limits. */
-export function historyLimitsText({ seconds, changes, bytes }: HistoryLimits): string {
-  return `keep at most ${seconds} seconds of history, ${changes} changes, ${bytes} bytes\n`;
 }

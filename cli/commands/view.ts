@@ -1,14 +1,12 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
-import { readFileSync } from "node:fs";
 import { Command, Option } from "commander";
-import { systemCause } from "../../files/system-cause.ts";
-import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import type { ReviewContext } from "../../client/governance/review.ts";
+import type { KeyName, ProposedChange } from "../../client/governance/steps.ts";
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
-import { jsonFileText } from "../../protocol/config/file-text.ts";
 import { parseJoinFile, parseRotationFile } from "../../protocol/config/member-file.ts";
-import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
@@ -18,14 +16,26 @@ import { withKv } from "../cluster/session.ts";
 import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
+import { readJson, signKeyIn } from "../input/public-keys.ts";
+import { invocationOf } from "../proposal/connection.ts";
+import { NAME_NEEDS_PROPOSAL } from "../proposal/handing-on.ts";
+import {
+  dropOldClientsOption,
+  forceOption,
+  nameOption,
+  type ProposeOptions,
+  parseName,
+  withPropose,
+} from "../proposal/options.ts";
+import { contextIfTold, warnOfVoiding } from "../proposal/voiding.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { applied, type ChangeOptions, changeCommand, unattended, withWait } from "../view/change.ts";
+import { applied, changeCommand, type Intent, unattended, withWait } from "../view/change.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
 import { plainClientsAmong } from "../view/plain-clients.ts";
 import { setAddressesCommand } from "../view/set-addresses.ts";
 import { viewJson, viewText } from "../view/text.ts";
-import { upgradeCommand } from "../view/upgrade.ts";
+import { upgradeCommand } from "./view-upgrade.ts";
 
 export function viewCommand(io: Io): Command {
   return new Command("view")
@@ -92,52 +102,122 @@ function unlessRefused(error: unknown): void {
 
 const replicaId = integerIn({ min: 0, max: 65_535 });
 
+interface Options extends ProposeOptions {
+  readonly name?: string | readonly string[];
+}
+
+function proposable(name: string, description: string, examples: readonly string[]): Command {
+  return withPropose(changeCommand(name, description, examples)).addOption(forceOption());
+}
+
+function withReadiness(command: Command): Command {
+  return withWait(command).addOption(dropOldClientsOption());
+}
+
+/** Proposes the change, or makes it with the keys at hand. */
+async function changed(
+  io: Io,
+  command: Command,
+  options: Options,
+  intentOf: (cluster: ClusterChoice) => Intent,
+): Promise<void> {
+  const invocation = invocationOf(io, command, ["simple", "table", "json"]);
+  const intent = intentOf(invocation.cluster);
+  const { names = [] } = intent;
+  const changeIn = (view: View): ProposedChange => {
+    const change = intent.change(view, null);
+    if (change.type === "administrators") return { ...change, names };
+    return "member" in change ? { ...change, name: names[0]?.name } : change;
+  };
+  if (options.propose) {
+    const { proposed } = await import("../proposal/voting.ts");
+    return await proposed(invocation, options, changeIn);
+  }
+  if (options.signOnly !== undefined && names.length > 0) throw usageError(NAME_NEEDS_PROPOSAL);
+  if (options.signOnly !== undefined) return await applied(io, command, options, intent);
+  const { stepsOf } = await import("../../client/governance/steps.ts");
+  const unnamed = { level: 0, names: new Map(), clients: { open: false, clients: [] } };
+  await warnOfVoiding(invocation, options, (view) => stepsOf(nodeCrypto, changeIn(view), { view, ...unnamed }));
+  const rotates = intent.joins !== null && !intent.invited;
+  const kept = rotates ? keptName(await contextIfTold(invocation, options), intent) : names;
+  await applied(io, command, options, { ...intent, names: kept });
+}
+
+/** A replica's new key gets the name of its old one. */
+function keptName(context: ReviewContext | null, { joins }: Intent): KeyName[] {
+  if (!context || !joins) return [];
+  const view = context.chain.newest;
+  const member = joins(view);
+  return namesOf([member.signKey], context.names.get(hex(knownMember(view, member.id).signKey)));
+}
+
+/** @throws CommandExit (usage) unless there is one name for each key, or none */
+function namesOf(keys: readonly Uint8Array[], given: Options["name"]): KeyName[] {
+  const names = [given ?? []].flat();
+  if (names.length > 0 && names.length !== keys.length) {
+    throw usageError(`--name has ${names.length} names for ${keys.length} keys; give one for each key, in their order`);
+  }
+  return names.map((name, index) => ({ key: hex(keys[index] as Uint8Array), name }));
+}
+
 function addCommand(io: Io): Command {
-  return withWait(
-    changeCommand("add", "add a replica that kv init --join prepared and that is running", [
+  return withReadiness(
+    proposable("add", "add a replica that kv init --join prepared and that is running", [
       "kv view add replica-4/join.json --yes",
     ]),
   )
     .argument("<join.json>", "the file that kv init --join wrote for it")
-    .action((path: string, options: ChangeOptions, command: Command) =>
-      applied(io, command, options, (cluster) => {
+    .addOption(nameOption("the new replica"))
+    .action((path: string, options: Options, command: Command) =>
+      changed(io, command, options, (cluster) => {
         const member = joining(path, cluster);
-        return { change: (_, ready) => ({ type: "add", member, ready }), joins: () => member, invited: true };
+        return {
+          change: (_, ready) => ({ type: "add", member, ready }),
+          joins: () => member,
+          invited: true,
+          names: namesOf([member.signKey], options.name),
+        };
       }),
     );
 }
 
 function removeCommand(io: Io): Command {
-  return changeCommand("remove", "remove a replica", ["kv view remove 4"])
+  return proposable("remove", "remove a replica", ["kv view remove 4"])
     .argument("<id>", "id of the replica", replicaId)
-    .action((id: ReplicaId, options: ChangeOptions, command: Command) =>
-      applied(io, command, options, () => unattended(() => ({ type: "remove", id }))),
+    .action((id: ReplicaId, options: Options, command: Command) =>
+      changed(io, command, options, () => unattended(() => ({ type: "remove", id }))),
     );
 }
 
 function replaceCommand(io: Io): Command {
-  return withWait(
-    changeCommand("replace", "replace a replica by a new one, in one step", ["kv view replace 2 replica-4/join.json"]),
+  return withReadiness(
+    proposable("replace", "replace a replica by a new one, in one step", ["kv view replace 2 replica-4/join.json"]),
   )
     .argument("<id>", "id of the replica to remove", replicaId)
     .argument("<join.json>", "the file that kv init --join wrote for the new replica")
-    .action((id: ReplicaId, path: string, options: ChangeOptions, command: Command) =>
-      applied(io, command, options, (cluster) => {
+    .addOption(nameOption("the new replica"))
+    .action((id: ReplicaId, path: string, options: Options, command: Command) =>
+      changed(io, command, options, (cluster) => {
         const member = joining(path, cluster);
-        return { change: (_, ready) => ({ type: "replace", id, member, ready }), joins: () => member, invited: true };
+        return {
+          change: (_, ready) => ({ type: "replace", id, member, ready }),
+          joins: () => member,
+          invited: true,
+          names: namesOf([member.signKey], options.name),
+        };
       }),
     );
 }
 
 function setFCommand(io: Io): Command {
-  return changeCommand("set-f", "set how many faulty replicas the cluster tolerates", ["kv view set-f 2 --dry-run"])
+  return proposable("set-f", "set how many faulty replicas the cluster tolerates", ["kv view set-f 2 --dry-run"])
     .argument("<f>", "at most (n-1)/3; in cft mode at most (n-1)/2", integerIn({ min: 0, max: 63 }))
-    .action((f: number, options: ChangeOptions, command: Command) =>
-      applied(io, command, options, () => unattended(() => ({ type: "setF", f }))),
+    .action((f: number, options: Options, command: Command) =>
+      changed(io, command, options, () => unattended(() => ({ type: "setF", f }))),
     );
 }
 
-interface AddressOptions extends ChangeOptions {
+interface AddressOptions extends Options {
   readonly host?: string;
   readonly clientPort?: number;
   readonly peerPort?: number;
@@ -146,14 +226,14 @@ interface AddressOptions extends ChangeOptions {
 
 function setAddressCommand(io: Io): Command {
   const port = integerIn({ min: 1, max: 65_535 });
-  return changeCommand("set-address", "change the address of a replica", ["kv view set-address 2 --host 10.0.0.9"])
+  return proposable("set-address", "change the address of a replica", ["kv view set-address 2 --host 10.0.0.9"])
     .argument("<id>", "id of the replica", replicaId)
     .addOption(new Option("--host <host>", "host name or address").argParser(parseHost))
     .addOption(new Option("--client-port <port>", "port for clients").argParser(port))
     .addOption(new Option("--peer-port <port>", "port for the other replicas").argParser(port))
     .addOption(new Option("--admin-port <port>", "port for operators").argParser(port))
     .action((id: ReplicaId, options: AddressOptions, command: Command) =>
-      applied(io, command, options, () =>
+      changed(io, command, options, () =>
         unattended((view) => {
           const { host, clientPort, peerPort, adminPort } = knownMember(view, id);
           const { host: newHost = host, clientPort: clients = clientPort, peerPort: peers = peerPort } = options;
@@ -170,14 +250,14 @@ function setAddressCommand(io: Io): Command {
 }
 
 function rotateKeyCommand(io: Io): Command {
-  return withWait(
-    changeCommand("rotate-key", "change a replica's keys to the new ones that kv init --rotate-key created", [
+  return withReadiness(
+    proposable("rotate-key", "change a replica's keys to the new ones that kv init --rotate-key created", [
       "kv view rotate-key replica-2/rotate.json",
     ]),
   )
     .argument("<rotate.json>", "the file with its new public keys")
-    .action((path: string, options: ChangeOptions, command: Command) =>
-      applied(io, command, options, (cluster) => {
+    .action((path: string, options: Options, command: Command) =>
+      changed(io, command, options, (cluster) => {
         const { replica: id, cluster: theirs, signKey, boxKey } = parseRotationFile(readJson(path), path);
         refuseForeign(path, theirs === clusterOf(nodeCrypto, cluster.file).id);
         return {
@@ -189,12 +269,12 @@ function rotateKeyCommand(io: Io): Command {
     );
 }
 
-interface AdministratorsOptions extends ChangeOptions {
+interface AdministratorsOptions extends Options {
   readonly threshold?: number;
 }
 
 function setAdministratorsCommand(io: Io): Command {
-  return changeCommand("set-administrators", "replace the list of administrators, who may change the cluster", [
+  return proposable("set-administrators", "replace the list of administrators, who may change the cluster", [
     "kv view set-administrators alice.pub bob.pub carol.pub --threshold 2",
     "kv view set-administrators new-admin.key --admin-key admin.key",
   ])
@@ -207,45 +287,31 @@ function setAdministratorsCommand(io: Io): Command {
         integerIn({ min: 1, max: ADMINISTRATORS_MAX }),
       ),
     )
-    .action((names: readonly string[], options: AdministratorsOptions, command: Command) =>
-      applied(io, command, options, () => {
-        const keys = administratorKeys(names);
-        return unattended((view) => ({
+    .addOption(
+      new Option("--name <name...>", "a name for each key, in their order (needs level 6)").argParser(
+        (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), parseName(name)],
+      ),
+    )
+    .action((words: readonly string[], options: AdministratorsOptions, command: Command) =>
+      changed(io, command, options, () => {
+        const given = words.map(signKeyIn);
+        const keys = administratorKeys(given);
+        const intent = unattended((view) => ({
           type: "administrators",
           keys,
           threshold: options.threshold ?? view.administratorThreshold,
         }));
+        return { ...intent, names: namesOf(given, options.name) };
       }),
     );
 }
 
-/** In ascending order. @throws CommandExit (usage), QuorateError CONFIG_MISSING */
-function administratorKeys(names: readonly string[]): readonly Uint8Array[] {
-  const keys = new Map(names.map(signKeyIn).map((key) => [latin1(key), key]));
-  if (keys.size < names.length) throw usageError("the same key is given twice");
+/** In ascending order. @throws CommandExit (usage) */
+function administratorKeys(given: readonly Uint8Array[]): readonly Uint8Array[] {
+  const keys = new Map(given.map((key) => [latin1(key), key]));
+  if (keys.size < given.length) throw usageError("the same key is given twice");
   if (keys.size > ADMINISTRATORS_MAX) throw usageError(`there are at most ${ADMINISTRATORS_MAX} administrators`);
   return [...keys.entries()].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, key]) => key);
-}
-
-/** @throws CommandExit (usage), QuorateError CONFIG_MISSING */
-function signKeyIn(name: string): Uint8Array {
-  const text = /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readJson(name));
-  if (text === null) {
-    throw usageError(
-      `${name} does not contain an administrator's key; name a file that kv admin-key wrote, or a file with its output`,
-    );
-  }
-  const key = fromHex(text);
-  if (isSmallOrder(key))
-    throw usageError(
-      `${name}: this key is not safe, because anybody could sign with it; create another one with kv admin-key`,
-    );
-  return key;
-}
-
-function signKeyOf(text: string): string | null {
-  const { signKey, role = "admin" } = (JSON.parse(text) ?? {}) as { signKey?: unknown; role?: unknown };
-  return role === "admin" && typeof signKey === "string" && /^[0-9a-f]{64}$/.test(signKey) ? signKey : null;
 }
 
 /** @throws QuorateError REFUSED */
@@ -270,20 +336,4 @@ function refuseForeign(path: string, ours: boolean): void {
   throw new QuorateError("CLUSTER_MISMATCH", `${path} was made for another cluster; name a file of this cluster`, {
     path,
   });
-}
-
-/** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
-function readJson(path: string): string {
-  let bytes: Uint8Array;
-  try {
-    bytes = readFileSync(path);
-  } catch (cause) {
-    throw new QuorateError(
-      "CONFIG_MISSING",
-      `${path} cannot be read ${systemCause(cause)}; name a file that kv init wrote`,
-      { path },
-      cause,
-    );
-  }
-  return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}`, { path }));
 }

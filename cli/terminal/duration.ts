@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from "commander";
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
-const DURATION_MS_MAX = 24 * UNIT_MS.h;
+const DAY_MS = 24 * UNIT_MS.h;
 
 /** @throws InvalidArgumentError unless it is from 1 ms to one day */
 export function parseDurationMs(text: string): number {
@@ -10,7 +10,20 @@ export function parseDurationMs(text: string): number {
   if (!match) throw new InvalidArgumentError("Write a number and a unit: 500ms, 3s, 1m.");
   const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS];
   const durationMs = Math.round(Number(amount) * UNIT_MS[unit]);
-  if (durationMs < 1 || durationMs > DURATION_MS_MAX) throw new InvalidArgumentError("It must be from 1ms to 24h.");
+  if (durationMs < 1 || durationMs > DAY_MS) throw new InvalidArgumentError("It must be from 1ms to 24h.");
+  return durationMs;
+}
+
+const VALID_DAYS_MAX = 30;
+
+/** How long others can sign. @throws InvalidArgumentError unless it is from 1 ms to 30 days */
+export function parseValidityMs(text: string): number {
+  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text);
+  if (!match) throw new InvalidArgumentError("Write a number and a unit: 10m, 12h, 7d.");
+  const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS | "d"];
+  const durationMs = Math.round(Number(amount) * (unit === "d" ? DAY_MS : UNIT_MS[unit]));
+  if (durationMs < 1 || durationMs > VALID_DAYS_MAX * DAY_MS)
+    throw new InvalidArgumentError("It must be from 1ms to 30d.");
   return durationMs;
 }
 

@@ -36,6 +36,14 @@ const VERBS: Readonly<Record<string, string>> = {
   subscribe: "kv watch --prefix PREFIX",
   multi: "kv txn",
   dbsize: "kv count",
+  propose: "--propose on a command of an administrator, such as kv client grant",
+  proposals: "kv proposal list",
+  approve: "kv proposal approve ID",
+  vote: "kv proposal approve ID, or kv proposal reject ID",
+  reject: "kv proposal reject ID",
+  audit: "kv proposal log",
+  parties: "kv name list",
+  rename: "kv name set WHO=NAME",
 };
 
 const OPTIONS: Readonly<Record<string, string>> = {

@@ -1,6 +1,7 @@
 /** A line of status or progress on stderr, redrawn in place. Nothing is shown unless stderr is a terminal. */
 import { formatDurationMs } from "./duration.ts";
 import type { Io } from "./io.ts";
+import { terminalText } from "./text.ts";
 
 const REDRAW_MS = 200;
 
@@ -39,6 +40,21 @@ export interface StatusLine {
   /** Throttled; `read` is called only when the line is drawn. */
   draw(read: () => string): void;
   erase(): void;
+}
+
+/** Says why a command waits: one line for each new reason, and its detail redrawn in place. */
+export function waitingLines(io: Io): { say(text: string, detail: string | null): void; erase(): void } {
+  const line = lineOn(io);
+  let said = "";
+  return {
+    say(text, detail) {
+      if (text !== said || detail === null) line.erase();
+      if (text !== said) io.stderr.write(`kv: ${terminalText(text)}\n`);
+      said = text;
+      if (detail !== null) line.draw(() => terminalText(detail));
+    },
+    erase: line.erase,
+  };
 }
 
 export function progressOn(io: Io, options: { label: string; unit: string; now?: () => number }): Progress {

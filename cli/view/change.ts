@@ -4,12 +4,14 @@ import { createInterface } from "node:readline/promises";
 import { Command } from "commander";
 import type { ViewAdministration } from "../../client/admin/view-administration.ts";
 import { type Plan, planOf } from "../../client/governance/plan.ts";
+import type { KeyName } from "../../client/governance/steps.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { reachedMembers, reachedView } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import type { Change, Ready } from "../../protocol/membership/reconfiguration.ts";
+import { type Change, encodeInvitation, type Ready } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
 import { askerOf } from "../cluster/admin-port.ts";
 import { networkOf } from "../cluster/network.ts";
@@ -24,11 +26,11 @@ import {
   requireFormat,
 } from "../input/globals.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
-import { parseDurationMs } from "../terminal/duration.ts";
+import { parseDurationMs, parseValidityMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, type Network, writeOut } from "../terminal/io.ts";
-import { lineOn } from "../terminal/progress.ts";
-import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
+import { waitingLines } from "../terminal/progress.ts";
+import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
 import { planText, viewText } from "./text.ts";
 
@@ -53,6 +55,8 @@ export interface Intent {
   readonly joins: ((view: View) => Member) | null;
   /** The replica must fetch the state before it signs the READY. */
   readonly invited: boolean;
+  /** They are given first, so that nothing changes if the level has no names. */
+  readonly names?: readonly KeyName[];
 }
 
 export function changeCommand(name: string, description: string, examples: readonly string[]): Command {
@@ -63,8 +67,8 @@ export function changeCommand(name: string, description: string, examples: reado
     .option("--yes", "do not ask for confirmation")
     .option(
       "--valid-for <duration>",
-      "how long the signed change is valid (default: 10m; with --sign-only 24h)",
-      parseDurationMs,
+      "how long the signed change is valid (default: 10m; with --propose 7d, with --sign-only 24h; at most 30d)",
+      parseValidityMs,
     )
     .option(...SIGN_ONLY_OPTION)
     .addHelpText(
@@ -72,7 +76,8 @@ export function changeCommand(name: string, description: string, examples: reado
       helpTail({
         json:
           '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +
-          '"after":{…}}; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}',
+          '"after":{…}}; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}; ' +
+          "with --propose as kv proposal show",
         examples,
       }),
     );
@@ -92,22 +97,11 @@ export function unattended(change: (view: View) => Change): Intent {
 }
 
 /** Shows the plan, asks the user, waits until the replica is ready, then signs and submits the change. */
-export async function applied(
-  io: Io,
-  command: Command,
-  options: ChangeOptions,
-  intentOf: (cluster: ClusterChoice) => Intent,
-): Promise<void> {
+export async function applied(io: Io, command: Command, options: ChangeOptions, intent: Intent): Promise<void> {
   const globals = globalsOf(command);
   const format = requireFormat(globals, ["simple", "table", "json"]);
   const cluster = chooseCluster(globals);
-  const intent = intentOf(cluster);
   const { signOnly } = options;
-  if (signOnly !== undefined && intent.invited) {
-    throw usageError(
-      "--sign-only cannot add a replica, because all administrators must sign its invitation now; name all their keys with --admin-key",
-    );
-  }
   const administrators = await administratorsOf(cluster, options.adminKey);
   const network = await networkOf(io, askerOf(cluster.file.clusterId, administrators[0]));
   const administration = await administrationOf({
@@ -138,7 +132,24 @@ export async function applied(
         if (!options.yes) await ask(io);
       }
     };
-    const ready = await readyFor(io, { administration, network, intent, waitMs: options.wait, replan });
+    const waiting = { administration, network, intent, waitMs: options.wait, replan };
+    const invites = intent.invited && administrators.length < administration.view.administratorThreshold;
+    if (signOnly !== undefined && invites && intent.joins && !(await isReady(io, waiting))) {
+      const signed = administration.signedStep({
+        type: "invite",
+        body: encodeInvitation(intent.joins(administration.view)),
+      });
+      writeOrderFile(signOnly, administration.view.cluster, { type: "statement", signed });
+      io.stderr.write(TWO_ROUNDS);
+      return await writeOut(io, handedOnText(signOnly, administration.view, { ...signed, io, globals }));
+    }
+    const { names = [] } = intent;
+    if (names.length > 0) {
+      await administered({ globals, io, cluster, adminKey: options.adminKey }, async (naming) => {
+        for (const { key, name } of names) await naming.name(key, name);
+      });
+    }
+    const ready = await readyFor(io, waiting);
     await replan();
     const change = intent.change(administration.view, ready);
     if (signOnly !== undefined) {
@@ -150,6 +161,21 @@ export async function applied(
     await writeOut(io, format === "json" ? planJson(plan, true) : appliedText(next, format));
   } finally {
     await administration.close();
+  }
+}
+
+const TWO_ROUNDS =
+  "note: the replica needs the state first, so the file has only its invitation. When that is signed, run this command again.\n" +
+  "note: from level 6 on, --propose needs only one round\n";
+
+/** Asks once. */
+async function isReady(io: Io, waiting: Parameters<typeof readyFor>[1]): Promise<boolean> {
+  try {
+    await readyFor(io, { ...waiting, intent: { ...waiting.intent, invited: false }, waitMs: 0 });
+    return true;
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === "TIMEOUT") return false;
+    throw error;
   }
 }
 
@@ -180,30 +206,33 @@ function planJson({ text, view, before, after }: Plan, done: boolean): string {
 }
 
 /** @throws CommandExit (usage) unless a user at a terminal confirms */
-export async function ask(io: Io): Promise<void> {
+export async function ask(io: Io, question = "make this change?"): Promise<void> {
   if (!io.stdin.isTTY)
     throw usageError("there is no terminal on which to ask you; add --yes to make the change, or --dry-run to see it");
   const terminal = createInterface({ input: io.stdin, output: io.stderr });
   try {
-    const answer = await terminal.question("make this change? [y/N] ");
+    const answer = await terminal.question(`${question} [y/N] `);
     if (!/^y(es)?$/i.test(answer.trim())) throw usageError("nothing was changed");
   } finally {
     terminal.close();
   }
 }
 
-async function readyFor(
+/** Null if the change needs no READY. @throws QuorateError TIMEOUT */
+export async function readyFor(
   io: Io,
   options: {
     administration: ViewAdministration;
     network: Network;
     intent: Intent;
     waitMs: number | undefined;
+    /** One that others have signed too. Then any READY will do, because the change is signed later. */
+    invitation?: Uint8Array;
     /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
     replan(): Promise<void>;
   },
 ): Promise<Ready | null> {
-  const { administration, network, intent, waitMs, replan } = options;
+  const { administration, network, intent, waitMs, replan, invitation } = options;
   const { joins, invited } = intent;
   if (!joins) return null;
   const { readiness } = await import("../../client/admin/readiness.ts");
@@ -211,8 +240,7 @@ async function readyFor(
   const { askStatus, requireLevel } = await import("./levels.ts");
   const { askingOver } = await import("../cluster/member-ports.ts");
   const { recoveryText } = await import("../cluster/status-text.ts");
-  const line = lineOn(io);
-  let said = "";
+  const line = waitingLines(io);
   const waiting = readiness({
     clock: systemClock(),
     ask: askingOver(network),
@@ -228,16 +256,17 @@ async function readyFor(
       const reached = reachedView(administration.known);
       const at = memberOf(reached, member.id) ?? member;
       await requireLevel(network, reached, at);
-      return { view: reached, member, at, invitation: invited ? administration.invitation(member) : null };
+      return {
+        view: reached,
+        member,
+        at,
+        invitation: invitation ?? (invited ? administration.invitation(member) : null),
+      };
     },
-    accepts: (ready) => administration.accepts(intent.change(administration.view, ready), ready.instance),
+    accepts: (ready) =>
+      invitation !== undefined || administration.accepts(intent.change(administration.view, ready), ready.instance),
     waitMs,
-    onProgress(text, detail) {
-      if (text !== said || detail === null) line.erase();
-      if (text !== said) io.stderr.write(`kv: ${text}\n`);
-      said = text;
-      if (detail !== null) line.draw(() => detail);
-    },
+    onProgress: line.say,
   });
   return await waiting.finally(line.erase);
 }

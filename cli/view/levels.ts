@@ -1,8 +1,9 @@
 /** The levels that members report. They suggest, but do not prove, that an upgrade can succeed. */
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { askMember } from "../cluster/member-ports.ts";
 import { levelInForce, levelsIn, parseStatus, type ReplicaStatus } from "../cluster/replica-status.ts";
+import { usageError } from "../terminal/exit.ts";
 import type { Network } from "../terminal/io.ts";
 
 const REQUEST_MS_MAX = 2_000;
@@ -54,4 +55,33 @@ export async function requireLevel(network: Network, view: View, joiner: Member)
   const knows = `replica ${joiner.id} runs a release that knows levels up to ${own.newest}`;
   const message = `${knows}, and this cluster is at level ${levels.inForce}; install the release of the other replicas there`;
   throw new QuorateError("LEVEL_UNKNOWN", message, { level: levels.inForce, newest: own.newest });
+}
+
+/** @throws CommandExit (usage); QuorateError LEVEL_UNKNOWN, or QUORUM_UNAVAILABLE if a member does not answer */
+export function requireEverybody(
+  view: View,
+  { newest }: Levels,
+  wanted: { readonly level: number; readonly without: readonly ReplicaId[] },
+): void {
+  const { level, without } = wanted;
+  const stranger = without.find((id) => !memberOf(view, id));
+  if (stranger !== undefined) throw usageError(`--without ${stranger}: this replica is not a member`);
+  if (new Set(without).size > view.f) {
+    throw usageError(`--without names ${without.length} replicas, but at most ${view.f} may be missing (f)`);
+  }
+  const asked = view.members.map(({ id }) => id).filter((id) => !without.includes(id));
+  const old = asked.filter((id) => (newest.get(id) ?? level) < level);
+  if (old.length > 0) {
+    const message = `${named(old)} a release that does not know level ${level}; install the new one there first`;
+    throw new QuorateError("LEVEL_UNKNOWN", message, { level, replicas: old });
+  }
+  const silent = asked.filter((id) => !newest.has(id));
+  if (silent.length === 0) return;
+  const todo = "start it, or use --without if it will start again with the new release";
+  const message = `replica ${silent.join(", ")} does not answer at its client port or admin port (kv status shows why), so it is not known which level it supports; ${todo}`;
+  throw new QuorateError("QUORUM_UNAVAILABLE", message, { replicas: silent });
+}
+
+function named(ids: readonly ReplicaId[]): string {
+  return ids.length === 1 ? `replica ${ids[0]} runs` : `replicas ${ids.join(", ")} run`;
 }

@@ -3,7 +3,7 @@
  * own machine (`--sign-only`, `kv sign`).
  */
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { z } from "zod";
 import { systemCause } from "../../files/system-cause.ts";
 import { type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
@@ -25,6 +25,9 @@ import { usageError } from "../terminal/exit.ts";
 /** Default validity of such a statement: long enough to pass the file round. */
 export const HANDED_ROUND_MS = 24 * 60 * 60_000;
 
+/** The largest statement, as hexadecimal digits in UTF-16. */
+const FILE_BYTES_MAX = 2 * 1024 * 1024;
+
 export type Order =
   | { readonly type: "statement"; readonly signed: SignedStatement }
   | { readonly type: "addresses"; readonly list: SignedAddressList };
@@ -33,7 +36,10 @@ const schema = z.strictObject({
   format: z.literal(1),
   clusterId: keySchema,
   type: z.enum(["statement", "addresses"]),
-  signed: z.string().regex(/^([0-9a-f]{2})+$/),
+  signed: z
+    .string()
+    .regex(/^[0-9a-f]+$/)
+    .refine((digits) => digits.length % 2 === 0),
 });
 
 /** @throws CommandExit (usage) */
@@ -47,23 +53,20 @@ export function writeOrderFile(path: string, cluster: Digest, order: Order): voi
   }
 }
 
-/** Signatures are not verified. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, CLUSTER_MISMATCH */
-export function readOrderFile(path: string, cluster: Digest): Order {
-  let bytes: Uint8Array;
-  try {
-    bytes = readFileSync(path);
-  } catch (cause) {
-    throw new QuorateError(
-      "CONFIG_MISSING",
-      `${path} cannot be read ${systemCause(cause)}; name a file written with --sign-only`,
-      { path },
-      cause,
-    );
-  }
-  const invalid = new QuorateError("CONFIG_INVALID", `${path} is not a file that was written with --sign-only`, {
-    path,
-  });
-  const file = schema.safeParse(JSON.parse(jsonFileText(bytes, () => invalid))).data;
+export function outdated(path: string): QuorateError {
+  const message = `${path} was signed for another view than the newest one known here; create it again, and have it signed again`;
+  return new QuorateError("REFUSED", message, { reason: "OTHER_VIEW" });
+}
+
+/** Signatures are not verified. @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH */
+export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order {
+  const refused = (why: string): QuorateError =>
+    new QuorateError("CONFIG_INVALID", `${path} ${why}; name a file that kv proposal export or --sign-only wrote`, {
+      path,
+    });
+  if (bytes.length > FILE_BYTES_MAX) throw refused("is too large");
+  const invalid = refused("is no change to sign, or is damaged");
+  const file = schema.safeParse(JSON.parse(jsonFileText(bytes, refused))).data;
   if (!file) throw invalid;
   if (latin1(fromHex(file.clusterId)) !== cluster) {
     throw new QuorateError("CLUSTER_MISMATCH", `${path} was made for another cluster; name a file of this cluster`, {

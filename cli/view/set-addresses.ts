@@ -7,6 +7,8 @@ import { Command, Option } from "commander";
 import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { systemCause } from "../../files/system-cause.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostFault } from "../../protocol/config/host-name.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -44,10 +46,14 @@ interface Options {
   readonly adminKey?: readonly string[];
   readonly dryRun?: true;
   readonly signOnly?: string;
+  readonly propose?: true;
 }
 
 /** A replica's id, its new host and, if they change, its ports. */
 const PLACE = /^\s*(\d{1,5})\s*=([^,]+)(?:,(\d{1,5}),(\d{1,5}),(\d{1,5}))?$/;
+
+const NO_PROPOSAL =
+  "a proposal needs a quorum, and this list is for the time without one; use --sign-only FILE, or kv view set-address --propose";
 
 export function setAddressesCommand(io: Io): Command {
   return new Command("set-addresses")
@@ -56,6 +62,7 @@ export function setAddressesCommand(io: Io): Command {
     .option(...ADMIN_KEY_OPTION)
     .option("--dry-run", "show the list, but do not write it")
     .option(...SIGN_ONLY_OPTION)
+    .addOption(new Option("--propose", "refused with the reason").hideHelp())
     .addOption(new Option("--yes", "accepted as for other changes; this command never asks").hideHelp())
     .addHelpText(
       "after",
@@ -63,7 +70,8 @@ export function setAddressesCommand(io: Io): Command {
         notes:
           "If a quorum still answers, use kv view set-address instead. This command writes the list beside the cluster file\n" +
           "(cluster.json.addresses). Copy it beside the cluster file of every replica and every client, then start the replicas. All\n" +
-          "of them then use the new addresses. When a quorum answers again, record each address with kv view set-address.",
+          "of them then use the new addresses. When a quorum answers again, record each address with kv view set-address.\n" +
+          "There is no --propose, because a proposal needs a quorum. Several administrators use --sign-only and kv sign.",
         json: '{"file","view":0,"number","addresses":[{"id":0,"host","clientPort","peerPort","adminPort"}]}; with --dry-run "file":null',
         examples: [
           "kv view set-addresses 0=10.1.0.1 1=10.1.0.2 2=10.1.0.3 3=10.1.0.4",
@@ -72,6 +80,7 @@ export function setAddressesCommand(io: Io): Command {
       }),
     )
     .action(async (places: readonly string[], options: Options, command: Command) => {
+      if (options.propose) throw usageError(NO_PROPOSAL);
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
       const cluster = chooseCluster(globals);
@@ -125,7 +134,16 @@ function signedList(
   const view = chain.newest;
   const next = before?.view === view.id ? before.number + 1 : 0;
   const number = Math.max(Date.now() * 1_000, next);
-  requireAdministrators(view, administrators, partial ? { least: 1 } : {});
+  requireAdministrators(view, administrators, { least: 1 });
+  const [have, need] = [
+    new Set(administrators.map(({ signKey }) => latin1(signKey))).size,
+    view.administratorThreshold,
+  ];
+  if (!partial && have < need) {
+    const todo = "add --sign-only FILE, so that the others can sign it, or name more key files with --admin-key";
+    const message = `${need} of the cluster's administrators must sign; keys given: ${have}; ${todo}`;
+    throw new QuorateError("NOT_ADMINISTRATOR", message, { have, need });
+  }
   const unsigned = { view: view.id, viewDigest: view.digest, number, addresses };
   return signAddressList(view.cluster, unsigned, signersOf(nodeCrypto, administrators));
 }

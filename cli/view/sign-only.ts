@@ -18,14 +18,15 @@ import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
 
 export async function signedTo(
   file: string,
-  { globals, io, adminKey }: { globals: Globals; io: Io; adminKey?: readonly string[] | undefined },
+  options: { globals: Globals; io: Io; adminKey?: readonly string[] | undefined; validFor?: number },
   statement: Pick<Statement, "type" | "body">,
 ): Promise<void> {
+  const { globals, io, adminKey, validFor = HANDED_ROUND_MS } = options;
   const cluster = chooseCluster(globals);
   const identities = await administratorsOf(cluster, adminKey);
   const view = await viewSignedFor(cluster, { globals, io, adminKey, identities });
   const nowMs = Date.now();
-  const times = { number: nowMs * 1_000, notAfterMs: nowMs + HANDED_ROUND_MS };
+  const times = { number: nowMs * 1_000, notAfterMs: nowMs + validFor };
   const signed = signStatement(view.cluster, { ...statement, ...times }, signersOf(nodeCrypto, identities));
   writeOrderFile(file, view.cluster, { type: "statement", signed });
   await writeOut(io, handedOnText(file, view, { ...signed, io, globals }));

@@ -48,7 +48,10 @@ export function notAdministrators(
   const strange = [...keys.values()].filter((identity) => !areAdministrators(view, [identity])).length;
   const which = strange === 0 ? "" : `, and ${strange} of them ${strange === 1 ? "is" : "are"} not an administrator's`;
   const message = `${need} of the cluster's administrators must sign; keys given: ${keys.size}${which}`;
-  const todo = "name the administrators' key files with --admin-key (kv view show -o json lists their public keys)";
+  const todo =
+    strange === 0 && keys.size > 0
+      ? "add --propose, so that the others can approve it, or name more key files with --admin-key"
+      : "name the administrators' key files with --admin-key (kv view show -o json lists their public keys)";
   return new QuorateError("NOT_ADMINISTRATOR", `${message}; ${todo}`, { have: keys.size, need }, cause);
 }
 

@@ -143,6 +143,10 @@ export class ViewAdministration {
     return this.#sign("reconfigure", body);
   }
 
+  signedStep({ type, body }: Pick<SignedStatement, "type" | "body">): SignedStatement {
+    return this.#sign(type, body);
+  }
+
   countersigned(signed: SignedStatement): SignedStatement {
     const { cluster, crypto } = this.#options;
     const { signatures } = signed;

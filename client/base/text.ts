@@ -1,5 +1,6 @@
-/** Text from other parties and times, as people read them. */
+/** Text from other parties, times and settings, as people read them. */
 import { hex, textOf } from "../../protocol/base/bytes.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 
 const HIDDEN = /["\\\p{C}\p{Default_Ignorable_Code_Point}]|(?! )\p{Z}/gu;
 
@@ -21,4 +22,12 @@ export function quotedBytes(bytes: Uint8Array): string {
 export function timeText(ms: number): string {
   const date = new Date(ms);
   return Number.isNaN(date.getTime()) ? `${ms}` : date.toISOString();
+}
+
+export function encryptionText(required: boolean): string {
+  return required ? "clients must encrypt their connections" : "clients need not encrypt their connections";
+}
+
+export function historyText({ seconds, changes, bytes }: Retention): string {
+  return `keep at most ${seconds} seconds of history, ${changes} changes, ${bytes} bytes`;
 }

@@ -31,7 +31,7 @@ import {
   type Retention,
 } from "../../protocol/ordering/settings.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { quotedBytes, timeText } from "../base/text.ts";
+import { encryptionText, historyText, quotedBytes, timeText } from "../base/text.ts";
 import { type Plan, planOf } from "./plan.ts";
 
 /** One signed value. */
@@ -74,14 +74,14 @@ export function describeStatement(
   return { type, title: `an unknown change (${type})`, fields: [field("bytes", hex(body))], notes: [], fault };
 }
 
-export function descriptionLines({ title, fields, notes }: Description): string[] {
+export function descriptionLines({ title, fields, notes }: Pick<Description, "title" | "fields" | "notes">): string[] {
   const width = Math.max(0, ...fields.map(({ label }) => label.length));
   const values = fields.map(({ label, value }) => `  ${`${label}:`.padEnd(width + 1)} ${value}`);
   return [title, ...values, ...notes.map((note) => `  note: ${note}`)];
 }
 
 /** The name with the first digits of its key, or these digits alone. */
-export function whoIs(names: ReadonlyMap<string, string>, key: Uint8Array | Digest): string {
+function whoIs(names: ReadonlyMap<string, string>, key: Uint8Array | Digest): string {
   const digits = hex(key);
   return shownName(names.get(digits), digits);
 }
@@ -119,14 +119,6 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
     default:
       return assertNever(type);
   }
-}
-
-export function encryptionText(required: boolean): string {
-  return required ? "clients must encrypt their connections" : "clients need not encrypt their connections";
-}
-
-export function historyText({ seconds, changes, bytes }: Retention): string {
-  return `keep at most ${seconds} seconds of history, ${changes} changes, ${bytes} bytes`;
 }
 
 function historyWords(limits: Retention): Words {
@@ -170,11 +162,13 @@ function nameWords({ names, chain, later = [] }: DescriptionContext, body: Uint8
   const member = views.flatMap(({ members }) => members).find(({ signKey }) => hex(signKey) === digits);
   const administers = views.some(({ administrators }) => administrators.some((each) => hex(each) === digits));
   const roles = [...(member ? [`replica ${member.id}`] : []), ...(administers ? ["administrator"] : [])];
-  const who = `${roles.join(" and ") || "key"} ${whoIs(names, key)}`;
-  return {
-    title: name === "" ? `delete the name of ${who}` : `give the name ${name} to ${who}`,
-    fields: [field("key", digits)],
-  };
+  const role = roles.join(" and ") || "key";
+  const present = names.get(digits) ?? name;
+  const title =
+    name === ""
+      ? `delete the name of ${role} ${whoIs(names, key)}`
+      : `name ${role}: ${shownName(name, digits)}${present === name ? "" : `, whose name is ${present} now`}`;
+  return { title, fields: [field("key", digits)] };
 }
 
 function viewNamed({ chain, later = [] }: DescriptionContext, digest: Digest): View | undefined {
@@ -202,8 +196,11 @@ function reconfigurationWords(context: DescriptionContext, { expected, resulting
   const sizes = (["n", "f", "quorum"] as const)
     .filter((size) => before[size] !== after[size])
     .map((size) => `${size} goes from ${before[size]} to ${after[size]}`);
+  const subject = "id" in change ? memberOf(view, change.id) : undefined;
+  const named =
+    subject && context.names.has(hex(subject.signKey)) ? ` of ${whoIs(context.names, subject.signKey)}` : "";
   return {
-    title: `${plan.text}: view ${view.id} -> ${view.id + 1}`,
+    title: `${plan.text.replace(/replica \d+/, (replica) => replica + named)}: view ${view.id} -> ${view.id + 1}`,
     fields,
     notes: [...(sizes.length > 0 ? [sizes.join(", ")] : []), ...plan.notes],
     fault: plan.next.digest === resulting ? null : "the view that comes out is not the one that it names",

@@ -162,8 +162,8 @@ export class Governance implements AsyncDisposable {
       const survey = await Survey.take(this.#parts, wait);
       this.#caster();
       const { level, highest } = await this.#reads.standing([], wait);
-      const leaves = change.type === "replaceParty" || change.type === "removeParty";
-      const clients = leaves ? await this.#reads.clients(wait) : NO_CLIENTS;
+      const ofParties = ["addParty", "replaceParty", "removeParty"].includes(change.type);
+      const clients = ofParties ? await this.#reads.clients(wait) : NO_CLIENTS;
       const steps = stepsOf(this.#parts.crypto, change, { view: this.view, level, names: survey.names, clients });
       const nowMs = Math.floor(this.nowMs);
       const number = Math.max(nowMs * 1_000, highest + 1);

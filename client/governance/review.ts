@@ -50,6 +50,8 @@ export interface Review {
   /** One line, from the steps. */
   readonly title: string;
   readonly steps: readonly Description[];
+  /** The highest level that a step raises the cluster to, or null. */
+  readonly raisesLevelTo: number | null;
   /** What each party holds afterwards. */
   readonly parties: readonly PartyShare[];
   /** Why it cannot be approved. */
@@ -92,8 +94,9 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
     notAfterMs,
     note: note === "" ? "" : quoted(note),
     dropsOldClients,
-    title: titleOf(course.steps),
+    title: titleOf(course.steps, course.given),
     steps: course.steps,
+    raisesLevelTo: course.raisesLevelTo,
     parties: sharesOf(course),
     refusals: [
       ...timeRefusals(proposal, context.nowMs),
@@ -106,6 +109,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...(canName ? unnamed : []),
     ],
     warnings: [
+      ...newKeyWarnings(before.view, course.view),
       ...(canName ? [] : unnamed),
       ...thresholdWarnings(before.view, course.view),
       ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, after: course.view }),
@@ -124,24 +128,40 @@ export function requireApprovable({ refusals, risks }: Review, options: { force?
 }
 
 export function reviewLines(review: Review): string[] {
-  const { id, number, notAfterMs, note, dropsOldClients, steps, parties } = review;
-  const shares = parties.map(
-    ({ party, replicas, administrators }) => `${party ?? "without a name"} ${replicas}/${administrators}`,
-  );
+  const { id, number, notAfterMs, note, dropsOldClients } = review;
+  return [
+    `proposal ${id}`,
+    validityText({ number, notAfterMs }),
+    ...(note === "" ? [] : [`the proposer says: ${note}`]),
+    ...(dropsOldClients ? [DROPS_OLD_CLIENTS] : []),
+    ...stepLines(review),
+  ];
+}
+
+export function validityText({ number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">): string {
+  return `made ${timeText(Math.floor(number / 1_000))} (number ${number}), valid until ${timeText(notAfterMs)}`;
+}
+
+/** The steps, what the parties hold afterwards, and the findings. */
+export function stepLines({ steps, parties, warnings, risks, refusals }: Review): string[] {
+  const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
+  const shares = new Map<string, string[]>();
+  for (const { party, replicas, administrators } of parties) {
+    const share = `${counted(replicas, "replica")} and ${counted(administrators, "administrator's key")}`;
+    shares.set(share, [...(shares.get(share) ?? []), party ?? "(no name)"]);
+  }
   const found = (word: string, findings: readonly Finding[]): string[] =>
     findings.map(({ text }) => `${word}: ${text}`);
   return [
-    `proposal ${id}`,
-    `made ${timeText(Math.floor(number / 1_000))} (number ${number}), valid until ${timeText(notAfterMs)}`,
-    ...(note === "" ? [] : [`the proposer says: ${note}`]),
-    ...(dropsOldClients ? [DROPS_OLD_CLIENTS] : []),
     ...steps.flatMap((step, index) =>
       descriptionLines(step).map((line, at) => (at === 0 ? `step ${index + 1}: ${line}` : line)),
     ),
-    `replicas/administrators' keys of each party afterwards: ${shares.join(", ")}`,
-    ...found("warning", review.warnings),
-    ...found("needs --force", review.risks),
-    ...found("cannot be approved", review.refusals),
+    ...[...shares].map(
+      ([share, names]) => `afterwards ${share}${names.length > 1 ? " each" : ""}: ${names.join(", ")}`,
+    ),
+    ...found("warning", warnings),
+    ...found("needs --force", risks),
+    ...found("cannot be approved", refusals),
   ];
 }
 
@@ -155,8 +175,11 @@ class Course implements NamedView {
   readonly steps: Description[] = [];
   readonly refusals: Finding[] = [];
   readonly names: Map<string, string>;
+  /** The names that steps give. */
+  readonly given = new Set<string>();
   view: View;
   level: number | null;
+  raisesLevelTo: number | null = null;
 
   constructor(context: ReviewContext) {
     this.#context = context;
@@ -174,6 +197,7 @@ class Course implements NamedView {
     if (step.type === "upgrade") this.#upgrade(decodeUpgrade(step.body));
     if (step.type === "name") {
       const { key, name } = decodeNaming(step.body);
+      this.given.add(name || "(none)");
       if (name === "") this.names.delete(hex(key));
       else this.names.set(hex(key), name);
     }
@@ -193,6 +217,7 @@ class Course implements NamedView {
   }
 
   #upgrade(level: number): void {
+    this.raisesLevelTo = Math.max(this.raisesLevelTo ?? 0, level);
     if (this.level === null) return;
     if (level > this.level + 1) this.#refuse("LEVEL", `it skips level ${this.level + 1}`);
     this.level = Math.max(this.level, level);
@@ -209,18 +234,21 @@ class Course implements NamedView {
   }
 }
 
-/** The first step that is more than a preparation. */
-function titleOf(steps: readonly Description[]): string {
+const KINDS: Partial<Record<StatementType, string>> = { reconfigure: "change of the view", revoke: "revocation" };
+
+/** The first step that is more than a preparation, and the kinds of the others, so that none can hide behind it. */
+function titleOf(steps: readonly Description[], names: ReadonlySet<string>): string {
   const upgrades = steps.every(({ type }) => type === "upgrade");
   const main = upgrades ? steps.at(-1) : (steps.find(({ type }) => type !== "invite" && type !== "name") ?? steps[0]);
-  return `${main?.title ?? "nothing"}${steps.length > 1 ? ` (${steps.length} steps)` : ""}`;
+  const others = upgrades ? [] : steps.filter((step) => step !== main && step.type !== "invite");
+  const kinds = others.map(({ type }) =>
+    type === "name" && names.size <= 3 ? `name ${[...names].join(", ")}` : (KINDS[type] ?? type),
+  );
+  return `${main?.title ?? "nothing"}${kinds.length > 0 ? `; also ${[...new Set(kinds)].join(", ")}` : ""}`;
 }
 
 /** A number far ahead would block its subject until then, and could undo changes that are made in the meantime. */
-export function timeRefusals(
-  { number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">,
-  nowMs: number,
-): Finding[] {
+function timeRefusals({ number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">, nowMs: number): Finding[] {
   const madeMs = Math.floor(number / 1_000);
   if (madeMs > nowMs + PROPOSAL_AHEAD_MS_MAX) {
     const text = `it is dated ${timeText(madeMs)}, more than 10 minutes ahead; check the clocks`;
@@ -261,6 +289,17 @@ function oldClientRefusals(proposal: Proposal, { chartered }: ReviewContext): Fi
   const text =
     "programs with an SDK that does not know level 6 cannot follow this change; update them, and propose it with --drop-old-clients, or use --sign-only";
   return [{ code: "OLD_CLIENTS", text }];
+}
+
+/** Whoever carried the file with the keys could have exchanged it. */
+function newKeyWarnings(before: View, after: View): Finding[] {
+  const keys = ({ members, administrators }: View): string[] =>
+    [...members.map(({ signKey }) => signKey), ...administrators].map(hex);
+  const known = new Set(keys(before));
+  if (keys(after).every((key) => known.has(key))) return [];
+  return [
+    { code: "NEW_KEYS", text: "compare the new keys with their owner, by a way that the proposer does not control" },
+  ];
 }
 
 /** Like the founding's: f liars must not reach the threshold, and n - f parties must. */

@@ -235,7 +235,8 @@ function requireParties({ view, names }: StepContext, leaves: string | null, joi
   const keys = [...view.members.map(({ signKey }) => signKey), ...view.administrators];
   const parties = [...new Set(keys.flatMap((key) => partyOfKey(names, hex(key)) ?? []))].sort();
   if (leaves !== null && !parties.includes(leaves)) {
-    const known = parties.length > 0 ? `the parties are ${parties.join(", ")}` : "give them names first";
+    const known =
+      parties.length > 0 ? `the parties are ${parties.join(", ")}` : "give them names first with kv name set";
     throw invalid(`no replica or administrator belongs to a party with this name; ${known}`);
   }
   if (joins && joins.name !== leaves && parties.includes(joins.name)) {

@@ -109,6 +109,7 @@ const subFolders: Record<string, readonly string[]> = {
     "commands",
     "ui",
     "party",
+    "proposal",
     "import",
     "etcd",
     "bench",

@@ -95,7 +95,7 @@ test("kv client encryption shows whom it concerns, asks, and changes the rule", 
 test("several administrators can sign the rule, which needs level 3", async () => {
   const order = folder.in("order.json");
   expect((await kv("client", "encryption", "required", "--sign-only", order)).code).toBe(0);
-  expect((await kv("sign", order, "--dry-run")).out).toBe("clients must encrypt their connections\n");
+  expect((await kv("sign", order, "--dry-run")).out).toMatch(/^clients must encrypt their connections\nmade /);
   found(ENCRYPTION_LEVEL - 1);
   const early = await kv("client", "encryption", "required", "--yes");
   expect(early).toMatchObject({ code: 4, err: expect.stringContaining("below level 3") });

@@ -6,7 +6,6 @@ import type { Network } from "../../../../cli/terminal/io.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, STORE_LEVEL } from "../../../../protocol/base/levels.ts";
-import { joinFileText } from "../../../../protocol/config/member-file.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
@@ -61,10 +60,12 @@ test("grants and revocations can be passed round, and are shown before signing",
   const again = await as("alice", "sign", order, "--yes", "-o", "json");
   expect(JSON.parse(again.out)).toEqual({ file: order, signatures: 1, needed: 2 });
   const shown = (await as("carol", "sign", order, "--dry-run")).out;
-  expect(shown).toMatch(/^grant [0-9a-f]{64}, forever\nread: a\/\nwrite: nothing\n$/);
-  const id = shown.slice(6, 70);
+  expect(shown).toContain(`  keys:    ${keys}\n  read:    "a/"\n  write:   nothing\n  expires: never\nmade `);
+  const id = /client: +(\w{64})/.exec(shown)?.[1] as string;
   expect((await as("alice", "client", "revoke", id, "--sign-only", order)).code).toBe(0);
-  expect((await as("carol", "sign", order, "--dry-run")).out).toBe(`revoke ${id}\n`);
+  expect((await as("carol", "sign", order, "--dry-run")).out).toContain(
+    `revoke client ${id.slice(0, 8)}\n  client: ${id}\n`,
+  );
   const stranger = await as("mallory", "client", "revoke", id, "--sign-only", order);
   expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
 }, 30_000);
@@ -74,7 +75,7 @@ test("limits of the history can be passed round", async () => {
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
   const text = "keep at most 86400 seconds of history, 5000000 changes, 4294967296 bytes\n";
-  expect((await as("bob", "sign", order, "--dry-run")).out).toBe(text);
+  expect((await as("bob", "sign", order, "--dry-run")).out).toContain(text);
   expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
   const both = ["--admin-key", folder.in("alice.key")];
   expect(await as("bob", "retention", "set", ...limits, ...both)).toEqual({ code: 0, out: text, err: "" });
@@ -95,11 +96,7 @@ test("a list of addresses is written once enough have signed it, without a quoru
   expect((await knownMembers({ path, file: cluster.file }))[0]?.host).toBe("10.1.0.1");
 }, 30_000);
 
-test("adding a replica cannot be passed round; invalid, missing and foreign files are refused", async () => {
-  const join = folder.in("join.json");
-  writeFileSync(join, joinFileText({ cluster: cluster.cluster.id, member: cluster.world.newMember(4) }));
-  const joining = await as("alice", "view", "add", join, "--yes", "--sign-only", order);
-  expect(joining).toMatchObject({ code: 2, err: expect.stringContaining("must sign its invitation now") });
+test("invalid, missing and foreign files are refused", async () => {
   writeFileSync(order, "{}");
   expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("--sign-only") });
   expect(await as("bob", "sign", folder.in("missing"))).toMatchObject({ code: 2 });

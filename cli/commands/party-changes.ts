@@ -1,0 +1,104 @@
+/** `kv party add`, `replace` and `remove`: one change for a party's replica, administrator, client and names. */
+
+import { Command, Option } from "commander";
+import type { Governance } from "../../client/governance/governance.ts";
+import type { JoiningParty, ProposedChange } from "../../client/governance/steps.ts";
+import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
+import { helpTail } from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import { invocationOf, reading } from "../proposal/connection.ts";
+import {
+  dropOldClientsOption,
+  forceOption,
+  PROPOSED_JSON,
+  type ProposeOptions,
+  withPropose,
+} from "../proposal/options.ts";
+import type { Io } from "../terminal/io.ts";
+import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
+import { withWait } from "../view/change.ts";
+
+interface PartyOptions extends ProposeOptions {
+  readonly threshold?: number;
+  readonly clients?: JoiningParty["clients"];
+}
+
+const JOINS =
+  "The new party runs kv party init --join, starts kv-server, and sends its party file. Each approver compares the keys\n" +
+  "in the proposal with that party. The last approval waits until the new replica has the state.";
+const LEAVES =
+  "The clients that have the party's name lose their rights. Clients without a name are listed, and keep theirs.";
+
+function partyChange(name: string, description: string, help: { notes: string; examples: string[] }): Command {
+  const threshold = new Option(
+    "--threshold <n>",
+    "how many administrators sign afterwards (default: a quorum if it is one now, else as many as now)",
+  ).argParser(integerIn({ min: 1, max: ADMINISTRATORS_MAX }));
+  const command = new Command(name)
+    .description(description)
+    .option(...ADMIN_KEY_OPTION)
+    .addOption(threshold)
+    .option("--dry-run", "show the steps, but do not sign them")
+    .addOption(forceOption());
+  const json = `{"applied":true,"steps":[{"type","title","fields"}]}; ${PROPOSED_JSON}`;
+  return withPropose(command).addHelpText("after", helpTail({ ...help, json }));
+}
+
+function withJoining(command: Command): Command {
+  const text =
+    "the new party's client reads everything, and writes under NAME/ (own) or everywhere (all); or has no rights";
+  return withWait(command)
+    .argument("<party.json>", "the file that kv party init --join wrote for the new party")
+    .addOption(new Option("--clients <rights>", text).choices(["own", "all", "none"]).default("own"))
+    .addOption(dropOldClientsOption());
+}
+
+async function joining(path: string, { clients }: PartyOptions): Promise<JoiningParty> {
+  const { readParty } = await import("../party/read-party.ts");
+  return { file: (await readParty(path)).file, clients };
+}
+
+export function partyChangeCommands(io: Io): Command[] {
+  const add = partyChange("add", "add a party: its replica, its administrator and its client", {
+    notes: JOINS,
+    examples: ["kv party add erin.party.json --propose"],
+  });
+  const replace = partyChange("replace", "replace a party by a new one", {
+    notes: `${JOINS}\n${LEAVES}`,
+    examples: ["kv party replace dave erin.party.json --propose"],
+  }).argument("<name>", "the party that leaves");
+  const remove = partyChange("remove", "remove a party: its replica, its administrator and its clients", {
+    notes: `If the remaining replicas are too few for f, it is lowered first.\n${LEAVES}`,
+    examples: ["kv party remove dave --propose"],
+  }).argument("<name>", "the party that leaves");
+  return [
+    withJoining(add).action(async (path: string, options: PartyOptions, command: Command) => {
+      const party = await joining(path, options);
+      await changeParties(io, command, { type: "addParty", party, threshold: options.threshold });
+    }),
+    withJoining(replace).action(async (name: string, path: string, options: PartyOptions, command: Command) => {
+      const party = await joining(path, options);
+      await changeParties(io, command, { type: "replaceParty", name, party, threshold: options.threshold });
+    }),
+    remove.action((name: string, options: PartyOptions, command: Command) =>
+      changeParties(io, command, { type: "removeParty", name, threshold: options.threshold }),
+    ),
+  ];
+}
+
+async function changeParties(io: Io, command: Command, change: ProposedChange): Promise<void> {
+  const invocation = invocationOf(io, command);
+  const options = command.opts<PartyOptions>();
+  const { madeOrProposed } = await import("../proposal/at-once.ts");
+  if (change.type !== "addParty") io.stderr.write(await reading(invocation, options, unnamedClientsText));
+  await madeOrProposed(invocation, options, change);
+}
+
+/** Nothing tells whose they are, so the party that leaves may hold their keys. */
+async function unnamedClientsText(governance: Governance): Promise<string> {
+  const [names, { clients }] = await Promise.all([governance.names(), governance.clients()]);
+  const unnamed = clients.filter(({ id, state }) => !names.has(id) && (state === "granted" || state === "founding"));
+  if (unnamed.length === 0) return "";
+  const head = "warning: these clients have no name, and keep their rights; revoke those of the party that leaves:\n";
+  return head + unnamed.map(({ id }) => `  ${id}\n`).join("");
+}

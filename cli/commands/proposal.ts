@@ -1,0 +1,249 @@
+/** `kv proposal`: the changes that wait for the administrators' approvals, and those that were made (protocol section 11). */
+
+import { Argument, Command, InvalidArgumentError, Option } from "commander";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import { helpTail } from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
+import { forceOption, type ProposeOptions, withoutOption } from "../proposal/options.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
+import { withWait } from "../view/change.ts";
+
+const PROPOSAL_JSON =
+  '{"id","state":"pending"|"approved"|"partly-done"|"done"|"void"|"expired"|"superseded","reason","approvals":[{"key","name","castMs"}],' +
+  '"rejections","needed":3,"steps":[{"state","reason"}],"review":{"title","note","number","notAfterMs","dropsOldClients",' +
+  '"steps":[{"type","title","fields":[{"label","value"}],"notes","fault"}],"parties","refusals","risks","warnings"}}';
+const AS_SHOW = "as kv proposal show";
+
+export function proposalCommand(io: Io): Command {
+  return new Command("proposal")
+    .description("see, approve and finish the changes that administrators have proposed")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "Every command of an administrator takes --propose. The proposal then waits at the replicas, beside others, until enough\n" +
+          "administrators have approved it, each on their own machine. The last approval makes the change.",
+        examples: ["kv client limit 50000 --propose", "kv proposal list", "kv proposal approve 7f3a"],
+      }),
+    )
+    .addCommand(listCommand(io))
+    .addCommand(showCommand(io))
+    .addCommand(approveCommand(io))
+    .addCommand(rejectCommand(io))
+    .addCommand(finishCommand(io))
+    .addCommand(logCommand(io))
+    .addCommand(exportCommand(io))
+    .addCommand(importCommand(io));
+}
+
+function idArgument(): Argument {
+  return new Argument("<id>", "the id of the proposal, or at least its first 4 digits").argParser((id) => {
+    if (/^[0-9a-f]{4,64}$/i.test(id)) return id.toLowerCase();
+    throw new InvalidArgumentError("Write 4 to 64 hexadecimal digits, as kv proposal list prints them.");
+  });
+}
+
+function listCommand(io: Io): Command {
+  return new Command("list")
+    .description("show the proposals that are not done, with their approvals")
+    .option(...READER_KEY_OPTION)
+    .option("--all", "also show those that are done and have not expired yet")
+    .addHelpText(
+      "after",
+      helpTail({
+        json: `{"proposals":[…]}, each ${AS_SHOW}`,
+        examples: ["kv proposal list", "kv proposal list -o json"],
+      }),
+    )
+    .action(async (options: ProposeOptions & { readonly all?: true }, command: Command) => {
+      const invocation = invocationOf(io, command, ["simple", "table", "json"]);
+      const { listText } = await import("../proposal/text.ts");
+      const all = await reading(invocation, options, (governance) => governance.list());
+      const proposals = all.filter(({ state }) => options.all || state !== "done");
+      const json = invocation.format === "json";
+      await writeOut(io, json ? `${JSON.stringify({ proposals })}\n` : listText(invocation, proposals, all));
+    });
+}
+
+function showCommand(io: Io): Command {
+  return new Command("show")
+    .description("show every signed field of a proposal, and who approved it")
+    .addArgument(idArgument())
+    .option(...READER_KEY_OPTION)
+    .addHelpText(
+      "after",
+      helpTail({
+        notes: "Everything but the names comes from the signed bytes. The note is only the proposer's word.",
+        json: PROPOSAL_JSON,
+        examples: ["kv proposal show 7f3a"],
+      }),
+    )
+    .action(async (id: string, options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { printStanding, reviewText } = await import("../proposal/text.ts");
+      const info = await reading(invocation, options, (governance) => governance.get(id));
+      if (invocation.format !== "json") await writeOut(io, reviewText(info.review));
+      await printStanding(invocation, info);
+    });
+}
+
+function approveCommand(io: Io): Command {
+  return withWait(new Command("approve"))
+    .description("read a proposal and sign all its steps; the last approval makes the change")
+    .addArgument(idArgument())
+    .option(...ADMIN_KEY_OPTION)
+    .option("--yes", "do not ask for confirmation; needs all 64 digits of the id")
+    .addOption(forceOption())
+    .addOption(withoutOption())
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "An approval cannot be taken back. Before you approve new keys, compare them with their owner, by a way that the\n" +
+          "proposer does not control. If a replica joins, the last approval waits until that replica has the state.",
+        json: AS_SHOW,
+        examples: ["kv proposal approve 7f3a"],
+      }),
+    )
+    .action(async (id: string, options: ProposeOptions, command: Command) => {
+      const { approved } = await import("../proposal/voting.ts");
+      await approved(invocationOf(io, command), id, options);
+    });
+}
+
+function rejectCommand(io: Io): Command {
+  return new Command("reject")
+    .description("tell the other administrators that you do not approve a proposal")
+    .addArgument(idArgument())
+    .option(...ADMIN_KEY_OPTION)
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "A rejection is advice: enough others can still make the change. You can approve later, but not the other way round.",
+        json: AS_SHOW,
+        examples: ["kv proposal reject 7f3a"],
+      }),
+    )
+    .action(async (id: string, options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { linesText, standingLines } = await import("../proposal/text.ts");
+      const [first, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
+      let info = await governed(invocation, first, (governance) => governance.reject(id));
+      for (const key of others) info = await governed(invocation, key, (governance) => governance.reject(info.id));
+      const next = "the others see your rejection in kv proposal list; it does not stop them, so tell them why";
+      await writeOut(
+        io,
+        linesText(invocation.format === "json" ? [JSON.stringify(info)] : [...standingLines(info), next]),
+      );
+    });
+}
+
+function finishCommand(io: Io): Command {
+  return withWait(new Command("finish"))
+    .description("send the steps of an approved proposal that are not done yet")
+    .addArgument(idArgument())
+    .option(...READER_KEY_OPTION)
+    .addOption(withoutOption())
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The last approval does this by itself. If it was interrupted, any party can go on. No step takes effect twice.",
+        json: AS_SHOW,
+        examples: ["kv proposal finish 7f3a"],
+      }),
+    )
+    .action(async (id: string, options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { finished, requireReleases } = await import("../proposal/voting.ts");
+      await reading(invocation, options, async (governance, identity) => {
+        const voting = { invocation, governance, identity, options };
+        const info = await governance.get(id);
+        if (info.state === "approved" || info.state === "partly-done") await requireReleases(voting, info.review);
+        await finished(voting, info.id);
+      });
+    });
+}
+
+function logCommand(io: Io): Command {
+  return new Command("log")
+    .description("show the executed changes, newest first, with their times and who signed them")
+    .option(...READER_KEY_OPTION)
+    .addOption(new Option("--limit <n>", "show only the newest n").argParser(integerIn({ min: 1, max: 1_000_000 })))
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The log has all changes of the view, and from level 6 on every other change, whether or not it was proposed. Names are\n" +
+          "those of today. -o table prints one line for each change.",
+        json:
+          '{"entries":[{"instance","time","executed":true,"refusal":null,"signers":[{"key","name"}],"number","notAfterMs",' +
+          '"type","title","fields":[{"label","value"}]}],"missing":null|"cut"|"before-level-6"}',
+        examples: ["kv proposal log", "kv proposal log --limit 20 -o table"],
+      }),
+    )
+    .action(async (options: ProposeOptions & { readonly limit?: number }, command: Command) => {
+      const invocation = invocationOf(io, command, ["simple", "table", "json"]);
+      const { logOf, logText } = await import("../proposal/log.ts");
+      const log = await reading(invocation, options, (governance) => logOf(governance, options.limit));
+      await writeOut(io, logText(log, invocation.format));
+    });
+}
+
+function exportCommand(io: Io): Command {
+  return new Command("export")
+    .description("write a proposal to a file, for an administrator's key that stays offline")
+    .addArgument(idArgument())
+    .argument("<file>", "file to write; it has no secret")
+    .option(...READER_KEY_OPTION)
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The machine that signs needs only this file, cluster.json and admin.key. It verifies the file from cluster.json.",
+        json: '{"file","id"}',
+        examples: ["kv proposal export 7f3a p.json"],
+      }),
+    )
+    .action(async (word: string, file: string, options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { requireReplaceable, writeProposalFile } = await import("../proposal/file.ts");
+      const { linesText, ownCommand } = await import("../proposal/text.ts");
+      await requireReplaceable(file);
+      const { id } = await reading(invocation, options, async (governance) => {
+        const info = await governance.get(word);
+        writeProposalFile(file, await governance.export(info.id));
+        return info;
+      });
+      const lines = [
+        `wrote proposal ${id} to ${file}`,
+        `on the machine with admin.key and cluster.json, run: kv sign ${shellPath(file)}`,
+        `then bring the file back, and run: ${ownCommand(invocation, `proposal import ${shellPath(file)}`)}`,
+      ];
+      await writeOut(io, linesText(invocation.format === "json" ? [JSON.stringify({ file, id })] : lines));
+    });
+}
+
+function importCommand(io: Io): Command {
+  return withWait(new Command("import"))
+    .description("hand in the approvals of a file that kv sign has signed; the last one makes the change")
+    .argument("<file>", "file that kv proposal export wrote")
+    .option(...READER_KEY_OPTION)
+    .addOption(withoutOption())
+    .addHelpText("after", helpTail({ json: AS_SHOW, examples: ["kv proposal import p.json"] }))
+    .action(async (path: string, options: ProposeOptions, command: Command) => {
+      const invocation = invocationOf(io, command);
+      const { reviewedFile, signedFileBytes } = await import("../proposal/file.ts");
+      const { concluded, requireReleases } = await import("../proposal/voting.ts");
+      const bytes = await signedFileBytes(path);
+      const { review } = await reviewedFile(invocation, path, bytes);
+      await reading(invocation, options, async (governance, identity) => {
+        const voting = { invocation, governance, identity, options };
+        await requireReleases(voting, review);
+        await concluded(voting, await governance.import(bytes, { name: path, finish: false }));
+      });
+    });
+}

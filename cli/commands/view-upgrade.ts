@@ -1,0 +1,129 @@
+/**
+ * `kv view upgrade`: raises the cluster, one level at a time, by default to the newest level of this release. It first checks that
+ * every member knows that level, because a level cannot be lowered.
+ */
+
+import { setTimeout as pause } from "node:timers/promises";
+import { Command, Option } from "commander";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import { encodeUpgrade } from "../../protocol/ordering/administration.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { askerFor } from "../cluster/admin-port.ts";
+import { followViews } from "../cluster/follow.ts";
+import { networkOf } from "../cluster/network.ts";
+import { knownAddresses } from "../cluster/session.ts";
+import { DEFAULT_TIMEOUT_MS, helpTail } from "../input/globals.ts";
+import { integerIn } from "../input/numbers.ts";
+import { invocationOf } from "../proposal/connection.ts";
+import { PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
+import { warnOfVoiding } from "../proposal/voiding.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, type Network, writeOut } from "../terminal/io.ts";
+import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { ask } from "../view/change.ts";
+import { levelsOf, requireEverybody } from "../view/levels.ts";
+import { signedTo } from "../view/sign-only.ts";
+
+const LOOK_AGAIN_MS = 200;
+
+interface UpgradeOptions extends ProposeOptions {
+  readonly to?: number;
+}
+
+export function upgradeCommand(io: Io): Command {
+  const command = new Command("upgrade")
+    .description("raise the level, so that the replicas use the new functions of their release")
+    .option(...ADMIN_KEY_OPTION)
+    .option(...SIGN_ONLY_OPTION)
+    .addOption(
+      new Option(
+        "--to <level>",
+        `the level to reach (default: ${LEVEL_NEWEST}; with --sign-only the next one)`,
+      ).argParser(integerIn({ min: 1, max: LEVEL_NEWEST })),
+    )
+    .addOption(withoutOption())
+    .option("--dry-run", "show what the change would do, but do not make it")
+    .option("--yes", "do not ask for confirmation");
+  return withPropose(command)
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The level determines which commands all replicas can execute. First install the new release on every replica, then raise the\n" +
+          "level. Before that, a replica can still go back to the earlier release; afterwards it cannot. A replica that does not know\n" +
+          "the new level stops. It continues when you start the new release with its data.\n" +
+          "With --propose, each approver checks the releases again. Below level 6, any executed change voids the proposals made before it.",
+        json:
+          '{"change":"raise the level","applied":true,"before":{"level":1},"after":{"level":2}}; with --dry-run "applied":false; ' +
+          PROPOSED_JSON,
+        examples: ["kv view upgrade --dry-run", "kv view upgrade --without 3", "kv view upgrade --propose"],
+      }),
+    )
+    .action(async (options: UpgradeOptions) => {
+      const invocation = invocationOf(io, command);
+      const { globals, format, cluster } = invocation;
+      const identity = options.adminKey?.[0] ?? globals.identity;
+      const network = await networkOf(io, await askerFor({ identity }, cluster));
+      await followViews(globals, io, cluster);
+      const view = reachedView(await knownAddresses(cluster));
+      const timeoutMs = globals.timeout ?? DEFAULT_TIMEOUT_MS;
+      const levels = await levelsOf(network, view, timeoutMs);
+      const before = levels.inForce ?? FOUNDING_LEVEL;
+      const { signOnly } = options;
+      const to = options.to ?? Math.min(LEVEL_NEWEST, signOnly === undefined ? LEVEL_NEWEST : before + 1);
+      const say = (applied: boolean): string => {
+        const change = {
+          change: "raise the level",
+          applied,
+          before: { level: before },
+          after: { level: Math.max(before, to) },
+        };
+        if (format === "json") return `${JSON.stringify(change)}\n`;
+        return applied ? `level ${to}\n` : planText({ before, to }, options.without);
+      };
+      if (before >= to) {
+        await writeOut(io, format === "json" ? say(false) : `level ${before} is in force: nothing to do\n`);
+        return;
+      }
+      if (options.propose) {
+        const { proposed } = await import("../proposal/voting.ts");
+        return await proposed(invocation, options, () => ({ type: "upgrade", to }));
+      }
+      requireEverybody(view, levels, { level: to, without: options.without ?? [] });
+      if (options.dryRun) return await writeOut(io, say(false));
+      io.stderr.write(planText({ before, to }, options.without));
+      const step = { type: "upgrade", body: encodeUpgrade(before + 1) } as const;
+      if (signOnly !== undefined && to > before + 1)
+        throw usageError("--sign-only raises one level at a time; use --propose");
+      if (signOnly === undefined) await warnOfVoiding(invocation, options, () => [step]);
+      if (!options.yes) await ask(io);
+      if (signOnly !== undefined) return await signedTo(signOnly, { ...options, globals, io }, step);
+      await administered({ globals, io, cluster, adminKey: options.adminKey }, async (administration) => {
+        for (let level = before + 1; level <= to; level++) {
+          // A failed request may still have taken effect; the members' reports tell.
+          const done = (): Promise<boolean> => reached(network, view, { level, timeoutMs });
+          await administration.upgrade(level).catch(async (error: unknown) => {
+            if (!(error instanceof QuorateError) || !(await done())) throw error;
+          });
+        }
+      });
+      await writeOut(io, say(true));
+    });
+}
+
+function planText({ before, to }: { before: number; to: number }, without: readonly ReplicaId[] = []): string {
+  const down = without.map((id) => `note: replica ${id} must start again with this release\n`).join("");
+  const notes = "note: afterwards no replica can go back to an earlier release, and kv snapshot needs this release\n";
+  return `level ${before} -> ${to}\n${notes}${down}`;
+}
+
+async function reached(network: Network, view: View, wanted: { level: number; timeoutMs: number }): Promise<boolean> {
+  const end = performance.now() + wanted.timeoutMs;
+  for (;;) {
+    if (((await levelsOf(network, view)).inForce ?? FOUNDING_LEVEL) >= wanted.level) return true;
+    if (performance.now() >= end) return false;
+    await pause(LOOK_AGAIN_MS);
+  }
+}

@@ -1,0 +1,55 @@
+/** Public keys in arguments: as hexadecimal digits, or in a file that `kv admin-key` or `kv id` printed. */
+
+import { readFileSync } from "node:fs";
+import { systemCause } from "../../files/system-cause.ts";
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { jsonFileText } from "../../protocol/config/file-text.ts";
+import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
+import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { usageError } from "../terminal/exit.ts";
+
+/** What gets a name: a client's id, or an administrator's key. @throws as `signKeyIn` */
+export function namedKeyIn(path: string): string {
+  const { keys } = (JSON.parse(readJson(path)) ?? {}) as { keys?: unknown };
+  if (typeof keys !== "string" || !/^[0-9a-f]{128}$/.test(keys)) return hex(signKeyIn(path));
+  return hex(clientIdOf(nodeCrypto, publicKeysFrom(fromHex(keys))));
+}
+
+/** @throws CommandExit (usage), QuorateError CONFIG_MISSING */
+export function signKeyIn(name: string): Uint8Array {
+  const text = /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readJson(name));
+  if (text === null) {
+    throw usageError(
+      `${name} does not contain an administrator's key; name a file that kv admin-key wrote, or a file with its output`,
+    );
+  }
+  const key = fromHex(text);
+  if (isSmallOrder(key))
+    throw usageError(
+      `${name}: this key is not safe, because anybody could sign with it; create another one with kv admin-key`,
+    );
+  return key;
+}
+
+function signKeyOf(text: string): string | null {
+  const { signKey, role = "admin" } = (JSON.parse(text) ?? {}) as { signKey?: unknown; role?: unknown };
+  return role === "admin" && typeof signKey === "string" && /^[0-9a-f]{64}$/.test(signKey) ? signKey : null;
+}
+
+/** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
+export function readJson(path: string): string {
+  let bytes: Uint8Array;
+  try {
+    bytes = readFileSync(path);
+  } catch (cause) {
+    throw new QuorateError(
+      "CONFIG_MISSING",
+      `${path} cannot be read ${systemCause(cause)}; name a file that kv init wrote`,
+      { path },
+      cause,
+    );
+  }
+  return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}`, { path }));
+}

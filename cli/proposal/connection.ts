@@ -1,0 +1,79 @@
+/** A command's connection for proposals, names and the record, with the key that the party's folder offers. */
+
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { Command } from "commander";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import type { Governance } from "../../client/governance/governance.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { networkOf } from "../cluster/network.ts";
+import { viewStoreOf } from "../cluster/session.ts";
+import {
+  type ClusterChoice,
+  chooseCluster,
+  DEFAULT_TIMEOUT_MS,
+  type Globals,
+  globalsOf,
+  requireFormat,
+} from "../input/globals.ts";
+import type { Format, Io } from "../terminal/io.ts";
+
+/** One run of a command. */
+export interface Invocation {
+  readonly io: Io;
+  readonly globals: Globals;
+  readonly cluster: ClusterChoice;
+  readonly format: Format;
+}
+
+export const READER_KEY_OPTION = [
+  "--admin-key <file...>",
+  "an administrator's key file (default: --identity, else admin.key or client.key beside the cluster file)",
+] as const;
+
+export function invocationOf(io: Io, command: Command, formats: readonly Format[] = ["simple", "json"]): Invocation {
+  const globals = globalsOf(command);
+  const format = requireFormat(globals, formats);
+  return { io, globals, format, cluster: chooseCluster(globals) };
+}
+
+export async function governed<T>(
+  { io, globals, cluster }: Invocation,
+  identity: Identity,
+  use: (governance: Governance) => Promise<T>,
+): Promise<T> {
+  const { Governance } = await import("../../client/governance/governance.ts");
+  const governance = await Governance.open({
+    cluster: cluster.file,
+    identity,
+    crypto: nodeCrypto,
+    transport: (await networkOf(io)).transport,
+    timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS,
+    views: viewStoreOf(cluster),
+  });
+  try {
+    return await use(governance);
+  } finally {
+    await governance.close();
+  }
+}
+
+/** For what needs no signature: a client that may read everything will do, so admin.key can stay offline. */
+export async function readerOf({ globals, cluster }: Invocation, adminKey?: readonly string[]): Promise<Identity> {
+  const beside = ["admin.key", "client.key"].map((name) => join(dirname(cluster.path), name));
+  const path = adminKey?.[0] ?? globals.identity ?? beside.find((file) => existsSync(file));
+  if (path !== undefined) return await readIdentityFile(path);
+  const todo = "name an administrator's key with --admin-key, or a client that may read everything with --identity";
+  throw new QuorateError("KEY_FILE_UNREADABLE", `there is no ${beside.join(" or ")}; ${todo}`, { path: beside[0] });
+}
+
+export async function reading<T>(
+  invocation: Invocation,
+  { adminKey }: { readonly adminKey?: readonly string[] | undefined },
+  use: (governance: Governance, identity: Identity) => Promise<T>,
+): Promise<T> {
+  const identity = await readerOf(invocation, adminKey);
+  return await governed(invocation, identity, (governance) => use(governance, identity));
+}

@@ -1,0 +1,99 @@
+/** The file of `kv proposal export` on disk, and `kv sign` for it. Signing needs no connection. */
+
+import { createReadStream, statSync, writeFileSync } from "node:fs";
+import {
+  isProposalFile,
+  PROPOSAL_FILE_BYTES_MAX,
+  type ProposalFile,
+  proposalFileText,
+  readProposalFile,
+  withApproval,
+} from "../../client/governance/proposal-file.ts";
+import { type Review, requireApprovable, reviewOf } from "../../client/governance/review.ts";
+import { systemCause } from "../../files/system-cause.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { isChartered } from "../../protocol/governance/charter.ts";
+import { knownChain } from "../cluster/session.ts";
+import { usageError } from "../terminal/exit.ts";
+import { writeOut } from "../terminal/io.ts";
+import { administratorsOf } from "../view/administrators.ts";
+import { ask } from "../view/change.ts";
+import type { Invocation } from "./connection.ts";
+import type { ProposeOptions } from "./options.ts";
+import { linesText, reviewText } from "./text.ts";
+
+/** Reads one byte more than a file with signatures may have. @throws QuorateError CONFIG_MISSING */
+export async function signedFileBytes(path: string): Promise<Uint8Array> {
+  const pieces: Buffer[] = [];
+  try {
+    for await (const piece of createReadStream(path, { end: PROPOSAL_FILE_BYTES_MAX })) pieces.push(piece as Buffer);
+  } catch (cause) {
+    const todo = "name a file that kv proposal export or --sign-only wrote";
+    throw new QuorateError("CONFIG_MISSING", `${path} cannot be read ${systemCause(cause)}; ${todo}`, { path }, cause);
+  }
+  return Buffer.concat(pieces);
+}
+
+/** A slip of the hand must not overwrite a key. @throws CommandExit (usage) */
+export async function requireReplaceable(path: string): Promise<void> {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (!stats?.isFile() || stats.size === 0 || isProposalFile(await signedFileBytes(path))) return;
+  throw usageError(`${path} exists, and is no exported proposal; name another file`);
+}
+
+/** @throws CommandExit (usage) */
+export function writeProposalFile(path: string, text: string): void {
+  try {
+    writeFileSync(path, text);
+  } catch (error) {
+    throw usageError(`cannot write ${path} ${systemCause(error)}`);
+  }
+}
+
+/** @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH */
+export async function reviewedFile(
+  { cluster }: Invocation,
+  path: string,
+  bytes: Uint8Array,
+): Promise<{ file: ProposalFile; review: Review }> {
+  const file = readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(cluster) });
+  const { proposal, chain, names } = file;
+  const known = { chain, names, level: null, pending: [], chartered: isChartered(cluster.file) };
+  return { file, review: reviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), ...known }) };
+}
+
+const UNPROVEN =
+  "warning: names come from the file and are unproven, so compare the keys; other proposals and later views are not known here";
+const UNCHECKED = "warning: the members' releases cannot be checked here; kv proposal import does it";
+
+export async function signProposalFile(
+  invocation: Invocation,
+  { path, bytes }: { readonly path: string; readonly bytes: Uint8Array },
+  options: ProposeOptions,
+): Promise<void> {
+  const { io, format, cluster } = invocation;
+  const read = await reviewedFile(invocation, path, bytes);
+  const { review } = read;
+  const text = reviewText(review) + linesText([UNPROVEN, ...(review.raisesLevelTo === null ? [] : [UNCHECKED])]);
+  if (options.dryRun) return await writeOut(io, format === "json" ? `${JSON.stringify({ review })}\n` : text);
+  io.stderr.write(text);
+  requireApprovable(review, options);
+  const administrators = await administratorsOf(cluster, options.adminKey);
+  if (!options.yes) await ask(io, "approve this? An approval cannot be taken back.");
+  const file = administrators.reduce(
+    (signed, administrator) => withApproval(nodeCrypto, signed, { administrator, nowMs: Date.now() }),
+    read.file,
+  );
+  writeProposalFile(path, proposalFileText(file));
+  const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
+  const lines = [
+    `${path} has ${signatures} of ${needed} approvals`,
+    `take it to a machine with a connection, and run: kv proposal import ${shellPath(path)}`,
+  ];
+  await writeOut(
+    io,
+    linesText(format === "json" ? [JSON.stringify({ file: path, signatures, needed, id: file.id })] : lines),
+  );
+}

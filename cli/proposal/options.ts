@@ -1,0 +1,76 @@
+/** The options with which a command of an administrator makes a proposal instead of the change. */
+
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { integerIn } from "../input/numbers.ts";
+import { parseValidityMs } from "../terminal/duration.ts";
+import { usageError } from "../terminal/exit.ts";
+
+export interface ProposeOptions {
+  readonly adminKey?: readonly string[];
+  readonly propose?: true;
+  readonly note?: string;
+  readonly validFor?: number;
+  readonly force?: true;
+  readonly dropOldClients?: true;
+  readonly without?: readonly ReplicaId[];
+  readonly wait?: number;
+  readonly dryRun?: true;
+  readonly yes?: true;
+  readonly signOnly?: string;
+}
+
+/** For the help of every such command. */
+export const PROPOSED_JSON = "with --propose as kv proposal show";
+
+export function withPropose(command: Command): Command {
+  const has = (flag: string): boolean => command.options.some(({ long }) => long === flag);
+  const propose = new Option("--propose", "make a proposal, which the other administrators approve with kv proposal");
+  command
+    .addOption(propose.conflicts("signOnly"))
+    .option("--note <text>", "with --propose: a text for those who approve");
+  if (!has("--valid-for")) {
+    const text = "how long others can sign (default: with --propose 7d, with --sign-only 24h; at most 30d)";
+    command.option("--valid-for <duration>", text, parseValidityMs);
+  }
+  if (!has("--yes")) command.option("--yes", "do not ask for confirmation");
+  return command.hook("preAction", () => {
+    const { propose: proposes, note, dropOldClients } = command.opts<ProposeOptions>();
+    if (!proposes && (note !== undefined || dropOldClients)) {
+      throw usageError(`${note === undefined ? "--drop-old-clients" : "--note"} can be used only with --propose`);
+    }
+  });
+}
+
+/** @throws InvalidArgumentError */
+export function parseName(text: string): string {
+  if (isName(text)) return text;
+  throw new InvalidArgumentError(`It is no name: ${NAME_RULE}.`);
+}
+
+export function nameOption(whose: string): Option {
+  return new Option("--name <name>", `a name for ${whose}: PARTY or PARTY/LABEL (needs level 6)`).argParser(parseName);
+}
+
+export function forceOption(): Option {
+  return new Option(
+    "--force",
+    "accept that a party gets two administrators' keys or more than f replicas, or that such a key has no name",
+  );
+}
+
+export function dropOldClientsOption(): Option {
+  return new Option(
+    "--drop-old-clients",
+    "with --propose, in a cluster of kv init: accept that programs whose SDK does not know level 6 cannot follow",
+  );
+}
+
+export function withoutOption(): Option {
+  const parse = integerIn({ min: 0, max: 65_535 });
+  return new Option(
+    "--without <id...>",
+    "to raise the level: replicas that are stopped and will start again with the new release; at most f",
+  ).argParser((id, earlier: readonly ReplicaId[] | undefined) => [...(earlier ?? []), parse(id)]);
+}

@@ -1,0 +1,118 @@
+/** `kv sign` for a statement of `--sign-only`. The signer sees what an approver of a proposal sees. */
+
+import type { ViewAdministration } from "../../client/admin/view-administration.ts";
+import { descriptionLines } from "../../client/governance/describe.ts";
+import { type Review, requireApprovable, validityText } from "../../client/governance/review.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import { awaitsReady, decodeInvitation, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
+import { encodeSignedStatement, type SignedStatement } from "../../protocol/ordering/administration.ts";
+import { askerOf } from "../cluster/admin-port.ts";
+import { networkOf } from "../cluster/network.ts";
+import { type Network, writeOut } from "../terminal/io.ts";
+import { administratorsOf } from "../view/administrators.ts";
+import { administrationOf, ask, handedOnText, type Intent, readyFor } from "../view/change.ts";
+import { levelsOf, requireEverybody } from "../view/levels.ts";
+import { outdated, writeOrderFile } from "../view/order-file.ts";
+import type { Invocation } from "./connection.ts";
+import type { ProposeOptions } from "./options.ts";
+import { linesText } from "./text.ts";
+import { contextIfTold, reviewOfSteps } from "./voiding.ts";
+
+interface Signing {
+  readonly invocation: Invocation;
+  readonly administration: ViewAdministration;
+  readonly network: Network;
+  readonly options: ProposeOptions;
+}
+
+export async function signStatementFile(
+  invocation: Invocation,
+  { path, statement }: { readonly path: string; readonly statement: SignedStatement },
+  options: ProposeOptions,
+): Promise<void> {
+  const { io, globals, cluster, format } = invocation;
+  const administrators = await administratorsOf(cluster, options.adminKey);
+  const network = await networkOf(io, askerOf(cluster.file.clusterId, administrators[0]));
+  const administration = await administrationOf({ globals, cluster, network, options, administrators, partial: true });
+  try {
+    const { view, known } = administration;
+    const signing = { invocation, administration, network, options };
+    const review = await reviewed(signing, statement, path);
+    const { number, notAfterMs, steps, warnings, raisesLevelTo: level } = review;
+    const text = linesText([
+      ...steps.flatMap(descriptionLines),
+      validityText(review),
+      ...warnings.map((warning) => `warning: ${warning.text}`),
+    ]);
+    const json = `${JSON.stringify({ done: false, number, notAfterMs, change: steps[0], warnings })}\n`;
+    if (options.dryRun) return await writeOut(io, format === "json" ? json : text);
+    io.stderr.write(text);
+    if (level !== null) {
+      const reached = reachedView(known);
+      requireEverybody(reached, await levelsOf(network, reached, globals.timeout), {
+        level,
+        without: options.without ?? [],
+      });
+    }
+    if (!options.yes) await ask(io);
+    const signed = administration.countersigned(statement);
+    writeOrderFile(path, view.cluster, { type: "statement", signed });
+    if (signed.signatures.length < view.administratorThreshold) {
+      return await writeOut(io, handedOnText(path, view, { ...signed, io, globals }));
+    }
+    const said = signed.type === "invite" ? await invite(signing, signed) : await administration.order(signed);
+    await writeOut(io, `${format === "json" ? JSON.stringify({ done: true }) : (said ?? "done")}\n`);
+  } finally {
+    await administration.close();
+  }
+}
+
+/**
+ * Such a file has one statement, so an invitation stands alone. Risks are only warnings, because programs call `kv sign`
+ * without `--force`. @throws QuorateError REFUSED
+ */
+async function reviewed(
+  { invocation, administration, options }: Signing,
+  statement: SignedStatement,
+  path: string,
+): Promise<Review> {
+  const { chain } = administration.known;
+  const unknown = {
+    crypto: nodeCrypto,
+    names: new Map(),
+    nowMs: Date.now(),
+    level: null,
+    pending: [],
+    chartered: true,
+  };
+  const context = { ...((await contextIfTold(invocation, options)) ?? unknown), chain };
+  const { number, notAfterMs } = statement;
+  const found = await reviewOfSteps([statement], context, { number, notAfterMs });
+  const review = {
+    ...found,
+    refusals: found.refusals.filter(({ code }) => code !== "INVITATION"),
+    risks: [],
+    warnings: [...found.warnings, ...found.risks],
+  };
+  requireApprovable(review);
+  if (statement.type !== "reconfigure") return review;
+  const { expected, change } = decodeReconfiguration(statement.body);
+  if (expected !== chain.newest.digest) throw outdated(path);
+  if (!awaitsReady(change)) return review;
+  const message = `${path} has a step of a proposal, which cannot be signed alone; ask for the proposal`;
+  throw new QuorateError("REFUSED", message, { reason: "FORM" });
+}
+
+/** Members forget an invitation when they restart, so it is repeated until the replica has the state. */
+async function invite(
+  { invocation, administration, network, options }: Signing,
+  signed: SignedStatement,
+): Promise<string> {
+  const { member } = decodeInvitation(signed.body);
+  const intent: Intent = { change: (_, ready) => ({ type: "add", member, ready }), joins: () => member, invited: true };
+  const waiting = { administration, network, intent, waitMs: options.wait, replan: async () => {} };
+  await readyFor(invocation.io, { ...waiting, invitation: encodeSignedStatement(signed) });
+  return `replica ${member.id} has the state; now run kv view add or kv view replace with --sign-only again, and pass that file round`;
+}

@@ -1,0 +1,81 @@
+/** Proposals for people, and what the user or the other parties do next. */
+
+import { isOpen } from "../../client/governance/progress.ts";
+import type { ProposalInfo, Voter } from "../../client/governance/proposal-info.ts";
+import { type Review, reviewLines } from "../../client/governance/review.ts";
+import { SHORT_ID_DIGITS } from "../../client/governance/rivals.ts";
+import { shownName } from "../../protocol/governance/names.ts";
+import { programWord, sameCluster } from "../input/pasted.ts";
+import { writeOut } from "../terminal/io.ts";
+import { printableText, tableText, timeText } from "../terminal/text.ts";
+import type { Invocation } from "./connection.ts";
+
+export const linesText = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
+
+export const reviewText = (review: Review): string => linesText(reviewLines(review));
+
+/** A command that this user can paste. */
+export function ownCommand({ io, globals }: Invocation, words: string): string {
+  return `${programWord("kv", io)} ${words}${sameCluster(globals)}`;
+}
+
+/** Whole if another proposal begins with the same digits. */
+export function shortId(id: string, others: readonly string[] = []): string {
+  const short = id.slice(0, SHORT_ID_DIGITS);
+  return others.some((other) => other !== id && other.startsWith(short)) ? id : short;
+}
+
+const votersText = (voters: readonly Voter[]): string => voters.map(({ name, key }) => shownName(name, key)).join(", ");
+
+export function standingLines({ id, state, reason, approvals, rejections, needed, steps }: ProposalInfo): string[] {
+  const begun = state !== "done" && steps.some((step) => step.state === "done");
+  const stepLines = steps.map((step, index) => {
+    return `step ${index + 1} is ${step.state}${step.reason === null ? "" : `: ${printableText(step.reason)}`}`;
+  });
+  return [
+    `proposal ${id} is ${state}${reason === null ? "" : `: ${printableText(reason)}`}`,
+    `${approvals.length} of ${needed} approvals${approvals.length > 0 ? `: ${votersText(approvals)}` : ""}`,
+    ...(rejections.length > 0 ? [`rejected by: ${votersText(rejections)}`] : []),
+    ...(begun ? stepLines : []),
+  ];
+}
+
+export function nextLines(invocation: Invocation, info: ProposalInfo): string[] {
+  const { state, approvals, needed, review } = info;
+  const id = shortId(info.id);
+  if (state === "done") return [`the change is made; see: ${ownCommand(invocation, "proposal log")}`];
+  if (state === "superseded") return ["look whether the change is in force; if it is not, propose it again"];
+  if (!isOpen(info)) return ["nobody can finish it; if the change is still wanted, propose it again"];
+  const missing = needed - approvals.length;
+  if (missing <= 0) return [`to send its steps, any party runs: ${ownCommand(invocation, `proposal finish ${id}`)}`];
+  if (review.refusals.length > 0)
+    return [`to tell the others, run: ${ownCommand(invocation, `proposal reject ${id}`)}`];
+  const who = missing === 1 ? "1 more administrator runs" : `${missing} more administrators run`;
+  const force = review.risks.length > 0 ? " --force" : "";
+  return [
+    `by ${timeText(review.notAfterMs)}, ${who}: kv proposal approve ${id}${force}`,
+    `with a key that stays offline: kv proposal export ${id} FILE, then kv sign FILE${force}, then kv proposal import FILE`,
+  ];
+}
+
+export async function printStanding(invocation: Invocation, info: ProposalInfo): Promise<void> {
+  const { io, format } = invocation;
+  const lines = format === "json" ? [JSON.stringify(info)] : [...standingLines(info), ...nextLines(invocation, info)];
+  await writeOut(io, linesText(lines));
+}
+
+/** `all` has every known proposal, for short ids that are different. */
+export function listText(invocation: Invocation, shown: readonly ProposalInfo[], all: readonly ProposalInfo[]): string {
+  if (shown.length === 0)
+    return `no proposal waits; for executed changes, see: ${ownCommand(invocation, "proposal log")}\n`;
+  const ids = all.map(({ id }) => id);
+  const rows = shown.map(({ id, state, approvals, rejections, needed, review }) => [
+    shortId(id, ids),
+    state === "pending" && review.refusals.length > 0 ? "invalid" : state,
+    review.title,
+    timeText(review.notAfterMs).replace(/:\d\d\.\d+Z$/, "Z"),
+    `${approvals.length} of ${needed}: ${votersText(approvals)}${rejections.length > 0 ? `; rejected by ${votersText(rejections)}` : ""}`,
+  ]);
+  const table = tableText(["ID", "STATE", "CHANGE", "VALID UNTIL", "APPROVALS"], rows);
+  return `${table}to see every step: ${ownCommand(invocation, "proposal show ID")}; to approve: ${ownCommand(invocation, "proposal approve ID")}\n`;
+}

@@ -1,0 +1,49 @@
+/** For changes that are made without a proposal: what the cluster knows of names and pending proposals. */
+
+import type { Review, ReviewContext } from "../../client/governance/review.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { knownView } from "../cluster/session.ts";
+import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
+import { type Invocation, reading } from "./connection.ts";
+import type { ProposeOptions } from "./options.ts";
+
+const ASK_MS_MAX = 3_000;
+
+/** Null if the cluster does not tell soon, as released replicas do not. The change itself will report a real problem. */
+export async function contextIfTold(invocation: Invocation, options: ProposeOptions): Promise<ReviewContext | null> {
+  const timeout = Math.min(invocation.globals.timeout ?? DEFAULT_TIMEOUT_MS, ASK_MS_MAX);
+  const brief = { ...invocation, globals: { ...invocation.globals, timeout } };
+  try {
+    return await reading(brief, options, (governance) => governance.reviewContext());
+  } catch (error) {
+    if (error instanceof QuorateError) return null;
+    throw error;
+  }
+}
+
+/** Reviews steps that are signed without a proposal. A READY is signed with them, so no client is dropped. */
+export async function reviewOfSteps(
+  steps: readonly Step[],
+  context: ReviewContext,
+  times = { number: Math.floor(context.nowMs * 1_000), notAfterMs: Math.ceil(context.nowMs) },
+): Promise<Review> {
+  const { reviewOf } = await import("../../client/governance/review.ts");
+  return reviewOf({ ...times, note: "", dropsOldClients: false, steps }, { ...context, chartered: true });
+}
+
+/** With a threshold of 1, proposals do not wait, so the cluster is not asked. */
+export async function warnOfVoiding(
+  invocation: Invocation,
+  options: ProposeOptions,
+  stepsIn: (view: View) => readonly Step[] | Promise<readonly Step[]>,
+): Promise<void> {
+  const { administratorThreshold } = await knownView(invocation.cluster);
+  if (administratorThreshold === 1 || (options.adminKey?.length ?? 1) < administratorThreshold) return;
+  const context = await contextIfTold(invocation, options);
+  if (context === null) return;
+  const { warnings } = await reviewOfSteps(await stepsIn(context.chain.newest), context);
+  const voided = warnings.filter(({ code }) => code === "VOIDS" || code === "COMPLETES");
+  for (const { text } of voided) invocation.io.stderr.write(`warning: ${text}\n`);
+}

@@ -1,0 +1,141 @@
+/**
+ * Proposing, approving and finishing on the command line. The user sees the review before anything is signed, and each
+ * of these steps checks the members' releases again before a level is raised.
+ */
+
+import type { Governance } from "../../client/governance/governance.ts";
+import { isOpen } from "../../client/governance/progress.ts";
+import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
+import { type Review, requireApprovable } from "../../client/governance/review.ts";
+import type { ProposedChange } from "../../client/governance/steps.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { askerOf } from "../cluster/admin-port.ts";
+import { networkOf } from "../cluster/network.ts";
+import { usageError } from "../terminal/exit.ts";
+import { writeOut } from "../terminal/io.ts";
+import { waitingLines } from "../terminal/progress.ts";
+import { administratorsOf } from "../view/administrators.ts";
+import { ask } from "../view/change.ts";
+import { levelsOf, requireEverybody } from "../view/levels.ts";
+import { governed, type Invocation } from "./connection.ts";
+import type { ProposeOptions } from "./options.ts";
+import { ownCommand, printStanding, reviewText, shortId } from "./text.ts";
+
+/** A connection, and the key that it was opened with. */
+export interface Voting {
+  readonly invocation: Invocation;
+  readonly governance: Governance;
+  readonly identity: Identity;
+  readonly options: ProposeOptions;
+}
+
+/** Ends a proposal of `--dry-run` before it is signed. */
+class OnlyShown extends Error {}
+
+/** Typing the change is consent, so without a terminal there is no question, unless the change is made at once. */
+export async function proposed(
+  invocation: Invocation,
+  options: ProposeOptions,
+  changeIn: (view: View) => ProposedChange,
+): Promise<void> {
+  const { io, format } = invocation;
+  const [identity, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
+  await governed(invocation, identity, async (governance) => {
+    const voting = { invocation, governance, identity, options };
+    const confirm = async (review: Review): Promise<void> => {
+      await requireReleases(voting, review);
+      if (options.dryRun) {
+        await writeOut(io, format === "json" ? `${JSON.stringify({ review })}\n` : reviewText(review));
+        throw new OnlyShown();
+      }
+      io.stderr.write(reviewText(review));
+      const decides = governance.view.administratorThreshold <= 1 + others.length;
+      const grave = review.steps.some(({ type }) => ["reconfigure", "upgrade", "encryption"].includes(type));
+      if (!options.yes && (io.stdin.isTTY || (decides && grave))) await ask(io, "propose and approve this?");
+    };
+    const { note, validFor: validMs, dropOldClients, force } = options;
+    const change = changeIn(governance.view);
+    try {
+      const info = await governance.propose(change, { note, validMs, dropOldClients, force, confirm, finish: false });
+      await concluded(voting, await approvedBy(others, voting, info));
+    } catch (error) {
+      if (!(error instanceof OnlyShown)) throw error;
+    }
+  });
+}
+
+export async function approved(invocation: Invocation, id: string, options: ProposeOptions): Promise<void> {
+  const { io } = invocation;
+  if (options.yes && id.length !== 64) {
+    const why = "because a liar can make two proposals that begin with the same";
+    throw usageError(`--yes needs all 64 digits of the id, ${why}; kv proposal show prints them`);
+  }
+  const [identity, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
+  await governed(invocation, identity, async (governance) => {
+    const voting = { invocation, governance, identity, options };
+    const found = await governance.get(id);
+    // The SDK tells why a proposal is closed.
+    if (!isOpen(found)) return await printStanding(invocation, await governance.approve(found.id));
+    const shown = reviewText(found.review);
+    io.stderr.write(shown);
+    requireApprovable(found.review, options);
+    const confirm = async (review: Review): Promise<void> => {
+      if (reviewText(review) !== shown) io.stderr.write(reviewText(review));
+      await requireReleases(voting, review);
+      if (options.yes) return;
+      if (!io.stdin.isTTY) {
+        const command = ownCommand(invocation, `proposal approve ${review.id} --yes`);
+        throw usageError(`there is no terminal on which to ask you; to approve, run: ${command}`);
+      }
+      await ask(io, "approve this? An approval cannot be taken back.");
+    };
+    const info = await governance.approve(found.id, { force: options.force, confirm, finish: false });
+    await concluded(voting, await approvedBy(others, voting, info));
+  });
+}
+
+/** Further keys of the same user, who has seen the review. */
+async function approvedBy(keys: readonly Identity[], voting: Voting, first: ProposalInfo): Promise<ProposalInfo> {
+  const { force } = voting.options;
+  let info = first;
+  for (const key of keys) {
+    info = await governed(voting.invocation, key, (other) => other.approve(first.id, { force, finish: false }));
+  }
+  return info;
+}
+
+/** The approval that reaches the threshold sends the steps. */
+export async function concluded(voting: Voting, info: ProposalInfo): Promise<void> {
+  const { approvals, needed } = info;
+  if (!isOpen(info) || approvals.length < needed) return await printStanding(voting.invocation, info);
+  voting.invocation.io.stderr.write(`kv: ${approvals.length} of ${needed} approvals; sending the steps\n`);
+  await finished(voting, info.id);
+}
+
+export async function finished({ invocation, governance, options }: Voting, id: string): Promise<void> {
+  const lines = waitingLines(invocation.io);
+  const onProgress = ({ text, detail }: { text: string; detail: string | null }): void => lines.say(text, detail);
+  const info = await governance
+    .finish(id, { waitMs: options.wait, onProgress })
+    .finally(lines.erase)
+    .catch((error: unknown) => {
+      if (!(error instanceof QuorateError) || error.code === "REFUSED" || error.code === "NOT_ADMINISTRATOR")
+        throw error;
+      const todo = `the approvals stay; to go on, any party runs: kv proposal finish ${shortId(id)}`;
+      throw new QuorateError(error.code, `${error.message}; ${todo}`, error.detail, error);
+    });
+  await printStanding(invocation, info);
+}
+
+/** Days may have passed since the proposer looked. @throws the errors of `requireEverybody` */
+export async function requireReleases(voting: Voting, { raisesLevelTo: level }: Review): Promise<void> {
+  if (level === null) return;
+  const { invocation, governance, identity, options } = voting;
+  const network = await networkOf(invocation.io, askerOf(invocation.cluster.file.clusterId, identity));
+  const view = reachedView(governance.known);
+  const levels = await levelsOf(network, view, invocation.globals.timeout);
+  requireEverybody(view, levels, { level, without: options.without ?? [] });
+}
