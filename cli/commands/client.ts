@@ -2,7 +2,6 @@
 
 import { readFileSync } from "node:fs";
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
-import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
@@ -10,7 +9,7 @@ import { fileText } from "../../protocol/config/file-text.ts";
 import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { helpTail } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
@@ -19,17 +18,14 @@ import { keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
+import { prefixJson, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { encryptionCommand } from "./client-encryption.ts";
+import { listCommand } from "./client-list.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const UNIT_MS = { m: 60_000, h: 3_600_000, d: DAY_MS } as const;
 const EXPIRES_MS_MAX = 3_650 * DAY_MS;
-
-interface AdminOptions {
-  readonly adminKey?: readonly string[];
-}
 
 interface GrantCommandOptions extends ProposeOptions, ArgumentForm {
   readonly name?: string;
@@ -168,32 +164,6 @@ async function clientMeant(invocation: Invocation, options: ProposeOptions, word
   return keyMeant(word, { keys, names, what: "client with rights" });
 }
 
-function listCommand(io: Io): Command {
-  return new Command("list")
-    .description("show all clients with their rights")
-    .option(...ADMIN_KEY_OPTION)
-    .addHelpText(
-      "after",
-      helpTail({
-        json:
-          '{"open":false,"clients":[{"id","state":"founding"|"granted"|"expired"|"revoked","keys","read","write","expires"}]}; ' +
-          "prefixes as kv client grant prints them",
-        examples: ["kv client list", "kv client list -o json"],
-      }),
-    )
-    .action(async (options: AdminOptions, command: Command) => {
-      const globals = globalsOf(command);
-      const format = requireFormat(globals, ["simple", "table", "json"]);
-      const list = await administered(
-        { globals, io, cluster: chooseCluster(globals), adminKey: options.adminKey },
-        (administration) => administration.list(),
-      );
-      if (format === "json") await writeOut(io, `${JSON.stringify(listJson(list))}\n`);
-      else if (list.open) await writeOut(io, "this cluster is open: every client may read and write every key\n");
-      else await writeOut(io, listTable(list));
-    });
-}
-
 function limitCommand(io: Io): Command {
   return withPropose(new Command("limit"))
     .description("change how many clients there may be (maxClients)")
@@ -266,31 +236,4 @@ function parseExpiry(text: string): number {
   if (durationMs < UNIT_MS.m || durationMs > EXPIRES_MS_MAX)
     throw new InvalidArgumentError("It must be from 1m to 3650d.");
   return durationMs;
-}
-
-function listJson({ open, clients }: ClientList): object {
-  return {
-    open,
-    clients: clients.map(({ id, state, keys, read, write, expiresMs }) => ({
-      id,
-      state,
-      keys: keys && hex(keys),
-      read: read.map(prefixJson),
-      write: write.map(prefixJson),
-      expires: expiresMs === null ? null : timeText(expiresMs),
-    })),
-  };
-}
-
-function listTable({ clients }: ClientList): string {
-  const shown = (list: ClientRights["read"]): string =>
-    list.length === 0 ? "-" : list.map((prefix) => (prefix.length === 0 ? "*" : printable(prefix))).join(" ");
-  const rows = clients.map(({ id, state, read, write, expiresMs }) => [
-    id,
-    state,
-    shown(read),
-    shown(write),
-    expiresMs === null ? "never" : timeText(expiresMs),
-  ]);
-  return tableText(["ID", "STATE", "READ", "WRITE", "EXPIRES"], rows);
 }

@@ -23,17 +23,28 @@ export const SIGN_ONLY_OPTION = [
   "do not make the change, but write it to this file, so that other administrators can sign it with kv sign",
 ] as const;
 
+const besideOf = (cluster: ClusterChoice): string => join(dirname(cluster.path), "admin.key");
+
+/** The files of `--admin-key`, else admin.key beside the cluster file. Undefined if there is neither. */
+export function administratorFiles(
+  cluster: ClusterChoice,
+  named: readonly string[] | undefined,
+): readonly string[] | undefined {
+  return named ?? (existsSync(besideOf(cluster)) ? [besideOf(cluster)] : undefined);
+}
+
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID */
 export async function administratorsOf(
   cluster: ClusterChoice,
   named: readonly string[] | undefined,
 ): Promise<[Identity, ...Identity[]]> {
-  const beside = join(dirname(cluster.path), "admin.key");
-  if (named === undefined && !existsSync(beside)) {
+  const files = administratorFiles(cluster, named);
+  if (files === undefined) {
+    const beside = besideOf(cluster);
     const message = `there is no administrator's key ${beside}; name key files with --admin-key`;
     throw new QuorateError("KEY_FILE_UNREADABLE", message, { path: beside });
   }
-  return (await Promise.all((named ?? [beside]).map(readIdentityFile))) as [Identity, ...Identity[]];
+  return (await Promise.all(files.map(readIdentityFile))) as [Identity, ...Identity[]];
 }
 
 export async function administered<T>(

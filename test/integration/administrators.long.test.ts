@@ -25,11 +25,8 @@ test("a stolen key is replaced: it has no say from then on, after restarts and f
     const ended = await as(keys, ...args);
     expect(ended, ended.stderr).toMatchObject({ code: 0 });
   };
-  const refused = async (keys: readonly string[]): Promise<void> => {
-    for (const args of [
-      ["client", "list"],
-      ["view", "set-f", "0", "--yes"],
-    ]) {
+  const refused = async (keys: readonly string[], ...more: string[][]): Promise<void> => {
+    for (const args of [...more, ["client", "limit", "5000"], ["view", "set-f", "0", "--yes"]]) {
       const ended = await as(keys, ...args);
       expect(ended.stderr).toMatch(/\[NOT_ADMINISTRATOR\]\n$/);
       expect(ended.code).toBe(4);
@@ -39,9 +36,9 @@ test("a stolen key is replaced: it has no say from then on, after restarts and f
   const pubs = [alice, bob, carol].map(({ pub }) => pub);
   await accepted([stolen], "view", "set-administrators", ...pubs, "--threshold", "2", "--yes");
   const checked = async (): Promise<void> => {
-    await refused([stolen]);
+    await refused([stolen], ["client", "list"]);
     await refused([alice.key]);
-    await accepted([carol.key, alice.key], "client", "list");
+    await accepted([alice.key], "client", "list");
   };
   await checked();
 

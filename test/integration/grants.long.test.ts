@@ -57,6 +57,13 @@ test("granted, used within its rights, refused outside, revoked; all of it survi
   ]);
   expect(granted).toMatchObject({ code: 0, stdout: `granted ${alice.id}\n`, stderr: "" });
   expect((await states(cluster)).get(alice.id)).toBe("granted");
+  const administrators = [join(cluster.directory, "admin.key")];
+  const administration = await connectAdministration({
+    cluster: cluster.clusterPath,
+    administrators,
+    timeoutMs: 20_000,
+  });
+  await administration.name(alice.id, "alice/app").finally(() => administration.close());
   expect((await cluster.kv(["put", "a/1", "one"])).code).toBe(0);
   expect((await cluster.kv(["put", "c/1", "secret"])).code).toBe(0);
 
@@ -98,6 +105,8 @@ test("granted, used within its rights, refused outside, revoked; all of it survi
   await isBack(cluster, 3);
   await cluster.kill(0, "SIGKILL");
   await within();
+  const listed = await cluster.kv(["client", "list", "--timeout", "20s"]);
+  expect(listed.stdout).toMatch(new RegExp(`^${alice.id} +granted .* alice/app$`, "m"));
   await cluster.startOne(0);
 
   const kv = await cluster.connect({ identity: alice.key });
