@@ -1,6 +1,7 @@
 /** The replicas' unproven reports, as the output of `kv status`. */
 
 import { versionText } from "../../files/version.ts";
+import { shownName } from "../../protocol/governance/names.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
@@ -13,6 +14,13 @@ import {
   type StatusAnswer,
 } from "./replica-status.ts";
 
+interface Named {
+  /** From a quorum; null if the member has none, or no quorum answers. */
+  readonly name: string | null;
+  /** In hexadecimal digits. */
+  readonly signKey: string;
+}
+
 export interface ClusterStatus {
   readonly mode: Mode;
   readonly n: number;
@@ -21,7 +29,7 @@ export interface ClusterStatus {
   /** Instances in a leader's turn; 0 if a leader stays until it fails. */
   readonly rotation: number;
   readonly reachable: number;
-  readonly replicas: readonly StatusAnswer[];
+  readonly replicas: readonly (StatusAnswer & Partial<Named>)[];
 }
 
 const COLUMNS = [
@@ -64,12 +72,15 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   const { n, f, quorum, reachable } = cluster;
   const { wide = false, nowMs = Date.now() } = options;
   const top = furthest(cluster);
-  const header = wide ? [...COLUMNS.slice(0, -1), ...WIDE_COLUMNS, "STATE"] : COLUMNS;
-  const rows = cluster.replicas.map(({ replica, status, problem }) => {
-    if (!status) return [String(replica), "no", ...header.slice(3).map(() => "-"), printableText(problem ?? "")];
+  const columns = wide ? [...COLUMNS.slice(0, -1), ...WIDE_COLUMNS, "STATE"] : COLUMNS;
+  const hasNames = cluster.replicas.some(({ name }) => name);
+  const header = hasNames ? columns.toSpliced(1, 0, "NAME") : columns;
+  const rows = cluster.replicas.map(({ replica, status, problem, name, signKey = "" }) => {
+    const who = [String(replica), ...(hasNames ? [shownName(name, signKey)] : [])];
+    if (!status) return [...who, "no", ...columns.slice(3).map(() => "-"), printableText(problem ?? "")];
     const { view, regency, leader, decided, executed, revision } = status;
     const lag = top - executed;
-    const cells = [replica, "yes", view, regency, leader, decided, executed, revision, lag];
+    const cells = [...who, "yes", view, regency, leader, decided, executed, revision, lag];
     return [...cells, ...(wide ? wideCells(status) : []), stateCell(status, lag)].map(String);
   });
   const sizes = `n=${n} f=${f} quorum=${quorum} reachable=${reachable} ${modeText(cluster)} level=${levelOf(cluster) ?? "-"}`;
@@ -211,11 +222,12 @@ export function alarmLines(cluster: Pick<ClusterStatus, "replicas">, nowMs: numb
 export function statusLines(cluster: ClusterStatus, nowMs: number): string {
   const top = furthest(cluster);
   const time = new Date(nowMs).toISOString();
-  const lines = cluster.replicas.map(({ replica, status, problem }) => {
-    if (!status) return `replica ${replica}: ${printableText(problem ?? "")}`;
+  const lines = cluster.replicas.map(({ replica, status, problem, name, signKey = "" }) => {
+    const who = name ? ` · ${shownName(name, signKey)}` : "";
+    if (!status) return `replica ${replica}: ${printableText(problem ?? "")}${who}`;
     const lag = top - status.executed;
     const progress = status.recovery ? ` · ${recoveryText(status.recovery)}` : "";
-    return `replica ${replica}: ${stateOf(status, lag)} · executed ${status.executed} · lag ${lag}${progress}`;
+    return `replica ${replica}: ${stateOf(status, lag)} · executed ${status.executed} · lag ${lag}${progress}${who}`;
   });
   return [...lines, ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
 }
@@ -223,8 +235,9 @@ export function statusLines(cluster: ClusterStatus, nowMs: number): string {
 export function statusJson(cluster: ClusterStatus): string {
   const top = furthest(cluster);
   const trips = roundTripsIn(cluster.replicas);
-  const replicas = cluster.replicas.map(({ replica, status, problem }) => {
-    if (!status) return { replica, reachable: false, state: problem };
+  const replicas = cluster.replicas.map(({ replica, status, problem, name = null, signKey }) => {
+    const who = { replica, name, signKey };
+    if (!status) return { ...who, reachable: false, state: problem };
     const { view, regency, leader, onProbation, decided, executed, revision, historyDigest } = status;
     const { recovery, alarms, checkpoints, log, disk, history, watches } = status;
     const lag = top - executed;
@@ -233,7 +246,7 @@ export function statusJson(cluster: ClusterStatus): string {
     const roundTrips = trips.flatMap(({ from, to, milliseconds }) => (from === replica ? [{ to, milliseconds }] : []));
     const more = { roundTrips, recovery, alarms, checkpoints, log, disk, history, watches };
     const build = { version: status.version ?? null, commit: status.commit ?? null };
-    return { replica, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
+    return { ...who, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });
   return `${JSON.stringify({ ...cluster, replicas })}\n`;
 }

@@ -5,8 +5,9 @@ import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { followViews, orders } from "../cluster/follow.ts";
+import { networkOf } from "../cluster/network.ts";
 import { missingQuorum } from "../cluster/serving.ts";
-import { knownView, newestFile } from "../cluster/session.ts";
+import { knownAddresses, knownView, newestFile } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
 import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
@@ -30,6 +31,7 @@ interface StatusOptions {
 interface Asking {
   readonly timeoutMs: number;
   readonly asker: Asker | null;
+  readonly namesIn: (reports: ClusterStatus["replicas"]) => Promise<ReadonlyMap<string, string> | null>;
 }
 
 export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
@@ -55,13 +57,14 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "replicas, each alarm, and the progress of each replica that recovers. -o table adds CHECKPOINT (the newest one; + while\n" +
           "another one is being taken), LOG (instances kept), DISK (size of the data directory) and WATCHES (of clients). From level 2 on,\n" +
           "a line below the table shows how much history the cluster keeps. Another shows the shortest and the longest round trip between\n" +
-          "replicas; -o table shows all of them. --timeout limits the wait for each replica (default: 2s).",
+          "replicas; -o table shows all of them. NAME appears if members have names and a quorum confirms them. --timeout limits\n" +
+          "the wait for each replica (default: 2s).",
         json:
-          '{"mode":"bft","n":4,"f":1,"quorum":3,"rotation":0,"reachable":4,"replicas":[{"replica":0,"reachable":true,"view":0,"regency":0,' +
+          '{"mode":"bft","n":4,"f":1,"quorum":3,"rotation":0,"reachable":4,"replicas":[{"replica":0,"name":"alice" or null,"signKey","reachable":true,"view":0,"regency":0,' +
           '"leader":0,"decided":12,"executed":12,"revision":"40","lag":0,"level":2,"levelNewest":2,"state":"voting","historyDigest":"…",' +
           '"version":"0.2.0","commit":"1a2b3c4d","roundTrips":[{"to":1,"milliseconds":12.4}],' +
           '"recovery":null,"alarms":[],"checkpoints":{},"log":{},"disk":{},"history":null,"watches":0}]}, the last seven as in /status where the replica\n' +
-          'has them; for a replica that does not answer {"replica":1,"reachable":false,"state":"not running"}. With --watch a\n' +
+          'has them; for a replica that does not answer {"replica":1,"name","signKey","reachable":false,"state":"not running"}. With --watch a\n' +
           "line each time",
         examples: [
           "kv status",
@@ -79,7 +82,11 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       if (!options.watch) refuseWatchOptions(options);
       const known = await newestFile(choice);
       const { askerFor } = await import("../cluster/admin-port.ts");
-      const asking = { timeoutMs, asker: await askerFor(globals, choice) };
+      const { viewNames } = await import("../cluster/view-names.ts");
+      const asker = await askerFor(globals, choice);
+      const namesIn: Asking["namesIn"] = async (reports) =>
+        await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports);
+      const asking = { timeoutMs, asker, namesIn };
       const first = await look(known, asking);
       const { editedLines } = await import("../cluster/edited-file.ts");
       for (const line of await editedLines(choice, first.replicas, asking)) io.stderr.write(`kv: ${line}\n`);
@@ -112,9 +119,14 @@ function refuseWatchOptions({ interval, count }: StatusOptions): void {
     throw usageError("--interval and --count can be used only with --watch");
 }
 
-async function look(file: ClusterFile, { timeoutMs, asker }: Asking): Promise<ClusterStatus> {
+async function look(file: ClusterFile, { timeoutMs, asker, namesIn }: Asking): Promise<ClusterStatus> {
   const { askReplicas } = await import("../cluster/replica-status.ts");
-  const replicas = await askReplicas(file, timeoutMs, asker);
+  const reports = await askReplicas(file, timeoutMs, asker);
+  const names = await namesIn(reports);
+  const replicas = reports.map((report, index) => {
+    const { signKey } = file.members[index] as ClusterFile["members"][number];
+    return { ...report, name: names?.get(signKey) ?? null, signKey };
+  });
   const reachable = replicas.filter(({ status }) => status !== null).length;
   return { ...sizesOf(file), reachable, replicas };
 }

@@ -12,7 +12,7 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { askerFor } from "../cluster/admin-port.ts";
 import { networkOf } from "../cluster/network.ts";
-import { withKv } from "../cluster/session.ts";
+import { knownAddresses, withKv } from "../cluster/session.ts";
 import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
@@ -72,10 +72,10 @@ function showCommand(io: Io): Command {
           'It says "not encrypted" for a member that cannot encrypt ("encrypted":false in JSON), because its release is too old.\n' +
           "It also names the clients that connected without encryption in the last 7 days. kv client encryption can forbid this.",
         json:
-          '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1},' +
-          '"members":[{"id":0,"host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"encrypted":true,"levelNewest":3}],' +
+          '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1,"names":[]},' +
+          '"members":[{"id":0,"name","host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"encrypted":true,"levelNewest":3}],' +
           '"plainClients":{"refused":false,"count":1,"newest":[{"client","last"}]}}; ' +
-          "levelNewest is the newest level that a member knows, or null if it does not tell; level is null if too few members answer",
+          "levelNewest is the newest level that a member knows, or null if it does not tell; level is null if too few members answer; a name is null if there is none",
         examples: ["kv view show", "kv view show -o json"],
       }),
     )
@@ -88,7 +88,10 @@ function showCommand(io: Io): Command {
         const network = await networkOf(io, await askerFor(globals, chooseCluster(globals)));
         const statuses = await statusesOf(network, kv.view, globals.timeout);
         const levels = levelsAmong(kv.view, statuses);
-        const shown = { states, levels, plainClients: plainClientsAmong(kv.view, statuses) };
+        const { viewNames } = await import("../cluster/view-names.ts");
+        const reports = statuses.map((status) => ({ replica: status.replica, status }));
+        const names = (await viewNames(network, await knownAddresses(chooseCluster(globals)), reports)) ?? new Map();
+        const shown = { states, levels, plainClients: plainClientsAmong(kv.view, statuses), names };
         await writeOut(io, format === "json" ? viewJson(kv.view, shown) : viewText(kv.view, shown));
       });
     });

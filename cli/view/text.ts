@@ -3,6 +3,7 @@
 import type { ReplicaState } from "../../client/connections/replicas.ts";
 import type { Plan, Sizes } from "../../client/governance/plan.ts";
 import { hex } from "../../protocol/base/bytes.ts";
+import { shownName } from "../../protocol/governance/names.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { tableText } from "../terminal/text.ts";
 import type { Levels } from "./levels.ts";
@@ -13,13 +14,18 @@ export interface Observed {
   readonly states: ReadonlyMap<ReplicaId, Pick<ReplicaState, "connected" | "encrypted">>;
   readonly levels: Levels;
   readonly plainClients: PlainClients;
+  /** By signing key, in hexadecimal digits. */
+  readonly names: ReadonlyMap<string, string>;
 }
 
 export function viewText(view: View, observed: Observed | null): string {
   const { id, mode, n, f, quorum, administrators, administratorThreshold } = view;
   const head = `view ${id} (${mode}): n=${n} f=${f} quorum=${quorum}, ${administratorThreshold} of ${administrators.length} administrators sign${observed ? `, level ${observed.levels.inForce ?? "-"}` : ""}\n`;
+  const names = observed?.names ?? new Map<string, string>();
+  const who = (key: Uint8Array): string => shownName(names.get(hex(key)), key);
   const rows = view.members.map((member) => [
     `${member.id}`,
+    ...(names.size > 0 ? [who(member.signKey)] : []),
     member.host,
     `${member.clientPort}`,
     `${member.peerPort}`,
@@ -29,9 +35,12 @@ export function viewText(view: View, observed: Observed | null): string {
       ? [connectionText(observed.states.get(member.id)), `${observed.levels.newest.get(member.id) ?? "-"}`]
       : []),
   ]);
-  const columns = ["REPLICA", "HOST", "CLIENTS", "PEERS", "ADMIN", "SIGN KEY"];
+  const columns = ["REPLICA", ...(names.size > 0 ? ["NAME"] : []), "HOST", "CLIENTS", "PEERS", "ADMIN", "SIGN KEY"];
   if (observed === null) return head + tableText(columns, rows);
-  return head + tableText([...columns, "CONNECTED", "KNOWS LEVEL"], rows) + plainClientsText(observed.plainClients);
+  const signers = names.size > 0 ? `administrators: ${administrators.map(who).sort().join(", ")}\n` : "";
+  return (
+    head + tableText([...columns, "CONNECTED", "KNOWS LEVEL"], rows) + signers + plainClientsText(observed.plainClients)
+  );
 }
 
 function connectionText(state: Pick<ReplicaState, "connected" | "encrypted"> | undefined): string {
@@ -39,12 +48,13 @@ function connectionText(state: Pick<ReplicaState, "connected" | "encrypted"> | u
   return state.encrypted ? "yes" : "yes, not encrypted";
 }
 
-export function viewJson(view: View, { states, levels, plainClients }: Observed): string {
+export function viewJson(view: View, { states, levels, plainClients, names }: Observed): string {
   const { id, mode, n, f, quorum, digest, administrators, administratorThreshold: threshold } = view;
   const members = view.members.map((member) => {
     const { signKey, boxKey, ...rest } = member;
     return {
       ...rest,
+      name: names.get(hex(signKey)) ?? null,
       signKey: hex(signKey),
       boxKey: hex(boxKey),
       connected: states.get(member.id)?.connected ?? false,
@@ -54,8 +64,9 @@ export function viewJson(view: View, { states, levels, plainClients }: Observed)
   });
   const shown = { view: id, mode, n, f, quorum, level: levels.inForce, digest: hex(digest) };
   const keys = administrators.map(hex);
+  const named = { keys, threshold, names: keys.map((key) => names.get(key) ?? null) };
   const clients = { plainClients: plainClientsJson(plainClients) };
-  return `${JSON.stringify({ ...shown, administrators: { keys, threshold }, members, ...clients })}\n`;
+  return `${JSON.stringify({ ...shown, administrators: named, members, ...clients })}\n`;
 }
 
 export function planText(plan: Plan): string {

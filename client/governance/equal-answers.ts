@@ -25,8 +25,8 @@ export const OLDER_RELEASE = "OLDER_RELEASE";
 
 export interface Asking {
   readonly members: Pick<MemberRequests, "ask">;
-  /** Knows the views, and follows them. */
-  readonly session: Pick<Session, "known" | "submit" | "clusterMs">;
+  /** Knows the views, and follows them if it can submit. */
+  readonly session: Pick<Session, "known"> | Pick<Session, "known" | "submit">;
   readonly clock: Clock;
 }
 
@@ -95,12 +95,13 @@ class Poll<Q, P> {
 
   /** A member's word is only a hint. If it is false, or the attempt fails, the view stays. */
   #follow(): void {
-    if (this.#following) return;
+    const { session } = this.#asking;
+    if (this.#following || !("submit" in session)) return;
     this.#following = true;
     const done = (): void => {
       this.#following = false;
     };
-    followToNewest(this.#asking.session, this.#wait.timeoutMs).then(done, done);
+    followToNewest(session, this.#wait.timeoutMs).then(done, done);
   }
 
   #askAll(): void {

@@ -27,6 +27,7 @@ import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import { decodeListingPage } from "../../protocol/ordering/grants.ts";
 import { type ClientList, type ClientRights, clientRightsOf } from "../admin/administration.ts";
 import type { CallOptions } from "../base/kv-types.ts";
+import type { Session } from "../session/session.ts";
 import { type Asking, equalAnswer } from "./equal-answers.ts";
 
 const LOG_ENTRIES = 100;
@@ -79,6 +80,7 @@ export interface LogPage {
 }
 
 export interface GovernanceReadsOptions extends Asking {
+  readonly session: Pick<Session, "known" | "submit" | "clusterMs">;
   readonly crypto: Crypto;
   /** For calls that name none. */
   readonly timeoutMs: number;

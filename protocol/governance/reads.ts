@@ -16,6 +16,7 @@ import {
   u53,
   union,
 } from "../base/codec.ts";
+import { ADMINISTRATORS_MAX, REPLICAS_MAX } from "../base/limits.ts";
 import { NAME_LENGTH_MAX, NAMED_KEY_BYTES } from "./names.ts";
 import { RECORD_ENTRY_BYTES_MAX } from "./record.ts";
 
@@ -38,13 +39,17 @@ function read<Q, P>(name: string, question: Schema<Q>, page: Schema<P>): Read<Q,
 }
 
 const key = bytes({ min: NAMED_KEY_BYTES, max: NAMED_KEY_BYTES });
+const naming = record({ key, name: text({ max: NAME_LENGTH_MAX }) });
 
 /** The names of the keys above `after`, by key. */
 export const NAMES_READ = read(
   "names",
   record({ after: nullable(key) }),
-  record({ names: list(record({ key, name: text({ max: NAME_LENGTH_MAX }) }), { max: NAMES_PAGE_MAX }), more: bool }),
+  record({ names: list(naming, { max: NAMES_PAGE_MAX }), more: bool }),
 );
+
+/** The names of the view's members, then of its administrators. */
+export const VIEW_NAMES_READ = read("view-names", record({}), list(naming, { max: REPLICAS_MAX + ADMINISTRATORS_MAX }));
 
 /** The page is that of a LIST, with 0 for the number and the time. */
 export const CLIENTS_READ = read("clients", record({ after: nullable(key) }), bytes({ max: ANSWER_BYTES_MAX }));

@@ -19,6 +19,7 @@ import {
   RECORD_READ,
   type Read,
   STANDING_READ,
+  VIEW_NAMES_READ,
 } from "../../protocol/governance/reads.ts";
 import type { Executor } from "../service/executor.ts";
 
@@ -65,6 +66,12 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       const page = found.slice(0, NAMES_PAGE_MAX).map(([key, name]) => ({ key: bytesOf(key), name }));
       return { names: page, more: found.length > page.length };
     }),
+    row(VIEW_NAMES_READ, anybody, ({ names, view }) =>
+      [...view.members.map(({ signKey }) => signKey), ...view.administrators].flatMap((key) => {
+        const name = names.get(latin1(key));
+        return name === null ? [] : [{ key, name }];
+      }),
+    ),
     row(CLIENTS_READ, overseer, ({ grants }, { after }) => {
       const result = grants.list(after ?? EMPTY, { nowMs: 0, number: 0 });
       assert(result.type === "listed", "the question has a client id or none");

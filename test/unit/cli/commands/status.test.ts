@@ -200,6 +200,8 @@ describe("kv status", () => {
     expect(out).toMatch(/\n3 +no .* belongs to another cluster\n/);
     expect(JSON.parse((await status("-o", "json")).out).replicas[1]).toEqual({
       replica: 1,
+      name: null,
+      signKey: file.members[1]?.signKey,
       reachable: false,
       state: "belongs to another cluster",
     });
@@ -318,7 +320,9 @@ test("table and JSON of a cluster in which no replica answers", () => {
   const replicas = [{ replica: 0, host: "h", adminPort: 1, status: null, problem: "not running" }];
   const cluster = { mode: "bft" as const, n: 1, f: 0, quorum: 1, rotation: 0, reachable: 0, replicas };
   expect(statusTable(cluster)).toContain("not running\n");
-  expect(JSON.parse(statusJson(cluster)).replicas).toEqual([{ replica: 0, reachable: false, state: "not running" }]);
+  expect(JSON.parse(statusJson(cluster)).replicas).toEqual([
+    { replica: 0, name: null, reachable: false, state: "not running" },
+  ]);
 });
 
 test("admin addresses of IPv6 hosts are bracketed", () => {

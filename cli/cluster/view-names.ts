@@ -1,0 +1,49 @@
+/** The names of the members and administrators, from a quorum of equal answers. Commands show them if they can. */
+
+import type { MemberAnswer, MemberRequest } from "../../client/admin/member-requests.ts";
+import { systemClock } from "../../client/base/clock.ts";
+import { equalAnswer } from "../../client/governance/equal-answers.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { isName } from "../../protocol/governance/names.ts";
+import { VIEW_NAMES_READ } from "../../protocol/governance/reads.ts";
+import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import type { Network } from "../terminal/io.ts";
+import { askingOver } from "./member-ports.ts";
+import type { StatusAnswer } from "./replica-status.ts";
+import { isVoting } from "./serving.ts";
+
+/** The connections of the reports are still open, so one round trip is usually enough. */
+const NAMES_MS_MAX = 1_000;
+
+/**
+ * By signing key, in hexadecimal digits. Null if no quorum confirms them. Nobody is asked unless a quorum has just
+ * reported that it votes in this view at a level with names, so a cluster that cannot answer causes no wait.
+ */
+export async function viewNames(
+  network: Network,
+  known: KnownAddresses,
+  reports: readonly Pick<StatusAnswer, "replica" | "status">[],
+): Promise<ReadonlyMap<string, string> | null> {
+  const { id, quorum } = known.chain.newest;
+  const able = reports.filter(
+    ({ status }) => status && status.view === id && (status.level ?? 0) >= HARDENING_LEVEL && isVoting(status),
+  );
+  if (!network.asker || able.length < quorum) return null;
+  const askOne = askingOver(network);
+  const ask = async (member: Member, request: MemberRequest): Promise<MemberAnswer> => {
+    const answer = able.some(({ replica }) => replica === member.id) ? await askOne(member, request) : null;
+    return answer?.problem === null ? answer : { problem: "does not answer", cause: "unreachable" };
+  };
+  try {
+    const asking = { members: { ask }, session: { known }, clock: systemClock() };
+    const names = await equalAnswer(asking, VIEW_NAMES_READ, {}, { timeoutMs: NAMES_MS_MAX });
+    // In crash mode nothing rules out a liar, and a name goes to the terminal.
+    return new Map(names.flatMap(({ key, name }) => (isName(name) ? [[hex(key), name]] : [])));
+  } catch (error) {
+    if (error instanceof QuorateError) return null;
+    throw error;
+  }
+}
