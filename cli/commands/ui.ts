@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { Command, Option } from "commander";
+import { followViews } from "../cluster/follow.ts";
 import { chooseCluster, chooseIdentity, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { interruptible, whenAsked } from "../terminal/interrupt.ts";
@@ -17,7 +18,7 @@ interface UiOptions {
 
 export function uiCommand(io: Io): Command {
   return new Command("ui")
-    .description("show the cluster and its keys in your browser, until Ctrl-C")
+    .description("show the cluster, its keys, parties and proposals in your browser, until Ctrl-C")
     .addOption(
       new Option("--port <port>", "port of 127.0.0.1 for the page")
         .argParser(integerIn({ min: 0, max: 65_535 }))
@@ -29,7 +30,9 @@ export function uiCommand(io: Io): Command {
       helpTail({
         notes:
           "The page talks to the replicas itself, with your client key, and checks their answers. The address contains a secret token, so\n" +
-          "give it to nobody. If kv dev runs the cluster, the page can also stop replicas or make them lie.",
+          "give it to nobody. If kv dev runs the cluster, the page can also stop replicas or make them lie.\n" +
+          "Grants, proposals and the record need a client that may read every key, or --identity admin.key. An administrator's key\n" +
+          "never enters the browser: the page then gets client.key beside the cluster file, if there is one. The console signs nothing.",
         examples: ["kv ui", "kv ui --no-open --port 7999"],
       }),
     )
@@ -44,7 +47,7 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
   const cluster = chooseCluster(globals);
   const identity = chooseIdentity(globals, cluster);
   const { openConsole } = await import("../ui/console-server.ts");
-  const server = await openConsole({ cluster, identity, port });
+  const server = await openConsole({ cluster, identity, port, follow: () => followViews(globals, io, cluster) });
   try {
     await interruptible(async ({ asked }) => {
       await writeOut(io, `console  ${server.url}\n`);

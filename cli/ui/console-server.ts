@@ -1,25 +1,24 @@
 /**
- * The local server of `kv ui`. It hands the browser the page, the cluster file and the client's keys; the page then
- * talks to the replicas itself. Only status reports pass through here, because a page cannot fall back to admin ports.
+ * The local server of `kv ui`. It hands the browser the page, the cluster file and a client's keys, with which the page
+ * reads and writes at the replicas itself. Status reports and governance are read here, with the user's own key.
  */
 
 import { existsSync, readFileSync } from "node:fs";
 import { isIPv6 } from "node:net";
+import { resolve } from "node:path";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import { fileText } from "../../protocol/config/file-text.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
 import { askerOf } from "../cluster/admin-port.ts";
 import { isSecure } from "../cluster/network.ts";
-import { askReplicas } from "../cluster/replica-status.ts";
-import { knownMembers, newestFile, viewStoreOf } from "../cluster/session.ts";
+import { knownMembers, viewStoreOf } from "../cluster/session.ts";
 import type { ClusterChoice } from "../input/globals.ts";
-import type { Asker } from "../terminal/io.ts";
 import type { ClusterAnswer, StatusReport } from "./api.ts";
 import { answerChange, type DevControl, findDevControl } from "./dev-control.ts";
+import { GovernanceAnswers } from "./governance-answers.ts";
 import { type GuardedServer, json, LOOPBACK, openGuarded, text } from "./guarded-server.ts";
-
-/** Short, because a silent replica delays the reports of the others. */
-const STATUS_MS_MAX = 900;
+import { pageKey } from "./page-key.ts";
+import { StatusReports } from "./status-reports.ts";
 
 const NO_DEV = "no kv dev runs this cluster on this machine";
 
@@ -33,10 +32,12 @@ const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
 
 export interface ConsoleOptions {
   readonly cluster: ClusterChoice;
-  /** The path of the client's key file. */
+  /** The path of the key file of a client or an administrator. */
   readonly identity: string;
   /** 0 means any free port. */
   readonly port: number;
+  /** Stores newer views beside the cluster file, if a replica has some. */
+  readonly follow: () => Promise<void>;
 }
 
 /** When this runs from source, the built page is in `dist`. */
@@ -70,10 +71,13 @@ export function contentPolicy(members: readonly { readonly host: string; readonl
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID, and the errors of `readIdentityFile` */
 export async function openConsole(options: ConsoleOptions): Promise<GuardedServer & { readonly url: string }> {
-  const { cluster, identity, port } = options;
+  const { cluster, identity, port, follow } = options;
   const store = viewStoreOf(cluster);
-  const asker = askerOf(cluster.file.clusterId, await readIdentityFile(identity));
-  const keyFile = fileText(readFileSync(identity));
+  const own = await readIdentityFile(identity);
+  // Only the newest view says whether the key is an administrator's.
+  await follow();
+  const reports = new StatusReports(cluster, askerOf(cluster.file.clusterId, own), follow);
+  const governance = new GovernanceAnswers(cluster, own);
   let policy = contentPolicy(await knownMembers(cluster));
   const server = await openGuarded({
     port,
@@ -85,11 +89,15 @@ export async function openConsole(options: ConsoleOptions): Promise<GuardedServe
     },
     headers: () => ({ "Content-Security-Policy": policy, "Cross-Origin-Opener-Policy": "same-origin" }),
     api: async (request) => {
+      const read = request.method === "GET" ? governance.answer(request.path) : null;
+      if (read) return json(await read);
       switch (`${request.method} ${request.path}`) {
         case "GET /api/cluster":
-          return json(await clusterAnswer(cluster, keyFile, store));
+          return json(await clusterAnswer(cluster, await pageKey(cluster, identity), store));
         case "GET /api/status":
-          return json(await statusReport(cluster, asker));
+          // This process, or another kv, may have stored a view with other members.
+          policy = contentPolicy(await knownMembers(cluster));
+          return json(await statusReport(cluster, reports));
         case "POST /api/views":
           await store.save(request.body);
           policy = contentPolicy(await knownMembers(cluster));
@@ -102,10 +110,14 @@ export async function openConsole(options: ConsoleOptions): Promise<GuardedServe
       }
     },
   });
-  return { ...server, url: `http://${LOOPBACK}:${server.port}/#${server.token}` };
+  const close = async (): Promise<void> => {
+    await server.close();
+    await governance.close();
+  };
+  return { ...server, close, url: `http://${LOOPBACK}:${server.port}/#${server.token}` };
 }
 
-async function clusterAnswer(cluster: ClusterChoice, keyFile: string, store: ViewStore): Promise<ClusterAnswer> {
+async function clusterAnswer(cluster: ClusterChoice, keyFile: string | null, store: ViewStore): Promise<ClusterAnswer> {
   const stored = async (load: ViewStore["load"] | undefined): Promise<string | null> => {
     try {
       const bytes = await load?.();
@@ -118,19 +130,16 @@ async function clusterAnswer(cluster: ClusterChoice, keyFile: string, store: Vie
   return {
     cluster: cluster.file,
     keyFile,
+    options: `--cluster ${shellPath(resolve(cluster.path))}${isSecure() ? " --secure" : ""}`,
     secure: isSecure(),
     views: await stored(store.load),
     addresses: await stored(store.loadAddresses),
   };
 }
 
-async function statusReport(cluster: ClusterChoice, asker: Asker): Promise<StatusReport> {
-  const control = devControlOf(cluster);
-  const [replicas, local] = await Promise.all([
-    askReplicas(await newestFile(cluster), STATUS_MS_MAX, asker),
-    control ? control.replicas() : null,
-  ]);
-  return { replicas, local };
+async function statusReport(cluster: ClusterChoice, reports: StatusReports): Promise<StatusReport> {
+  const [report, local = null] = await Promise.all([reports.read(), devControlOf(cluster)?.replicas()]);
+  return { ...report, local };
 }
 
 function devControlOf(cluster: ClusterChoice): DevControl | null {

@@ -78,6 +78,28 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   expect([await field(), await field("mine")]).toEqual(["25", "30"]);
   await browser.press("Discard my text");
 
+  // Any two versions can be compared, also beyond the first page, and new versions do not disturb that.
+  const oldest = await kv.put("app.json", JSON.stringify({ port: 80, motto: HTML }));
+  for (let port = 81; port <= 90; port++) await kv.put("app.json", JSON.stringify({ port, motto: HTML }));
+  await open("app.json");
+  await browser.shows(/app\.json\s+revision \d+ · version 11/);
+  await browser.press("Older versions");
+  const choice = `document.querySelector('[aria-label="Compare from revision ${oldest.revision}"]')`;
+  await expect.poll(() => browser.ask(`${choice}?.click(), !!${choice}`), { timeout: 60_000 }).toBe(true);
+  await browser.shows(/1 line removed, 1 added[\s\S]*"port": 80,[\s\S]*"port": 90,[\s\S]*<img/);
+  await kv.delete("app.json");
+  await browser.shows(/Show the newest versions[\s\S]*"port": 80,/);
+  await browser.press("Show the newest versions");
+  await browser.press("Compare");
+  await browser.shows(/\(deleted\): 4 lines removed, 0 added/);
+  expect(await browser.ask("document.querySelectorAll('main img, main script').length")).toBe(0);
+
+  // A cluster with one owner has no names, and this one no grants.
+  await browser.press("Parties");
+  await browser.shows(/The cluster has 4 replicas[\s\S]*kv name set 0=NAME[\s\S]*One administrator decides alone/);
+  await browser.press("Grants");
+  await browser.shows(/This cluster is open/);
+
   // Typed text stays, wherever the user goes, and Windows line ends stay, too.
   await kv.put("a.ini", "a=1\r\n".repeat(2_000));
   await browser.type("#value", "typed");

@@ -3,12 +3,23 @@
  * so they appear in it as base64.
  */
 
-export type Place =
-  | { readonly type: "cluster" }
+export type KeysPlace =
   | { readonly type: "keys"; readonly prefix: Uint8Array }
   | { readonly type: "changes" }
   | { readonly type: "new" }
   | { readonly type: "key"; readonly key: Uint8Array };
+
+export type GovernancePlace =
+  | { readonly type: "parties" | "grants" | "proposals" }
+  | { readonly type: "proposal"; readonly id: string }
+  /** Null for the newest page. */
+  | { readonly type: "record"; readonly before: number | null };
+
+export type Place = { readonly type: "cluster" } | KeysPlace | GovernancePlace;
+
+export function isOfKeys(place: Place): place is KeysPlace {
+  return ["keys", "changes", "new", "key"].includes(place.type);
+}
 
 export function addressOf(place: Place): string {
   switch (place.type) {
@@ -16,6 +27,10 @@ export function addressOf(place: Place): string {
       return place.prefix.length === 0 ? "#keys" : `#keys/${encoded(place.prefix)}`;
     case "key":
       return `#key/${encoded(place.key)}`;
+    case "proposal":
+      return `#proposal/${place.id}`;
+    case "record":
+      return place.before === null ? "#record" : `#record/${place.before}`;
     default:
       return `#${place.type}`;
   }
@@ -29,6 +44,13 @@ export function placeIn(hash: string): Place {
       return { type, prefix: bytes };
     case "key":
       return bytes.length > 0 ? { type, key: bytes } : { type: "keys", prefix: bytes };
+    case "proposal":
+      return /^[0-9a-f]{4,64}$/.test(text) ? { type, id: text } : { type: "proposals" };
+    case "record":
+      return { type, before: /^\d{1,15}$/.test(text) ? Number(text) : null };
+    case "parties":
+    case "grants":
+    case "proposals":
     case "changes":
     case "new":
       return { type };

@@ -1,7 +1,9 @@
 /** The first page of the console: one sentence, one table and two charts say whether the cluster works. */
+import { shownName } from "../../../protocol/governance/names.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { StatusAnswer } from "../../cluster/replica-status.ts";
 import type { Condition } from "../../local/conditions.ts";
+import type { Parties } from "../api.ts";
 import { Chart } from "./chart.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import type { Line } from "./figures.ts";
@@ -83,6 +85,13 @@ export class ClusterView {
     this.#journey.show(answers);
   }
 
+  showNames(members: Parties["members"]): void {
+    for (const row of this.#rows.rows) {
+      const member = members.find(({ replica }) => String(replica) === row.dataset.id);
+      write(row.querySelector(".party") as Element, member?.name ? shownName(member.name, member.key) : "");
+    }
+  }
+
   #createRow({ replica }: Row): HTMLTableRowElement {
     const change = (condition: Condition) => async (): Promise<void> => {
       set(this.#said, "hidden", true);
@@ -111,6 +120,7 @@ export class ClusterView {
         { scope: "row" },
         make("i", { class: "dot" }),
         `Replica ${replica}`,
+        make("span", { class: "party" }),
         make("span", { class: "leader" }, "leader"),
       ),
       make("td", { class: "state" }),

@@ -1,6 +1,6 @@
 /** Creates elements of the page. Texts always become text nodes, never HTML. */
 
-type Child = Node | string | null;
+export type Child = Node | string | null;
 
 export interface Attributes {
   readonly [name: string]: string | number | boolean | null | undefined;
@@ -71,4 +71,33 @@ export function sync<T, E extends HTMLElement>(
     else parent.insertBefore(element, next);
   }
   for (const element of known.values()) element.remove();
+}
+
+/**
+ * Gives `parent` these children, but keeps the nodes that are there already, and so the focus, the selection and which
+ * `details` are open. A kept element keeps its old listeners. Siblings that can move need a `data-id`.
+ */
+export function patch(parent: Element, children: readonly Child[]): void {
+  const idOf = (node: Node): string | undefined => (node instanceof HTMLElement ? node.dataset.id : undefined);
+  const kindOf = (node: Node): string => `${node.nodeName} ${idOf(node)}`;
+  const unused = new Map<string, ChildNode[]>();
+  for (const node of parent.childNodes) unused.set(kindOf(node), [...(unused.get(kindOf(node)) ?? []), node]);
+  const nodes = children.flatMap((child) => {
+    if (child === null) return [];
+    const wanted = typeof child === "string" ? new Text(child) : child;
+    const kept = unused.get(kindOf(wanted))?.shift();
+    if (kept instanceof Element && wanted instanceof Element) {
+      for (const name of new Set([...kept.getAttributeNames(), ...wanted.getAttributeNames()])) {
+        if (name !== "open") set(kept, name, wanted.getAttribute(name));
+      }
+      patch(kept, [...wanted.childNodes]);
+    } else if (kept && kept.nodeValue !== wanted.nodeValue) kept.nodeValue = wanted.nodeValue;
+    return [kept ?? wanted];
+  });
+  for (const node of [...unused.values()].flat()) node.remove();
+  let next = parent.firstChild;
+  for (const node of nodes) {
+    if (node === next) next = next.nextSibling;
+    else parent.insertBefore(node, next);
+  }
 }

@@ -1,6 +1,6 @@
 /** The second page of the console: the store as folders and keys. */
 import type { Kv } from "../../../client/browser.ts";
-import { addressOf, type Place, placeIn } from "./address.ts";
+import { addressOf, type KeysPlace, placeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import { EntryView } from "./entry-view.ts";
@@ -13,8 +13,6 @@ const REFRESH_MS = 2_000;
 const REFRESHED_MAX = 200;
 const TYPING_MS = 150;
 const ALL_KEYS = "all keys";
-
-type KeysPlace = Exclude<Place, { type: "cluster" }>;
 
 export class KeysView {
   readonly element: HTMLElement;
@@ -133,7 +131,7 @@ export class KeysView {
     this.#right.replaceChildren(back, view.element);
   }
 
-  #entryView(place: Extract<Place, { type: "key" | "new" }>, list: string): EntryView {
+  #entryView(place: Extract<KeysPlace, { type: "key" | "new" }>, list: string): EntryView {
     const view: EntryView = new EntryView(this.#kv, place.type === "key" ? place.key : null, {
       prefix: this.#field.value,
       list,

@@ -1,16 +1,17 @@
 /**
- * The page of `kv ui`. It connects to all replicas with the SDK, which checks each answer with a quorum. Only the
- * status reports come from the local server, and the page compares them with each other.
+ * The page of `kv ui`. It connects to all replicas with the SDK, which checks each answer with a quorum. The local
+ * server supplies the status reports, which the page compares with each other, and what it has read about governance.
  */
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
 import type { LocalReplica } from "../../local/conditions.ts";
 import type { ClusterAnswer, StatusReport } from "../api.ts";
-import { placeIn } from "./address.ts";
+import { isOfKeys, placeIn } from "./address.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { set, write } from "./dom.ts";
 import { Evidence } from "./evidence.ts";
 import { Series, Throughput } from "./figures.ts";
+import { GovernanceView } from "./governance/governance-view.ts";
 import { KeysView } from "./keys-view.ts";
 import { pictureOf } from "./picture.ts";
 import { measure } from "./probe.ts";
@@ -21,6 +22,9 @@ const HIDDEN_INTERVAL_MS = 10_000;
 const CONNECT_AGAIN_MS = 1_000;
 /** The browser needs some time to draw the first picture. */
 const DRAW_MS = 30;
+
+const NO_KEY =
+  "kv ui has only an administrator's key, which never enters the browser. To see keys, start it with --identity and the key of a client.";
 
 const byId = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
 
@@ -73,6 +77,7 @@ class Page {
   readonly #writeMs = new Series();
   readonly #readMs = new Series();
   readonly #view: ClusterView;
+  readonly #governance: GovernanceView;
   #kv: Kv<Uint8Array> | null = null;
   #keys: KeysView | null = null;
   #problem: string | null = null;
@@ -96,6 +101,8 @@ class Page {
       await this.#look();
     });
     byId("cluster-page").replaceChildren(this.#view.element);
+    this.#governance = new GovernanceView(server, cluster.options);
+    byId("governance-page").replaceChildren(this.#governance.element);
     write(byId("name"), `cluster ${cluster.cluster.clusterId.slice(0, 8)}`);
     addEventListener("hashchange", () => this.#route());
     // The browser asks the user before it closes or loads the page.
@@ -106,11 +113,14 @@ class Page {
 
   #route(): void {
     const place = placeIn(location.hash);
-    const isKeys = place.type !== "cluster";
-    set(byId("cluster-page"), "hidden", isKeys);
+    const isKeys = isOfKeys(place);
+    const governed = isKeys || place.type === "cluster" ? null : place;
+    set(byId("cluster-page"), "hidden", place.type !== "cluster");
     set(byId("keys-page"), "hidden", !isKeys);
-    set(byId("to-cluster"), "aria-current", isKeys ? null : "page");
-    set(byId("to-keys"), "aria-current", isKeys ? "page" : null);
+    set(byId("governance-page"), "hidden", governed === null);
+    const current = `to-${isKeys ? "keys" : place.type === "proposal" ? "proposals" : place.type}`;
+    for (const link of document.querySelectorAll("nav a")) set(link, "aria-current", link.id === current && "page");
+    this.#governance.show(governed);
     if (isKeys && this.#kv && !this.#keys) {
       this.#keys = new KeysView(this.#kv);
       byId("keys-page").replaceChildren(this.#keys.element);
@@ -129,6 +139,11 @@ class Page {
   /** Tries until there is a quorum, then keeps measuring. */
   async #connect(): Promise<void> {
     const { cluster, keyFile, secure } = this.#cluster;
+    if (keyFile === null) {
+      this.#tried = true;
+      write(byId("keys-page"), NO_KEY);
+      return;
+    }
     const identity = identityFromKeyFile(keyFile);
     const views = viewStore(this.#cluster, this.#server, () => this.#keys?.unsaved === true);
     while (!this.#kv) {
@@ -186,11 +201,11 @@ class Page {
     } catch (error) {
       // What the page has shown so far is old.
       this.#report = null;
-      set(this.#view.element, "hidden", true);
+      for (const { element } of [this.#view, this.#governance]) set(element, "hidden", true);
       say("bad", ...failureText(error as Error));
       return;
     }
-    const { replicas: answers, local } = this.#report;
+    const { replicas: answers, local, parties } = this.#report;
     const nowMs = Date.now();
     this.#forgetCured(local ?? [], nowMs);
     this.#evidence.reports(answers, nowMs);
@@ -214,7 +229,9 @@ class Page {
       readMs: this.#readMs.line,
     };
     this.#view.show(picture, charts, answers);
-    set(this.#view.element, "hidden", false);
+    this.#view.showNames(parties.members);
+    this.#governance.observe({ parties, answers });
+    for (const { element } of [this.#view, this.#governance]) set(element, "hidden", false);
   }
 }
 

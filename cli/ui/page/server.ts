@@ -1,7 +1,8 @@
 /** Sends the page's requests to the local server of `kv ui`. */
 
+import type { ProposalInfo } from "../../../client/governance/proposal-info.ts";
 import type { Condition } from "../../local/conditions.ts";
-import type { ClusterAnswer, StatusReport } from "../api.ts";
+import type { ClusterAnswer, Grants, ProposalLine, Read, RecordPage, StatusReport } from "../api.ts";
 
 const PLACE = "quorate-token";
 
@@ -32,6 +33,22 @@ export class Server {
 
   status(): Promise<StatusReport> {
     return this.#ask("/api/status");
+  }
+
+  grants(): Promise<Read<Grants>> {
+    return this.#ask("/api/grants");
+  }
+
+  proposals(): Promise<Read<readonly ProposalLine[]>> {
+    return this.#ask("/api/proposals");
+  }
+
+  proposal(id: string): Promise<Read<ProposalInfo>> {
+    return this.#ask(`/api/proposals/${id}`);
+  }
+
+  record(before: number | null): Promise<Read<RecordPage>> {
+    return this.#ask(before === null ? "/api/record" : `/api/record/${before}`);
   }
 
   async saveViews(bytes: Uint8Array): Promise<void> {

@@ -2,6 +2,7 @@
 import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
 import { ATTACHED_READY_BUGS } from "./attached-ready.ts";
+import { CONSOLE_BUGS } from "./console.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { DEPLOYMENT_BUGS } from "./deployment.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
@@ -53,6 +54,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...SIMULATED_CLIENT_BUGS,
   ...SIMULATED_STORE_BUGS,
   ...CRASH_MODE_BUGS,
+  ...CONSOLE_BUGS,
   ...LOAD_BUGS,
   ...ROOM_BUGS,
   ...RECORD_BUGS,

@@ -38,7 +38,7 @@ test("the client's keys are only in the answer that needs the token", async () =
   await writeCluster({ directory, replicas: 4, hosts: ["127.0.0.1"], basePort: 7_000, clients, signedRequests: false });
   const identity = `${directory}/client.key`;
   const cluster = chooseCluster({ cluster: `${directory}/cluster.json` });
-  const server = await openConsole({ cluster, identity, port: 0 });
+  const server = await openConsole({ cluster, identity, port: 0, follow: async () => {} });
   try {
     // The part after # is never sent, so it is in no log.
     const [address = "", token = ""] = server.url.split("#");

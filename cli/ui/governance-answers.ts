@@ -1,0 +1,126 @@
+/**
+ * Reads grants, proposals and the record for the page. It only reads, and does so in `kv ui`, so that the key may be
+ * that of an administrator.
+ */
+import { systemClock } from "../../client/base/clock.ts";
+import { quotedBytes } from "../../client/base/text.ts";
+import { describeStatement } from "../../client/governance/describe.ts";
+import { OLDER_RELEASE } from "../../client/governance/equal-answers.ts";
+import { Governance } from "../../client/governance/governance.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { realTransport } from "../cluster/network.ts";
+import { viewStoreOf } from "../cluster/session.ts";
+import { type ClusterChoice, DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
+import { printableText } from "../terminal/text.ts";
+import type { Grants, ProposalLine, Read, ReadProblem, RecordPage } from "./api.ts";
+
+const GRANTS_MAX = 5_000;
+const RECORD_PAGE = 20;
+
+export class GovernanceAnswers {
+  readonly #cluster: ClusterChoice;
+  readonly #identity: Identity;
+  /** Opened by the first question, and again after a failure. */
+  #opening: Promise<Governance> | null = null;
+
+  constructor(cluster: ClusterChoice, identity: Identity) {
+    this.#cluster = cluster;
+    this.#identity = identity;
+  }
+
+  /** Null for a path that is none of these questions. */
+  answer(path: string): Promise<Read<unknown>> | null {
+    if (path === "/api/grants") return this.#read(grantsOf);
+    if (path === "/api/proposals") return this.#read(proposalsOf);
+    if (path === "/api/record") return this.#read((governance) => recordOf(governance, undefined));
+    const [, id] = /^\/api\/proposals\/([0-9a-f]{4,64})$/.exec(path) ?? [];
+    if (id) return this.#read((governance) => governance.get(id));
+    const [, before] = /^\/api\/record\/(\d{1,15})$/.exec(path) ?? [];
+    return before ? this.#read((governance) => recordOf(governance, Number(before))) : null;
+  }
+
+  async close(): Promise<void> {
+    await (await this.#opening?.catch(() => null))?.close();
+  }
+
+  async #read<T>(read: (governance: Governance) => Promise<T>): Promise<Read<T>> {
+    try {
+      this.#opening ??= this.#open().catch((error: unknown) => {
+        this.#opening = null;
+        throw error;
+      });
+      return { value: await read(await this.#opening), problem: null };
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      return { problem: { cause: causeOf(error), text: error.message } };
+    }
+  }
+
+  async #open(): Promise<Governance> {
+    return await Governance.open({
+      cluster: this.#cluster.file,
+      identity: this.#identity,
+      crypto: nodeCrypto,
+      transport: await realTransport(),
+      clock: systemClock(),
+      timeoutMs: DEFAULT_TIMEOUT_MS,
+      views: viewStoreOf(this.#cluster),
+    });
+  }
+}
+
+function causeOf({ code, detail }: QuorateError): ReadProblem["cause"] {
+  if (code === "NOT_PERMITTED" || (code === "REFUSED" && detail.reason !== OLDER_RELEASE)) return "rights";
+  if (code === "QUORUM_UNAVAILABLE" || code === "TIMEOUT") return "quorum";
+  if (code === "INVALID_ARGUMENT") return "unknown";
+  return detail.reason === OLDER_RELEASE ? "release" : "other";
+}
+
+async function grantsOf(governance: Governance): Promise<Grants> {
+  const [{ open, clients }, names] = await Promise.all([governance.clients(), governance.names()]);
+  // "~" follows every character of a name.
+  const order = (id: string): string => `${names.get(id) ?? "~"} ${id}`;
+  const first = clients.toSorted((a, b) => (order(a.id) < order(b.id) ? -1 : 1)).slice(0, GRANTS_MAX);
+  const shown = (prefixes: readonly Uint8Array[]): (string | null)[] =>
+    prefixes.map((prefix) => (prefix.length === 0 ? null : quotedBytes(prefix)));
+  const lines = first.map(({ id, state, expiresMs, read, write }) => ({
+    key: id,
+    name: names.get(id) ?? null,
+    state,
+    expiresMs,
+    read: shown(read),
+    write: shown(write),
+  }));
+  return { open, clients: lines, count: clients.length };
+}
+
+async function proposalsOf(governance: Governance): Promise<ProposalLine[]> {
+  const proposals = (await governance.list()).toReversed();
+  return proposals.map(({ review: { title, note, notAfterMs }, steps: _, ...rest }) => ({
+    ...rest,
+    title,
+    note,
+    notAfterMs,
+  }));
+}
+
+async function recordOf(governance: Governance, before: number | undefined): Promise<RecordPage> {
+  const [page, names] = await Promise.all([governance.log({ limit: RECORD_PAGE, before }), governance.names()]);
+  const context = { crypto: nodeCrypto, chain: governance.known.chain, names };
+  const entries = page.entries.map(({ instance, timestampMs, statement, result }) => ({
+    instance,
+    timestampMs,
+    number: statement.number,
+    notAfterMs: statement.notAfterMs,
+    // Notes and faults are advice for approvers, and are about the present view.
+    description: { ...describeStatement(context, statement), notes: [], fault: null },
+    signers: statement.signatures
+      .map(({ key }) => ({ key: hex(key), name: names.get(hex(key)) ?? null }))
+      .sort((a, b) => ((a.name ?? a.key) < (b.name ?? b.key) ? -1 : 1)),
+    refusal: result.type === "refused" ? printableText(result.message) : null,
+  }));
+  return { ...page, entries };
+}

@@ -1,0 +1,40 @@
+/** Decides which key the browser gets. It never gets that of an administrator. */
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { sameBytes } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { keysFrom } from "../../protocol/config/node-keys.ts";
+import { type Identity, keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { knownChain } from "../cluster/session.ts";
+import type { ClusterChoice } from "../input/globals.ts";
+
+/**
+ * The text of a key file: the user's own key; if that is an administrator's, client.key beside the cluster file; else
+ * a new key if the cluster is open; else null.
+ * @throws QuorateError of `readIdentityFile`, for the user's own key
+ */
+export async function pageKey(cluster: ClusterChoice, identity: string): Promise<string | null> {
+  const chain = await knownChain(cluster);
+  const beside = join(dirname(cluster.path), "client.key");
+  const keys =
+    (await clientKeysIn(identity, chain)) ??
+    (existsSync(beside) ? await clientKeysIn(beside, chain).catch(unlessUnusable) : null) ??
+    (cluster.file.clients === "open" ? newIdentity(nodeCrypto) : null);
+  return keys && keyFileText("client", keys);
+}
+
+/** The role in the file is not enough, because any key can be made an administrator's. */
+async function clientKeysIn(path: string, chain: ViewChain): Promise<Identity | null> {
+  await readIdentityFile(path);
+  const { role, identity } = keysFrom(readFileSync(path), path);
+  const administers = chain.newest.administrators.some((key) => sameBytes(key, identity.signKey));
+  return role === "client" && !administers ? identity : null;
+}
+
+function unlessUnusable(error: unknown): null {
+  if (error instanceof QuorateError) return null;
+  throw error;
+}

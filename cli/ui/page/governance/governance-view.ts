@@ -1,0 +1,110 @@
+/** Shows one of the pages about governance, and reads it again while the user looks at it. */
+import { assertNever } from "../../../../protocol/base/errors.ts";
+import type { Read } from "../../api.ts";
+import { addressOf, type GovernancePlace } from "../address.ts";
+import { type Child, make, patch } from "../dom.ts";
+import type { Server } from "../server.ts";
+import { grantsPage, SEARCH_ID } from "./grants.ts";
+import { type Observed, partiesPage } from "./parties.ts";
+import { type CommandOf, commandsWith, heading, problemNote } from "./parts.ts";
+import { proposalPage, proposalsPage } from "./proposals.ts";
+import { recordPage } from "./record.ts";
+
+const REFRESH_MS = 2_000;
+/** After a slow read, the pause is this many times as long, because large lists are work for every replica. */
+const PAUSE_FACTOR = 5;
+
+const TITLES: Readonly<Record<GovernancePlace["type"], string>> = {
+  parties: "Parties",
+  grants: "Grants",
+  proposals: "Proposals",
+  proposal: "Proposal",
+  record: "Record",
+};
+
+type Draw = () => Child[];
+
+export class GovernanceView {
+  readonly element = make("div", { class: "governance", tabindex: -1 });
+  readonly #server: Server;
+  readonly #command: CommandOf;
+  #place: GovernancePlace | null = null;
+  #observed: Observed | null = null;
+  #draw: Draw = () => [];
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(server: Server, options: string) {
+    this.#server = server;
+    this.#command = commandsWith(options);
+    this.element.addEventListener("input", () => patch(this.element, this.#draw()));
+  }
+
+  /** Null hides the view. */
+  show(place: GovernancePlace | null): void {
+    if (place && this.#place && addressOf(place) === addressOf(this.#place)) return;
+    const hadFocus = this.element.contains(document.activeElement);
+    clearTimeout(this.#timer);
+    this.#place = place;
+    this.#draw = () => [];
+    this.element.replaceChildren(...(place ? [heading(TITLES[place.type], "Reading…")] : []));
+    if (!place) return;
+    // The link that the user followed is gone.
+    if (hadFocus) this.element.focus({ preventScroll: true });
+    if (place.type === "parties") this.#drawParties();
+    else void this.#refresh(place);
+  }
+
+  observe(observed: Observed): void {
+    const isFirst = this.#observed === null;
+    this.#observed = observed;
+    if (this.#place?.type === "parties") this.#drawParties();
+    else if (isFirst && this.#draw().length > 0) patch(this.element, this.#draw());
+  }
+
+  #drawParties(): void {
+    if (this.#observed) patch(this.element, partiesPage(this.#observed, this.#command));
+  }
+
+  /** If the local server fails, main.ts says so. */
+  async #refresh(place: GovernancePlace): Promise<void> {
+    const startMs = performance.now();
+    const { draw, failed } = (document.hidden ? null : await this.#read(place).catch(() => null)) ?? {};
+    if (place !== this.#place) return;
+    if (draw) {
+      this.#draw = draw;
+      patch(this.element, draw());
+    }
+    const pauseMs = failed ? REFRESH_MS : Math.max(REFRESH_MS, PAUSE_FACTOR * (performance.now() - startMs));
+    this.#timer = setTimeout(() => void this.#refresh(place), pauseMs);
+  }
+
+  async #read(place: GovernancePlace): Promise<{ readonly draw: Draw; readonly failed: boolean } | null> {
+    const drawn = <T>(read: Read<T>, page: (value: T) => Child[]) => ({
+      draw: () => (read.problem ? [heading(TITLES[place.type]), problemNote(read.problem)] : page(read.value)),
+      failed: read.problem !== null,
+    });
+    const command = this.#command;
+    switch (place.type) {
+      case "parties":
+        return null;
+      case "grants":
+        return drawn(await this.#server.grants(), (grants) => grantsPage(grants, this.#search, command));
+      case "proposals":
+        return drawn(await this.#server.proposals(), (proposals) => proposalsPage(proposals, command));
+      case "proposal":
+        return drawn(await this.#server.proposal(place.id), (proposal) =>
+          proposalPage(proposal, this.#observed?.parties.administrators ?? [], command),
+        );
+      case "record":
+        return drawn(await this.#server.record(place.before), (page) =>
+          recordPage(page, { isNewest: place.before === null }),
+        );
+      default:
+        return assertNever(place);
+    }
+  }
+
+  get #search(): string {
+    return this.element.querySelector<HTMLInputElement>(`#${SEARCH_ID}`)?.value ?? "";
+  }
+}

@@ -1,0 +1,189 @@
+/** The pages "Proposals" and of one proposal. The console signs nothing: it shows the commands that do. */
+import { timeText } from "../../../../client/base/text.ts";
+import type { ProposalInfo } from "../../../../client/governance/proposal-info.ts";
+import type { Finding, Review } from "../../../../client/governance/review.ts";
+import type { Named, ProposalLine } from "../../api.ts";
+import { addressOf } from "../address.ts";
+import { type Child, make } from "../dom.ts";
+import {
+  type CommandOf,
+  capital,
+  counted,
+  described,
+  fields,
+  heading,
+  quiet,
+  section,
+  sentence,
+  table,
+  time,
+  who,
+  whoAll,
+} from "./parts.ts";
+
+type Standing = Pick<ProposalInfo, "state" | "approvals" | "needed">;
+
+const STATES: Readonly<Record<ProposalInfo["state"], readonly [words: string, tone: string]>> = {
+  pending: ["Pending", "busy"],
+  approved: ["Approved, not executed yet", "busy"],
+  "partly-done": ["Partly executed", "busy"],
+  done: ["Executed", "good"],
+  void: ["Void", "bad"],
+  expired: ["Expired", "bad"],
+  superseded: ["Superseded", "silent"],
+};
+
+function isOpen({ state }: Standing): boolean {
+  return state === "pending" || state === "approved" || state === "partly-done";
+}
+
+function standing({ state, approvals, needed }: Standing): HTMLElement {
+  const [words, tone] = STATES[state];
+  const count = state === "pending" ? `: ${approvals.length} of ${counted(needed, "approval")}` : "";
+  return make("span", { class: `standing ${tone}` }, make("i", { class: "dot" }), `${words}${count}`);
+}
+
+function noteOf(note: string): Child {
+  return note === ""
+    ? null
+    : make("p", { class: "note" }, make("span", { class: "quiet" }, "The proposer says: "), make("bdi", {}, note));
+}
+
+export function proposalsPage(proposals: readonly ProposalLine[], command: CommandOf): Child[] {
+  const [open, ended] = [proposals.filter(isOpen), proposals.filter((proposal) => !isOpen(proposal))];
+  const list = (some: readonly ProposalLine[]): HTMLElement => make("ul", { class: "proposals" }, ...some.map(item));
+  const waiting = open.length === 1 ? "One proposal waits." : `${open.length} proposals wait.`;
+  const how = "Every command of an administrator takes --propose, and then waits here for the others. For example:";
+  return [
+    heading("Proposals", open.length === 0 ? "No proposal waits." : waiting),
+    open.length > 0 ? list(open) : command(how, "client limit 50000 --propose"),
+    ended.length > 0 ? section("Ended", list(ended)) : null,
+  ];
+}
+
+function item(proposal: ProposalLine): HTMLElement {
+  const { id, title, note, approvals, rejections, notAfterMs, reason } = proposal;
+  const votes = (verb: string, voters: readonly Named[]): Child[] =>
+    voters.length === 0 ? [] : [make("span", {}, `${verb} by `, ...whoAll(voters))];
+  return make(
+    "li",
+    { "data-id": id },
+    make("h3", {}, make("a", { href: addressOf({ type: "proposal", id }) }, capital(title))),
+    standing(proposal),
+    noteOf(note),
+    reason === null ? null : make("p", {}, sentence(reason)),
+    make(
+      "p",
+      { class: "facts" },
+      make("code", {}, id.slice(0, 12)),
+      ...votes("approved", approvals),
+      ...votes("rejected", rejections),
+      isOpen(proposal) ? make("span", {}, "valid until ", time(notAfterMs)) : null,
+    ),
+  );
+}
+
+export function proposalPage(proposal: ProposalInfo, administrators: readonly Named[], command: CommandOf): Child[] {
+  const { review, reason } = proposal;
+  const commands = commandsFor(proposal, command);
+  return [
+    heading(capital(review.title), standing(proposal), reason === null ? null : `. ${sentence(reason)}`),
+    noteOf(review.note),
+    isOpen(proposal) ? findings(review) : null,
+    section("Approvals", ballots(proposal, administrators)),
+    section("What is signed", ...signed(proposal)),
+    commands.length > 0 ? section("Run on an administrator's machine", ...commands) : null,
+  ];
+}
+
+function findings({ refusals, risks, warnings }: Review): HTMLElement {
+  const notes = (title: string, tone: string, found: readonly Finding[]): HTMLElement[] =>
+    found.map(({ text }) => make("li", { class: tone }, make("h3", {}, title), make("p", {}, sentence(text))));
+  return make(
+    "ul",
+    { class: "notes" },
+    ...notes("It cannot be approved", "bad", refusals),
+    ...notes("Approving it needs --force", "bad", risks),
+    ...notes("Warning", "busy", warnings),
+  );
+}
+
+function ballots({ approvals, rejections }: ProposalInfo, administrators: readonly Named[]): HTMLElement {
+  const cast = [
+    ...approvals.map((voter) => ({ voter, tone: "good", words: "approved" })),
+    ...rejections.map((voter) => ({ voter, tone: "bad", words: "rejected, which is only advice" })),
+  ];
+  const silent = administrators.filter(({ key }) => !cast.some(({ voter }) => voter.key === key));
+  const rows = [
+    ...cast.map(({ voter, tone, words }) => ({
+      attributes: { class: tone },
+      cells: [[make("i", { class: "dot" }), who(voter)], [words], [time(voter.castMs)]],
+    })),
+    ...silent.map((each) => ({
+      attributes: { class: "silent" },
+      cells: [[make("i", { class: "dot" }), who(each)], [make("span", { class: "quiet" }, "no answer")], []],
+    })),
+  ];
+  return table("Approvals", ["Administrator", "Answer", "Time"], rows);
+}
+
+function signed({ id, review, steps, state }: ProposalInfo): Child[] {
+  const { number, notAfterMs, dropsOldClients, parties } = review;
+  const common = fields([
+    { label: "id", value: id },
+    { label: "made", value: `${timeText(Math.floor(number / 1_000))} (number ${number})` },
+    { label: "valid until", value: timeText(notAfterMs) },
+    {
+      label: "drops old clients",
+      value: dropsOldClients ? "yes: programs need an SDK that knows level 6 first" : "no",
+    },
+  ]);
+  const items = review.steps.map((step, index) => {
+    const { state: done = "waiting", reason = null } = steps[index] ?? {};
+    const outcome = done === "done" ? "Executed." : done === "waiting" ? null : `${capital(done)}: ${reason}.`;
+    return make(
+      "li",
+      {},
+      make("h3", {}, `Step ${index + 1}: ${step.title}`),
+      ...described(step),
+      outcome && quiet(outcome),
+    );
+  });
+  return [common, make("ol", { class: "steps" }, ...items), state === "pending" ? quiet(sharesText(parties)) : null];
+}
+
+/** Parties with equal shares are named together. */
+function sharesText(parties: Review["parties"]): string {
+  const holders = new Map<string, string[]>();
+  for (const { party, replicas, administrators } of parties) {
+    const share = `${counted(replicas, "replica")} and ${counted(administrators, "administrator's key")}`;
+    const words = party === null ? `${share} have no name` : share;
+    holders.set(words, party === null ? [] : [...(holders.get(words) ?? []), party]);
+  }
+  const verb = (all: readonly string[]): string => (all.length === 1 ? "has" : "each have");
+  const parts = [...holders].map(([share, all]) =>
+    all.length === 0 ? share : `${all.join(", ")} ${verb(all)} ${share}`,
+  );
+  return `Afterwards ${parts.join("; ")}.`;
+}
+
+/** No command has --yes or --force, so `kv` shows the proposal again and asks. */
+function commandsFor({ id, state, review }: ProposalInfo, command: CommandOf): Child[] {
+  if (state === "approved" || state === "partly-done") {
+    return [command("To execute the steps that are left:", `proposal finish ${id}`)];
+  }
+  if (state !== "pending") return [];
+  const reject = command("To advise the others against it:", `proposal reject ${id}`);
+  if (review.refusals.length > 0) return [reject];
+  const file = `proposal-${id.slice(0, 12)}.json`;
+  const offline = [
+    command("Write it to a file:", `proposal export ${id} ${file}`),
+    quiet("Where the key is, run ", make("code", {}, `kv sign ${file}`), ", and bring the file back."),
+    command("Send the approval:", `proposal import ${file}`),
+  ];
+  return [
+    command("To approve it, which cannot be taken back:", `proposal approve ${id}`),
+    reject,
+    make("details", {}, make("summary", {}, "If your key is offline"), ...offline),
+  ];
+}

@@ -1,0 +1,54 @@
+/** Collects for the page what each replica reports, and who the members and administrators are. */
+import { hex } from "../../protocol/base/bytes.ts";
+import { reachedMembers } from "../../protocol/membership/address-list.ts";
+import { realTransport } from "../cluster/network.ts";
+import { askReplicas, type StatusAnswer } from "../cluster/replica-status.ts";
+import { knownAddresses, newestFile } from "../cluster/session.ts";
+import { viewNames } from "../cluster/view-names.ts";
+import type { ClusterChoice } from "../input/globals.ts";
+import type { Asker } from "../terminal/io.ts";
+import type { Named, StatusReport } from "./api.ts";
+
+/** Short, because a silent replica delays the reports of the others. */
+const STATUS_MS_MAX = 900;
+const RENEW_MS = 3_000;
+
+export class StatusReports {
+  readonly #cluster: ClusterChoice;
+  readonly #asker: Asker;
+  readonly #follow: () => Promise<void>;
+  /** The last that a quorum has confirmed. They stay when it is lost, to show who is missing. */
+  #names: ReadonlyMap<string, string> | null = null;
+  #renewAtMs = 0;
+
+  constructor(cluster: ClusterChoice, asker: Asker, follow: () => Promise<void>) {
+    this.#cluster = cluster;
+    this.#asker = asker;
+    this.#follow = follow;
+  }
+
+  async read(): Promise<Omit<StatusReport, "local">> {
+    const replicas = await askReplicas(await newestFile(this.#cluster), STATUS_MS_MAX, this.#asker);
+    if (performance.now() >= this.#renewAtMs) await this.#renew(replicas);
+    const known = await knownAddresses(this.#cluster);
+    const { administrators, administratorThreshold: threshold } = known.chain.newest;
+    const named = (key: Uint8Array): Named => ({ key: hex(key), name: this.#names?.get(hex(key)) ?? null });
+    const members = reachedMembers(known).map(({ id, host, clientPort, signKey }) => ({
+      replica: id,
+      host,
+      clientPort,
+      ...named(signKey),
+    }));
+    const byName = administrators.map(named).sort((a, b) => ((a.name ?? a.key) < (b.name ?? b.key) ? -1 : 1));
+    return { replicas, parties: { members, administrators: byName, threshold, knowsNames: this.#names !== null } };
+  }
+
+  async #renew(replicas: readonly StatusAnswer[]): Promise<void> {
+    this.#renewAtMs = performance.now() + RENEW_MS;
+    const known = await knownAddresses(this.#cluster);
+    // Not awaited, because a liar can claim a newer view each time. A later report has the result.
+    if (replicas.some(({ status }) => status && status.view > known.chain.newest.id)) this.#follow().catch(() => null);
+    const network = { transport: await realTransport(), asker: this.#asker };
+    this.#names = (await viewNames(network, known, replicas)) ?? this.#names;
+  }
+}
