@@ -6,7 +6,7 @@ import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
-import { followViews } from "../cluster/follow.ts";
+import { followViews, orders } from "../cluster/follow.ts";
 import { knownChain, knownMembers } from "../cluster/session.ts";
 import {
   chooseCluster,
@@ -94,6 +94,7 @@ function saveCommand(io: Io): Command {
             path: file,
             fresh: options.stale !== true,
             waitMs: globals.timeout ?? SAVE_WAIT_MS,
+            orderBatch: () => orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice),
             onPhase: (phase) => line.draw(() => phaseText(phase)),
             onTrouble(text) {
               line.erase();

@@ -41,6 +41,8 @@ export interface SaveOptions {
   readonly fresh: boolean;
   /** How long to wait for enough offers. */
   readonly waitMs: number;
+  /** Orders a request that changes no key. Replicas take no checkpoint before their first batch. */
+  readonly orderBatch: () => Promise<unknown>;
   readonly onPhase: (phase: SavePhase) => void;
   /** A replica sent no data or wrong data, and another one is tried. */
   readonly onTrouble: (line: string) => void;
@@ -123,6 +125,7 @@ async function choosePlan(
     if (performance.now() >= untilMs || (offers.length < view.weakQuorum && problems.every(isRefusal))) {
       throw noPlan(options, offers, problems);
     }
+    if (decided === 0 && offers.length >= view.weakQuorum) await options.orderBatch();
     await pause(ASK_AGAIN_MS);
   }
 }

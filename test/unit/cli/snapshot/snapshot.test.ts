@@ -460,7 +460,7 @@ describe("kv snapshot save", () => {
   });
 
   /** The fixture's history is of the cluster with its own ports: ask at the real ones, prove for the former. */
-  async function save(options: { fresh?: boolean; waitMs?: number; to?: string } = {}) {
+  async function save(options: { fresh?: boolean; waitMs?: number; to?: string; orderBatch?: () => void } = {}) {
     const { AdminClient } = await import("../../../../cli/snapshot/admin-client.ts");
     const { saveSnapshot } = await import("../../../../cli/snapshot/save.ts");
     const identity = newIdentity(nodeCrypto);
@@ -489,6 +489,7 @@ describe("kv snapshot save", () => {
         path: file,
         fresh: options.fresh ?? false,
         waitMs: options.waitMs ?? 700,
+        orderBatch: async () => options.orderBatch?.(),
         onPhase: ({ phase }) => phases.add(phase),
         onTrouble: (line) => troubles.push(line),
       }),
@@ -504,6 +505,21 @@ describe("kv snapshot save", () => {
     expect(phases).toEqual(["asking", "chunks", "log", "verifying"]);
     expect((await verify()).code).toBe(0);
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "s.qsnap"]);
+  });
+
+  test("a cluster that has executed nothing is made to order a batch", async () => {
+    const later = sources;
+    sources = later.map((source) => ({
+      ...source,
+      offer: async (rootsFrom) => {
+        const offer = (await source.offer(rootsFrom)) as MessageOf<"OFFER">;
+        return { ...offer, decided: 0, checkpoints: [], roots: [] };
+      },
+    }));
+    const orderBatch = (): void => {
+      sources = later;
+    };
+    expect((await save({ orderBatch, waitMs: 20_000 })).summary).toMatchObject({ checkpoint: A });
   });
 
   test("- is stdout; a pipe is written into and a link is followed, and neither is replaced", async () => {
