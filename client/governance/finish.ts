@@ -104,7 +104,7 @@ export class Finisher {
       // The cluster may also refuse this key by now, if the step removed it. Then the first error says more.
       await this.#look().catch(() => undefined);
       if (this.#steps[index]?.state !== "waiting") return;
-      throw new QuorateError(error.code, `${title} is not done: ${error.message}`, error.detail, error);
+      throw new QuorateError(error.code, `${title}: ${error.message}`, error.detail, error);
     }
     this.#note(index);
     this.#report(index, `${title} is done`);

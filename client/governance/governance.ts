@@ -15,7 +15,7 @@ import { type KnownAddresses, reachedView } from "../../protocol/membership/addr
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { ClientList } from "../admin/administration.ts";
-import { MemberRequests } from "../admin/member-requests.ts";
+import { type MemberProblem, MemberRequests } from "../admin/member-requests.ts";
 import { submitStatement } from "../admin/statements.ts";
 import { onAbort } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
@@ -52,6 +52,7 @@ import { Survey } from "./survey.ts";
 import { idPrefix, Tallies, type Tally } from "./tally.ts";
 
 const TIMEOUT_MS = 5_000;
+const NOT_ASKED: MemberProblem = { problem: "was not asked", cause: "timeout" };
 const NO_CLIENTS: ClientList = { open: false, clients: [] };
 
 export interface GovernanceOptions {
@@ -86,12 +87,16 @@ export class Governance implements AsyncDisposable {
   private constructor(options: GovernanceOptions & { readonly clock: Clock }, session: Session) {
     const { crypto, identity, clock, timeoutMs = TIMEOUT_MS } = options;
     const { cluster } = session.chain.genesis;
-    const members = new MemberRequests({ ...options, cluster });
+    const requests = new MemberRequests({ ...options, cluster });
+    // A call that is ending after `close` must not open a connection again.
+    const members: FinishParts["members"] = {
+      ask: async (member, request) => (this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(member, request)),
+    };
     const known = (): KnownAddresses => session.known;
     this.#identity = identity;
     this.#timeoutMs = timeoutMs;
     this.#session = session;
-    this.#members = members;
+    this.#members = requests;
     this.#box = new BallotBox({ crypto, clock, members, view: () => reachedView(known()), nowMs: () => this.nowMs });
     this.#reads = new GovernanceReads({ crypto, clock, members, session, timeoutMs });
     this.#parts = {
@@ -298,16 +303,23 @@ export class Governance implements AsyncDisposable {
   /** Reads the ballots again afterwards, so that of two who approve at the same time, at least one sees both. */
   async #post(id: string, ballots: readonly Ballot[], options: PostOptions & WaitOptions): Promise<ProposalInfo> {
     const { timeoutMs, signal, finish = true } = options;
-    await this.#box.post(ballots, { timeoutMs, signal });
-    const survey = await Survey.take(this.#parts, { timeoutMs, signal });
-    const tally = survey.find(id);
-    const info = survey.infoOf(tally);
-    const due = finish && isOpen(info) && info.approvals.length >= info.needed;
-    return due ? await this.#finish(survey, tally, options) : info;
+    try {
+      await this.#box.post(ballots, { timeoutMs, signal });
+      const survey = await Survey.take(this.#parts, { timeoutMs, signal });
+      const tally = survey.find(id);
+      const info = survey.infoOf(tally);
+      const due = finish && isOpen(info) && info.approvals.length >= info.needed;
+      return due ? await this.#finish(survey, tally, options) : info;
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      // The ballots may count in spite of the error, and a proposer has no other way to learn the id.
+      throw new QuorateError(error.code, error.message, { ...error.detail, proposal: id }, error);
+    }
   }
 
   async #finish(survey: Survey, tally: Tally, options: FinishOptions & WaitOptions): Promise<ProposalInfo> {
-    if (survey.stateOf(tally).state !== "done") requireOpen(survey, tally);
+    if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
+    requireOpen(survey, tally);
     const steps = await new Finisher(this.#parts, tally, survey.stepsOf(tally), options).run();
     const changesView = tally.proposal.steps.some(({ type }) => type === "reconfigure");
     // Learns the new view, and gives a new member the ballots. It fails if the proposal has removed this key.

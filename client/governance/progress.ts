@@ -2,7 +2,7 @@
  * How far a proposal has got (protocol section 11). The cluster keeps no state for proposals, so this follows from what
  * became of each step. All functions are pure.
  */
-import { hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
 import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
@@ -23,21 +23,25 @@ export interface Facts {
   readonly level: number;
   /** One for each step. */
   readonly outcomes: readonly Outcome[];
-  /** What `rightsInForce` gives; needed only if a GRANT or REVOKE is forgotten. */
+  /** May be null unless a step `needsRights`. */
   readonly rights: Rights | null;
 }
 
-/** The body of the GRANT in force for each client id, or null for a founding client. Revoked clients are missing. */
-export type Rights = ReadonlyMap<string, Uint8Array | null>;
+export interface Rights {
+  /** The ids of the clients that are not revoked, in hexadecimal digits. */
+  readonly clients: ReadonlySet<string>;
+  /** The bodies of their GRANTs, as latin1 strings. */
+  readonly grants: ReadonlySet<string>;
+}
 
-export function rightsInForce({ clients }: ClientList): Rights {
+/** Null if every client has all rights. */
+export function rightsInForce({ open, clients }: ClientList): Rights | null {
+  if (open) return null;
   const present = clients.filter(({ state }) => state !== "revoked");
-  return new Map(
-    present.map(({ id, keys, read, write, expiresMs }) => [
-      id,
-      keys && encodeGrant({ keys, expiresMs: expiresMs ?? 0, read: read.map(latin1), write: write.map(latin1) }),
-    ]),
+  const grants = present.flatMap(({ keys, read, write, expiresMs }) =>
+    keys ? [encodeGrant({ keys, expiresMs: expiresMs ?? 0, read: read.map(latin1), write: write.map(latin1) })] : [],
   );
+  return { clients: new Set(present.map(({ id }) => id)), grants: new Set(grants.map(latin1)) };
 }
 
 export function stepInfosOf({ steps }: Proposal, facts: Facts): StepInfo[] {
@@ -60,6 +64,8 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
   if (step.type === "reconfigure") return viewChangeInfo(step, facts.chain);
   const level = step.type === "upgrade" ? decoded(() => decodeUpgrade(step.body)) : null;
   if (typeof level === "number" && level <= facts.level) return DONE;
+  // So a client that was revoked in the meantime does not stop the removal of its party.
+  if (facts.rights && needsRights(step, outcome) && isInForce(step, facts.rights)) return DONE;
   switch (outcome.state) {
     case "open":
       return WAITING;
@@ -71,7 +77,6 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
       return voided(facts.level < HARDENING_LEVEL ? LATER_CHANGE : "a later change of the same thing came first");
     case "forgotten":
       if (level !== null) return voided(LATER_CHANGE);
-      if (facts.rights && isInForce(step, facts.rights)) return DONE;
       return {
         state: "superseded",
         reason: "a later change has come, and the cluster has no record of what was before it",
@@ -94,9 +99,13 @@ function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
   return WAITING;
 }
 
+/** A GRANT or REVOKE that will not be executed counts as done while what it says is in force. */
+export function needsRights({ type }: Step, { state }: Outcome): boolean {
+  return (type === "grant" || type === "revoke") && state !== "open" && state !== "executed";
+}
+
 function isInForce({ type, body }: Step, rights: Rights): boolean {
-  if (type === "revoke") return !rights.has(hex(body));
-  return type === "grant" && [...rights.values()].some((grant) => grant !== null && sameBytes(grant, body));
+  return type === "revoke" ? !rights.clients.has(hex(body)) : rights.grants.has(latin1(body));
 }
 
 function voided(reason: string): StepInfo {

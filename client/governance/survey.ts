@@ -5,9 +5,9 @@ import type { Ballot } from "../../protocol/governance/ballot.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import type { BallotBox } from "./ballot-box.ts";
-import { isOpen, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
+import { isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
 import type { ProposalInfo, StepInfo, Voter } from "./proposal-info.ts";
-import type { GovernanceReads } from "./reads.ts";
+import type { GovernanceReads, Outcome } from "./reads.ts";
 import { type ReviewContext, reviewOf } from "./review.ts";
 import { administers, type Tallies, type Tally } from "./tally.ts";
 
@@ -29,10 +29,8 @@ export async function progressOf(
 ): Promise<{ level: number; steps: StepInfo[][] }> {
   const statements = proposals.flatMap(statementsOf);
   const { level, statements: all } = await reads.standing(statements, wait);
-  const forgetsRights = statements.some(
-    ({ type }, index) => (type === "grant" || type === "revoke") && all[index]?.state === "forgotten",
-  );
-  const rights = forgetsRights ? rightsInForce(await reads.clients(wait)) : null;
+  const needed = statements.some((statement, index) => needsRights(statement, all[index] as Outcome));
+  const rights = needed ? rightsInForce(await reads.clients(wait)) : null;
   let from = 0;
   const steps = proposals.map((proposal) => {
     const outcomes = all.slice(from, from + proposal.steps.length);

@@ -2,6 +2,7 @@
 import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
 import { ATTACHED_READY_BUGS } from "./attached-ready.ts";
+import { BALLOT_BUGS } from "./ballots.ts";
 import { CONSOLE_BUGS } from "./console.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { DEPLOYMENT_BUGS } from "./deployment.ts";
@@ -65,6 +66,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...ADMINISTRATOR_BUGS,
   ...ADDRESS_BUGS,
   ...ATTACHED_READY_BUGS,
+  ...BALLOT_BUGS,
   ...DEPLOYMENT_BUGS,
   ...VOUCHING_BUGS,
   ...ONE_ANSWER_BUGS,

@@ -134,6 +134,18 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     for (const each of cluster.replicas) expect(journaled(each)).not.toContain("U");
   });
 
+  test("9.4: one that is valid for days delays the others no longer than one of 30 s, and is not decided later by itself", () => {
+    const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
+    const startMs = Math.floor(cluster.nowUs / 1000);
+    order(cluster, upgradeTo(1, { notAfterMs: startMs + 7 * 86_400_000 }));
+    cluster.request();
+    cluster.settle(10_000);
+    cluster.request();
+    cluster.settle(100);
+    expect(cluster.nowUs / 1000).toBeLessThan(startMs + 3_600_000);
+    for (const each of cluster.replicas) expect([each.executedKeys.size, journaled(each)]).toEqual([2, ".."]);
+  });
+
   test("9.5: one that the administrators did not sign is invalid for everybody", () => {
     const cluster = clusterOf({ mode, n });
     const instance = 1;

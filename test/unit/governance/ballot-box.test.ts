@@ -1,0 +1,235 @@
+/** Posting and reading ballots while f replicas lie (protocol section 11, "Proposals and ballots"). */
+import { describe, expect, it } from "vitest";
+import { Survey } from "../../../client/governance/survey.ts";
+import { EMPTY, hex } from "../../../protocol/base/bytes.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
+import { newIdentity } from "../../../protocol/crypto/identity.ts";
+import { BALLOTS_MAX, type Ballot, castBallot, slotOf } from "../../../protocol/governance/ballot.ts";
+import {
+  encodeBallots,
+  encodeHeads,
+  encodeReceipts,
+  FETCH_PATH,
+  HEADS_PATH,
+  POST_PATH,
+} from "../../../protocol/governance/ballot-requests.ts";
+import { writeProposal } from "../../../protocol/governance/proposal.ts";
+import { crypto } from "../protocol/view-fixture.ts";
+import { answering, DOWN, type Liar, Parties, SILENT, WAIT } from "./parties.ts";
+
+const IDS = [0, 1, 2, 3];
+
+/** Lists and sends these ballots, and confirms a post without keeping it. */
+function showing(listed: readonly Ballot[], sent = listed): Liar {
+  return async (request, truth) => {
+    if (request.path === HEADS_PATH) return answering(encodeHeads(listed));
+    if (request.path === FETCH_PATH) return answering(encodeBallots(sent));
+    return request.path === POST_PATH ? answering(encodeReceipts(["kept"])) : truth(request);
+  };
+}
+
+/** Answers truly, but after all who do not wait. */
+const SLOW: Liar = (request, truth) => new Promise((resolve) => setTimeout(() => resolve(truth(request)), 20));
+
+const read = async (parties: Parties): Promise<string[]> => (await parties.client().box.read(WAIT)).map(slotOf);
+
+describe("f replicas", () => {
+  it("cannot hide a ballot that n - f confirmed, although one replica hides all ballots and answers first", async () => {
+    for (const liar of IDS) {
+      const parties = new Parties({ level: 0 });
+      const [missed, down, holder] = [(liar + 1) % 4, (liar + 2) % 4, (liar + 3) % 4] as const;
+      const ballot = parties.approval(0, parties.proposal());
+      parties.liars.set(liar, showing([])).set(missed, DOWN);
+      await parties.client().box.post([ballot], WAIT);
+      parties.liars.delete(missed);
+      parties.liars.set(down, DOWN).set(holder, SLOW);
+      expect(await read(parties)).toEqual([slotOf(ballot)]);
+    }
+  });
+
+  it("can show each reader other ballots, which the readers post back to the others", async () => {
+    const parties = new Parties({ level: 0 });
+    const ballots = [parties.approval(0, parties.proposal()), parties.approval(0, parties.proposal())];
+    for (const ballot of ballots) {
+      parties.liars.set(3, showing([ballot]));
+      expect(await read(parties)).toContain(slotOf(ballot));
+    }
+    for (const id of [0, 1, 2]) expect(await parties.store(id).heads()).toHaveLength(2);
+  });
+
+  it("cannot make one id mean two things, even with an administrator's help", async () => {
+    const parties = new Parties();
+    const [proposal, other] = [await parties.approved(parties.proposal(), [0]), parties.proposal()];
+    const { id, notAfterMs } = parties.approval(1, proposal);
+    const { content } = parties.approval(1, { ...other, notAfterMs });
+    parties.liars.set(
+      3,
+      showing([castBallot(crypto, { vote: "approve", id, notAfterMs, content }, { ...parties.caster(1), nowMs: 1 })]),
+    );
+    expect(await parties.list()).toMatchObject([
+      { id: hex(id), approvals: { length: 1 }, review: { number: proposal.number } },
+    ]);
+  });
+
+  it("cannot forge a ballot, and are not asked again after a false one", async () => {
+    const parties = new Parties({ level: 0 });
+    const proposal = await parties.approved(parties.proposal(), [0]);
+    const own = parties.approval(3, proposal);
+    const forged = { ...own, administrator: parties.administrator(1).signKey };
+    const stranger = parties.approval(newIdentity(crypto), proposal);
+    const changed = { ...own, content: own.content.map((byte) => byte ^ 1) };
+    for (const [liar, paths] of [
+      [showing([forged]), [HEADS_PATH]],
+      [showing([own], [forged]), [HEADS_PATH, FETCH_PATH]],
+      [showing([own], [changed]), [HEADS_PATH, FETCH_PATH]],
+      [showing([stranger]), [HEADS_PATH, POST_PATH]],
+    ] as const) {
+      const asked: string[] = [];
+      parties.liars.set(3, (request, truth) => {
+        asked.push(request.path);
+        return liar(request, truth);
+      });
+      expect(await read(parties)).toEqual([slotOf(parties.approval(0, proposal))]);
+      expect(asked).toEqual(paths);
+    }
+  });
+
+  it("cannot stall a reader by listing ballots first and never sending them", async () => {
+    const parties = new Parties({ level: 0 });
+    const proposal = await parties.approved(parties.proposal(), [0]);
+    const heads = [parties.approval(3, proposal), ...(await parties.store(0).heads())];
+    for (const id of [0, 1, 2]) parties.liars.set(id, SLOW);
+    parties.liars.set(3, async (request, truth) => {
+      if (request.path === HEADS_PATH) return answering(encodeHeads(heads));
+      return (request.path === FETCH_PATH ? SILENT : DOWN)(request, truth);
+    });
+    expect(await read(parties)).toEqual([slotOf(parties.approval(0, proposal))]);
+  });
+
+  it("cannot turn an approval back into the rejection that came before it", async () => {
+    const parties = new Parties();
+    const proposal = parties.proposal();
+    parties.liars.set(3, showing([parties.rejection(1, proposal)]));
+    await parties.approved(proposal, [1]);
+    expect(await parties.info(proposal)).toMatchObject({ approvals: { length: 1 }, rejections: [] });
+  });
+});
+
+describe("more than f replicas", () => {
+  it("that do not confirm or deliver make the call fail, with their reasons", async () => {
+    const parties = new Parties({ level: 0 });
+    const ballot = parties.approval(0, parties.proposal());
+    parties.liars.set(0, DOWN);
+    parties.files(1).beforeWrite = () => Promise.reject(new Error("ENOSPC"));
+    await expect(parties.client().box.post([ballot], WAIT)).rejects.toMatchObject({
+      code: "QUORUM_UNAVAILABLE",
+      message: expect.stringContaining("replica 0: no answer in time, replica 1: cannot write to its disk"),
+    });
+    // Replica 2 is the only one that lists the ballot now, so it must deliver it or not count.
+    parties.liars.set(3, showing([]));
+    parties.liars.set(2, (request, truth) => (request.path === FETCH_PATH ? DOWN(request, truth) : truth(request)));
+    await expect(read(parties)).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE", detail: { have: 2, need: 3 } });
+  });
+
+  it("that are unreachable for a moment are asked again", async () => {
+    const parties = new Parties({ level: 0 });
+    let refusals = 6;
+    const restarting: Liar = async (request, truth) =>
+      refusals-- > 0 ? { problem: "not running", cause: "unreachable" } : truth(request);
+    parties.liars.set(0, restarting).set(1, restarting);
+    await parties.approved(parties.proposal(), [0]);
+    expect(await read(parties)).toHaveLength(1);
+  });
+
+  it("that are silent are waited for only until the caller aborts", async () => {
+    const parties = new Parties({ level: 0 });
+    parties.liars.set(0, SILENT).set(1, SILENT);
+    const reading = parties.client().box.read({ ...WAIT, signal: AbortSignal.timeout(5) });
+    await expect(reading).rejects.toMatchObject({ code: "ABORTED" });
+  });
+});
+
+describe("one administrator", () => {
+  it("cannot withdraw or change a ballot of another, and its approval counts only if it signs every step", async () => {
+    const parties = new Parties({ threshold: 2 });
+    const proposal = await parties.approved(parties.proposal(), [0]);
+    const theirs = { administrator: parties.administrator(0).signKey };
+    const { box } = parties.client();
+    await expect(box.post([{ ...parties.rejection(1, proposal), ...theirs }], WAIT)).rejects.toThrow("signature false");
+    const content = writeProposal(new Writer(), proposal).raw(new Uint8Array(64)).finish();
+    const { id, notAfterMs } = parties.approval(1, proposal);
+    await box.post([castBallot(crypto, { vote: "approve", id, notAfterMs, content }, parties.caster(1))], WAIT);
+    expect(await parties.list()).toMatchObject([{ state: "pending", approvals: [{ key: hex(theirs.administrator) }] }]);
+  });
+
+  it("counts once, however many approvals it spreads over the replicas", async () => {
+    const parties = new Parties();
+    const proposal = parties.proposal();
+    for (const id of IDS) await parties.store(id).post(parties.approval(0, proposal));
+    expect(await parties.info(proposal)).toMatchObject({ state: "pending", approvals: { length: 1 } });
+  });
+});
+
+describe("an id", () => {
+  it("may be shortened while only one proposal begins with it", async () => {
+    const parties = new Parties();
+    const proposal = parties.proposal();
+    const byPrefix = new Map<string, string>();
+    let note = "";
+    const prefix = (): string => parties.idOf({ ...proposal, note }).slice(0, 4);
+    for (let count = 0; !byPrefix.has(prefix()); note = `${count++}`) byPrefix.set(prefix(), note);
+    const twin = await parties.approved({ ...proposal, note }, [0]);
+    const find = async (digits: string) => (await Survey.take(parties.client(), WAIT)).find(digits).proposal.note;
+    expect(await find(prefix().toUpperCase())).toBe(note);
+    await parties.approved({ ...proposal, note: byPrefix.get(prefix()) as string }, [1]);
+    await expect(find(prefix())).rejects.toMatchObject({ detail: { reason: "AMBIGUOUS" } });
+    expect(await find(parties.idOf(twin))).toBe(note);
+    await expect(find("0".repeat(64))).rejects.toMatchObject({ detail: { reason: "NOT_FOUND" } });
+    await expect(find("7f")).rejects.toThrow("4 to 64 hexadecimal digits");
+  });
+
+  it("of a proposal with a step of a later release says so", async () => {
+    const parties = new Parties();
+    const proposal = parties.proposal([{ type: "revoke", body: EMPTY }]);
+    const { id, notAfterMs, content } = parties.approval(0, proposal);
+    const later = Uint8Array.from(content).fill(200, 22, 23);
+    await parties
+      .client()
+      .box.post([castBallot(crypto, { vote: "approve", id, notAfterMs, content: later }, parties.caster(0))], WAIT);
+    await expect(parties.info(proposal)).rejects.toMatchObject({ detail: { reason: "UNKNOWN_STEP" } });
+  });
+});
+
+it("a flood of ballots: with 16 administrators at their quota and a lying replica, each is fetched once", async () => {
+  const parties = new Parties({ administrators: 16, threshold: 11 });
+  const step = { type: "revoke", body: new Uint8Array(32) } as const;
+  const flood = (by: number, count: number): Ballot[] =>
+    Array.from({ length: count }, () => parties.approval(by, parties.proposal([step])));
+  const hidden = flood(0, 4 * BALLOTS_MAX);
+  const ballots = [...Array(16).keys()].flatMap((by) => flood(by, BALLOTS_MAX));
+  await parties.client().box.post(ballots, WAIT);
+  parties.liars.set(3, showing(hidden, hidden.slice(-BALLOTS_MAX)));
+  parties.traffic.clear();
+  let verified = 0;
+  const counting = {
+    ...crypto,
+    verify: (...args: Parameters<typeof crypto.verify>) => ++verified > 0 && crypto.verify(...args),
+  };
+  const client = parties.client(parties.administrator(0), counting);
+  const { length } = await parties.list(client);
+  expect(length).toBeGreaterThanOrEqual(ballots.length);
+  expect(verified).toBeLessThanOrEqual(ballots.length + BALLOTS_MAX);
+  // A slow machine may ask a second replica for some.
+  expect(parties.traffic.get(FETCH_PATH)?.bytes).toBeLessThan(2 * encodeBallots(ballots).length);
+
+  // The next listing of this client needs only the heads, and correct replicas get nothing that they would refuse.
+  parties.liars.set(3, DOWN);
+  parties.traffic.clear();
+  verified = 0;
+  expect(await parties.list(client)).toHaveLength(ballots.length);
+  expect([verified, parties.traffic.get(FETCH_PATH), parties.traffic.get(POST_PATH)]).toEqual([
+    0,
+    undefined,
+    undefined,
+  ]);
+});

@@ -1,0 +1,339 @@
+/** The states of a proposal, and how it is finished (protocol section 11, "Proposals and ballots"). */
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import type { FinishParts } from "../../../client/governance/finish.ts";
+import { planOf } from "../../../client/governance/plan.ts";
+import type { ProposedChange } from "../../../client/governance/steps.ts";
+import { hex, latin1, utf8 } from "../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import { clientIdOf, type Identity, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
+import { type Proposal, statementsOf } from "../../../protocol/governance/proposal.ts";
+import { STATEMENT_TYPES, type Statement } from "../../../protocol/ordering/administration.ts";
+import { crypto } from "../protocol/view-fixture.ts";
+import { answering, DAY_MS, Parties, someGrant, WAIT } from "./parties.ts";
+
+const THREE = [0, 1, 2];
+const stepOf = (proposal: Proposal, index: number): Statement => statementsOf(proposal)[index] as Statement;
+
+function administrators(parties: Parties, indexes: readonly number[], threshold = 3): ProposedChange {
+  return { type: "administrators", keys: indexes.map((index) => parties.administrator(index).signKey), threshold };
+}
+
+function atOnce(parties: Parties, change: ProposedChange): void {
+  for (const step of parties.proposal(change).steps) parties.atOnce(step);
+}
+
+/** Invitation, join, name, grant, name, and last the administrators without number 3. */
+function replacement(parties: Parties): Proposal {
+  const member = parties.keys.newMember(4);
+  const change = { type: "replace", id: 3, member } as const;
+  const { next } = planOf(crypto, parties.view, { ...change, ready: null });
+  parties.joining.add(4);
+  return parties.proposal([
+    ...parties.steps({ ...change, name: "erin" }),
+    ...parties.steps(someGrant("erin")),
+    ...parties.steps(administrators(parties, THREE), next),
+  ]);
+}
+
+describe("the state of a proposal", () => {
+  it("is pending, approved and done; rejections are only advice", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(parties.proposal(), [0, 1]);
+    await parties.client().box.post([parties.rejection(2, proposal), parties.rejection(3, proposal)], WAIT);
+    expect(await parties.info(proposal)).toMatchObject({ state: "pending", needed: 3, rejections: { length: 2 } });
+    await expect(parties.finish(proposal)).rejects.toMatchObject({ detail: { reason: "PENDING", have: 2, need: 3 } });
+    await parties.approved(proposal, [2]);
+    expect(await parties.info(proposal)).toMatchObject({ state: "approved", rejections: { length: 1 } });
+    expect(parties.ordered).toEqual([]);
+    await parties.finish(proposal);
+    await parties.finish(proposal);
+    expect(await parties.info(proposal)).toMatchObject({ state: "done", reason: null, steps: [{ state: "done" }] });
+    expect(parties.ordered).toHaveLength(1);
+  });
+
+  it("is expired after its not-after time, unless it is done", async () => {
+    const parties = new Parties();
+    const [late, done] = [
+      await parties.approved(parties.proposal(), THREE),
+      await parties.approved(parties.proposal(), THREE),
+    ];
+    await parties.finish(done);
+    parties.nowMs += 8 * DAY_MS;
+    expect((await parties.list()).map(({ state }) => state)).toEqual(["expired", "done"]);
+    await expect(parties.finish(late)).rejects.toMatchObject({ code: "REFUSED", detail: { reason: "EXPIRED" } });
+  });
+
+  it("is void after a later change of its subject or of the view, and then no step is sent", async () => {
+    const parties = new Parties();
+    const app = newIdentity(crypto);
+    const id = hex(clientIdOf(crypto, app));
+    const grant = parties.proposal({ type: "grant", keys: publicKeysBytes(app), read: ["a"], name: "bob/app" });
+    const [setF, other] = [parties.proposal({ type: "setF", f: 0 }), parties.proposal()];
+    for (const proposal of [grant, setF, other]) await parties.approved(proposal, THREE);
+    atOnce(parties, { type: "name", names: [{ key: id, name: "carol/app" }] });
+    atOnce(parties, administrators(parties, THREE));
+    expect(await parties.list()).toMatchObject([
+      { state: "void", reason: "step 2: a later change of the same thing came first" },
+      { state: "void", reason: "another change of view 0 came first" },
+      { state: "approved" },
+    ]);
+    parties.ordered.length = 0;
+    await expect(parties.finish(grant)).rejects.toMatchObject({
+      detail: { reason: "VOID", proposal: parties.idOf(grant) },
+    });
+    expect(parties.ordered).toEqual([]);
+  });
+
+  it("is void with the cluster's reason if a step is refused", async () => {
+    const parties = new Parties();
+    atOnce(parties, { type: "limitClients", maxClients: 1 });
+    atOnce(parties, someGrant());
+    const proposal = await parties.approved(parties.proposal(someGrant("bob/app")), THREE);
+    await expect(parties.finish(proposal)).rejects.toThrow(/is void: step 1: the cluster refused it: ".*client/);
+    expect((await parties.info(proposal)).steps.map(({ state }) => state)).toEqual(["void", "waiting"]);
+  });
+
+  it("goes on after a REVOKE of a client that has lost its rights in the meantime, but not if it has got new ones", async () => {
+    const parties = new Parties();
+    const [early, never, back] = [newIdentity(crypto), newIdentity(crypto), newIdentity(crypto)] as const;
+    const revoke = (client: Identity): ProposedChange => ({ type: "revoke", id: hex(clientIdOf(crypto, client)) });
+    const grant = (client: Identity): ProposedChange => ({ type: "grant", keys: publicKeysBytes(client), read: ["a"] });
+    atOnce(parties, grant(early));
+    const changes = [revoke(early), revoke(never), administrators(parties, THREE)];
+    const leaving = await parties.approved(parties.proposal(changes.flatMap((change) => parties.steps(change))), THREE);
+    const undone = await parties.approved(parties.proposal(revoke(back)), THREE);
+    atOnce(parties, revoke(early));
+    atOnce(parties, grant(back));
+    await parties.finish(leaving);
+    expect(parties.view.administrators).toHaveLength(3);
+    await expect(parties.finish(undone)).rejects.toMatchObject({ detail: { reason: "VOID" } });
+  });
+
+  it("below level 6, is done while its rights are in force, void if it never had the approvals, or else superseded", async () => {
+    const parties = new Parties({ level: 5 });
+    const unapproved = await parties.approved(parties.proposal(), [0]);
+    const upgrade = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
+    const done: Proposal[] = [];
+    for (const change of [
+      someGrant(),
+      { type: "revoke", id: "0".repeat(64) },
+      { type: "limitClients", maxClients: 9 },
+      someGrant(),
+    ] as const) {
+      done.push(await parties.approved(parties.proposal(change), THREE));
+      await parties.finish(done.at(-1) as Proposal);
+    }
+    const states = await Promise.all(
+      [unapproved, upgrade, ...done].map(async (each) => (await parties.info(each)).state),
+    );
+    expect(states).toEqual(["void", "void", "done", "done", "superseded", "done"]);
+  });
+
+  it("follows the present threshold, and a lower one executes nothing by itself", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(parties.proposal(), THREE);
+    atOnce(parties, administrators(parties, [0, 1, 2, 3], 4));
+    expect(await parties.info(proposal)).toMatchObject({ state: "pending", needed: 4 });
+    atOnce(parties, administrators(parties, [0, 1, 2, 3], 2));
+    expect(await parties.info(proposal)).toMatchObject({ state: "approved", needed: 2 });
+  });
+});
+
+describe("finishing", () => {
+  it.each([0, 5])("raises level %i to the newest, days after the proposal", async (level) => {
+    const parties = new Parties({ level });
+    const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), [1, 2, 3]);
+    parties.nowMs += 6 * DAY_MS;
+    await parties.finish(proposal);
+    expect(parties.bench.executor.level).toBe(LEVEL_NEWEST);
+    expect((await parties.info(proposal)).state).toBe("done");
+  });
+
+  it("sends no UPGRADE while too few members know the level, because it would hold up the cluster", async () => {
+    const parties = new Parties({ level: 5 });
+    const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
+    for (const id of [1, 2]) {
+      parties.liars.set(id, async (request, truth) =>
+        request.path === "/status" ? answering(utf8(id === 1 ? '{"levelNewest":5}' : "{")) : truth(request),
+      );
+    }
+    await expect(parties.finish(proposal)).rejects.toMatchObject({
+      code: "LEVEL_UNKNOWN",
+      detail: { replicas: [1, 2] },
+    });
+    expect(parties.ordered).toEqual([]);
+    parties.liars.delete(1);
+    await parties.finish(proposal);
+  });
+
+  it("invites a joining replica, waits for its READY, and reports each step", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(replacement(parties), THREE);
+    parties.joining.clear();
+    await expect(parties.finish(proposal, { waitMs: 1_000 })).rejects.toMatchObject({
+      code: "TIMEOUT",
+      detail: { step: 1 },
+    });
+    expect((await parties.info(proposal)).state).toBe("approved");
+    const said: string[] = [];
+    await parties.finish(proposal, { onProgress: ({ text }) => said.push(text) === 2 && parties.joining.add(4) });
+    const waiting = "waiting for replica 4: it fetches the state";
+    expect(said).toEqual([waiting, waiting, ...[2, 3, 4, 5, 6].map((step) => `step ${step} of 6 is done`)]);
+    expect(parties.view.members.map(({ id }) => id)).toEqual([0, 1, 2, 4]);
+  });
+
+  it("stops waiting for a READY when another change of the view comes first", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(replacement(parties), THREE);
+    parties.joining.clear();
+    const onProgress = (): void => (parties.view.id === 0 ? atOnce(parties, { type: "setF", f: 0 }) : undefined);
+    await expect(parties.finish(proposal, { onProgress })).rejects.toThrow(
+      "step 2: another change of view 0 came first",
+    );
+  });
+
+  it("attaches the READY of a member's new keys", async () => {
+    const parties = new Parties();
+    const { signKey, boxKey } = parties.keys.newMember(1);
+    parties.joining.add(1);
+    await parties.finish(
+      await parties.approved(parties.proposal({ type: "rotateKey", id: 1, signKey, boxKey }), THREE),
+    );
+    expect(hex(parties.view.members[1]?.signKey ?? "")).toBe(hex(signKey));
+  });
+
+  it.each([
+    ["a replacement", LEVEL_NEWEST, replacement],
+    ["an upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
+  ])("a restart between any two steps of %s, of the replicas and of whoever finishes", async (_, level, proposalOf) => {
+    const parties = new Parties({ level });
+    const proposal = await parties.approved(proposalOf(parties), THREE);
+    const sent = proposal.steps.filter(({ type }) => type !== "invite").map(({ type }) => type);
+    for (const [count] of sent.entries()) {
+      expect((await parties.info(proposal)).state).toBe(count === 0 ? "approved" : "partly-done");
+      const parts = parties.client();
+      const submit: FinishParts["submit"] = (signed, wait) =>
+        parts.submit(signed, wait).then(() => Promise.reject(new Error("crash")));
+      await expect(parties.finish(proposal, {}, { ...parts, submit })).rejects.toThrow("crash");
+      parties.restart();
+    }
+    expect((await parties.info(proposal)).state).toBe("done");
+    expect(parties.ordered.map(({ type }) => type)).toEqual(sent);
+  });
+
+  it("goes on if an answer is lost, and fails if the step is", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(replacement(parties), THREE);
+    const parts = parties.client();
+    const lost = (): Promise<never> => Promise.reject(new QuorateError("UNKNOWN_OUTCOME", "timed out"));
+    await expect(parties.finish(proposal, {}, { ...parts, submit: lost })).rejects.toThrow("step 2 of 6: timed out");
+    await parties.finish(proposal, {}, { ...parts, submit: (signed, wait) => parts.submit(signed, wait).then(lost) });
+    expect((await parties.info(proposal)).state).toBe("done");
+  });
+
+  it.each([
+    ["a replacement", LEVEL_NEWEST, replacement],
+    ["an upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
+  ])("of %s by several parties at once succeeds for all", async (_, level, proposalOf) => {
+    const parties = new Parties({ level });
+    const proposal = await parties.approved(proposalOf(parties), THREE);
+    await Promise.all(THREE.map((index) => parties.finish(proposal, {}, parties.client(parties.administrator(index)))));
+    expect((await parties.info(proposal)).state).toBe("done");
+  });
+});
+
+describe("one administrator", () => {
+  it("cannot void a proposal without approvals of others", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(parties.proposal(), THREE);
+    const rival = await parties.approved(parties.proposal(proposal.steps), [3]);
+    expect(parties.send(stepOf(rival, 0), [3])).toBe("refused");
+    await parties.client().box.post([parties.rejection(3, proposal)], WAIT);
+    await parties.finish(proposal);
+    expect((await parties.list()).map(({ state }) => state)).toEqual(["done", "pending"]);
+  });
+
+  it("cannot break the list for the others with steps that are malformed", async () => {
+    const parties = new Parties();
+    const valid = [...replacement(parties).steps, ...parties.steps({ type: "limitClients", maxClients: 9 })];
+    const step = fc
+      .record({
+        of: fc.constantFrom(...valid),
+        type: fc.option(fc.constantFrom(...STATEMENT_TYPES)),
+        at: fc.nat(),
+        byte: fc.nat(255),
+        cut: fc.boolean(),
+      })
+      .map(({ of, type, at, byte, cut }) => {
+        const index = at % of.body.length;
+        const body = cut ? of.body.subarray(0, index) : Uint8Array.from(of.body).fill(byte, index, index + 1);
+        return { type: type ?? of.type, body };
+      });
+    const numbers = [0, parties.nowMs * 1_000, Number.MAX_SAFE_INTEGER - 100];
+    const proposals = fc
+      .sample(fc.array(step, { minLength: 8, maxLength: 8 }), 60)
+      .map((steps, index) => parties.proposal(steps, { number: numbers[index % 3] as number }));
+    await parties.client().box.post(
+      proposals.map((proposal) => parties.approval(3, proposal)),
+      WAIT,
+    );
+    expect(await parties.list()).toHaveLength(proposals.length);
+    expect((await parties.info(await parties.approved(parties.proposal(), [0]))).state).toBe("pending");
+  });
+
+  it("can hide its approval and send only some steps; the others see that, and finish the rest", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(parties.proposal(someGrant("bob/app")), [0, 1]);
+    expect(parties.send(stepOf(proposal, 1), [0, 1, 3])).toBe("executed");
+    expect(await parties.info(proposal)).toMatchObject({
+      state: "partly-done",
+      steps: [{ state: "waiting" }, { state: "done" }],
+    });
+    await parties.finish(await parties.approved(proposal, [2]));
+    expect(parties.ordered.map(({ type }) => type)).toEqual(["name", "grant"]);
+  });
+
+  it("can spoil a proposal of several levels by sending its last step first", async () => {
+    const parties = new Parties({ level: 3 });
+    const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
+    parties.send(stepOf(proposal, proposal.steps.length - 1), THREE);
+    await expect(parties.finish(proposal)).rejects.toThrow("below level 6 that voids all earlier ones");
+  });
+});
+
+describe("a removed administrator", () => {
+  it("cannot approve, or count in a pending proposal", async () => {
+    const parties = new Parties();
+    const proposal = await parties.approved(parties.proposal(), [0, 1, 3]);
+    const old = parties.approval(3, proposal);
+    atOnce(parties, administrators(parties, THREE));
+    expect(await parties.info(proposal)).toMatchObject({ state: "pending", approvals: { length: 2 } });
+    expect(await parties.store(0).post(old)).toBe("stranger");
+    await expect(parties.client(parties.administrator(3)).box.read(WAIT)).rejects.toMatchObject({
+      code: "NOT_PERMITTED",
+    });
+
+    // Whoever has kept its ballot can post it again once the key returns.
+    atOnce(parties, administrators(parties, [0, 1, 2, 3]));
+    await parties.client().box.post([old], WAIT);
+    expect((await parties.info(proposal)).state).toBe("approved");
+  });
+
+  it("does not sign the steps after its removal, which one signature of it would void", async () => {
+    const parties = new Parties();
+    // Signatures are chosen in the order of their keys.
+    const order = [0, 1, 2, 3].sort((a, b) =>
+      latin1(parties.administrator(a).signKey) < latin1(parties.administrator(b).signKey) ? -1 : 1,
+    );
+    const steps = [administrators(parties, order.slice(1)), someGrant()].flatMap(
+      (change) => parties.proposal(change).steps,
+    );
+    const proposal = await parties.approved(parties.proposal(steps), order);
+    await parties.finish(proposal, {}, parties.client(parties.administrator(order[1] as number)));
+    const signers = parties.ordered.map(({ signatures }) => signatures.map(({ key }) => hex(key)));
+    const keys = order.map((index) => hex(parties.administrator(index).signKey));
+    expect(signers).toEqual([keys.slice(0, 3), keys.slice(1)]);
+  });
+});
