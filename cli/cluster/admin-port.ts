@@ -81,6 +81,7 @@ export type HttpBytes =
 export const DENIED = 401;
 export const FORBIDDEN = 403;
 export const NOT_FOUND = 404;
+export const NEEDS_KEY = "answers only with a key (--identity)";
 export const NOT_RUNNING = "not running";
 
 export function adminUrl({ host, adminPort, direct }: Omit<AdminAddress, "id">, path: string): string {
@@ -159,7 +160,7 @@ export async function httpBytes(
     if (!response.ok) {
       await response.body?.cancel();
       const { status } = response;
-      return { problem: status === FORBIDDEN ? "answers only with a key (--identity)" : `HTTP ${status}`, status };
+      return { problem: status === FORBIDDEN ? NEEDS_KEY : `HTTP ${status}`, status };
     }
     const bytes = await bodyOf(response, bytesMax);
     return bytes ? { bytes, problem: null } : { problem: "answers too much" };

@@ -16,6 +16,7 @@ import {
 import { systemClock } from "../../client/base/clock.ts";
 import type { Transport } from "../../client/base/ports.ts";
 import { EMPTY, fromHex, hex } from "../../protocol/base/bytes.ts";
+import { type Identity, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { isLoopback, isThisMachine } from "../../server/ports/this-machine.ts";
@@ -24,9 +25,11 @@ import {
   type AdminAddress,
   type AdminGet,
   adminGet,
+  askerOf,
   DENIED,
   FORBIDDEN,
   type HttpBytes,
+  NEEDS_KEY,
   NOT_RUNNING,
   sealedBytes,
 } from "./admin-port.ts";
@@ -45,6 +48,8 @@ export type MemberAddress = AdminAddress & { readonly clientPort?: number; reado
 export interface MemberGet extends AdminGet {
   /** The real network by default. */
   readonly transport?: Transport;
+  /** With it, the client port can be asked without an `asker`. */
+  readonly clusterId?: string;
 }
 
 /** `tried` names each port with its problem. */
@@ -61,22 +66,17 @@ interface Kept {
 }
 
 const clock = systemClock();
+let stranger: Identity | null = null;
 const kept = new WeakMap<Transport, Map<string, Kept>>();
 
 export async function askMember(address: MemberAddress, path: string, options: MemberGet): Promise<MemberBytes> {
   const { asker, timeoutMs } = options;
   const member = memberAt(address);
-  if (!member || !asker) {
-    const answer = await adminGet(address, path, options);
-    if (answer.problem === null) return answer;
-    const hint = member ? "; the client port answers only with a key (--identity)" : "";
-    return { ...answer, tried: `${portText("admin", address.adminPort, answer)}${hint}` };
-  }
+  if (!member || !asker) return await askWithoutKey(address, path, options);
   const connections = keptFor(options.transport ?? (await realTransport()), asker);
   const startMs = clock.monotonicMs();
-  const elapsedMs = (): number => clock.monotonicMs() - startMs;
   const atAdmin = (connectMs: number | null): Promise<HttpBytes> =>
-    atAdminPort(address, path, { ...options, connectMs, timeoutMs: Math.max(1, Math.ceil(timeoutMs - elapsedMs())) });
+    atAdminPort(address, path, { ...options, connectMs, timeoutMs: msUntil(startMs + timeoutMs) });
 
   const atClient = atClientPort(connections, member, { ...options, path });
   const slow = await isSlowToConnect(atClient, () => connections.requests.isConnected(member), timeoutMs);
@@ -91,10 +91,40 @@ export async function askMember(address: MemberAddress, path: string, options: M
   // A refused request may need no signature at the admin port, and so no right clock.
   const isFinal = answer.problem === null ? answer.status !== FORBIDDEN : answer.cause === "timeout" && !early;
   if (isFinal) return { ...client, tried };
-  const admin = await (early ?? atAdmin(answer === TOO_OLD ? null : Math.max(SILENT_MS, 2 * elapsedMs())));
+  const admin = await (early ??
+    atAdmin(answer === TOO_OLD ? null : Math.max(SILENT_MS, 2 * (clock.monotonicMs() - startMs))));
   if (admin.problem === null) return admin;
   const clearer = answer.problem === null ? client : clearerOf(client, admin);
   return { ...clearer, tried: `${tried}; ${portText("admin", address.adminPort, admin)}` };
+}
+
+/**
+ * Here the admin port comes first, because replicas count a stranger at the client port as a fault. If it is shut, a
+ * new key gets the answer of an open cluster, and otherwise shows that the replica runs.
+ */
+async function askWithoutKey(address: MemberAddress, path: string, options: MemberGet): Promise<MemberBytes> {
+  const { clusterId, timeoutMs } = options;
+  const hasOtherPort = clusterId !== undefined && memberAt(address) !== null;
+  const endMs = clock.monotonicMs() + timeoutMs;
+  const admin = await atAdminPort(address, path, {
+    ...options,
+    connectMs: hasOtherPort ? Math.min(SILENT_MS, timeoutMs / 4) : null,
+  });
+  if (admin.problem === null) return admin;
+  if (!hasOtherPort || !isShut(admin)) return { ...admin, tried: portText("admin", address.adminPort, admin) };
+  stranger ??= newIdentity(nodeCrypto);
+  const asker = askerOf(clusterId, stranger);
+  const answer = await askMember(address, path, { ...options, asker, timeoutMs: msUntil(endMs) });
+  if (answer.problem === null || answer.status !== FORBIDDEN) return answer;
+  return { ...answer, problem: NEEDS_KEY, tried: answer.tried.replace(answer.problem, NEEDS_KEY) };
+}
+
+function msUntil(endMs: number): number {
+  return Math.max(1, Math.ceil(endMs - clock.monotonicMs()));
+}
+
+function isShut({ problem }: Failure): boolean {
+  return problem === NOT_RUNNING || problem === NO_CONNECTION;
 }
 
 /** A key that may not connect gets the status with which the route would refuse it. */
@@ -104,9 +134,8 @@ function failureOf({ problem, cause }: MemberProblem, { secret }: MemberGet): Fa
 
 /** Of two failures, the one that says more about the replica. */
 function clearerOf(client: Failure, admin: Failure): Failure {
-  const isShut = admin.problem === NOT_RUNNING || admin.problem === NO_CONNECTION;
-  if (client.problem === TOO_OLD.problem) return isShut ? { problem: OLD_AND_SHUT } : admin;
-  return admin.status !== undefined || (client.problem === NOT_RUNNING && !isShut) ? admin : client;
+  if (client.problem === TOO_OLD.problem) return isShut(admin) ? { problem: OLD_AND_SHUT } : admin;
+  return admin.status !== undefined || (client.problem === NOT_RUNNING && !isShut(admin)) ? admin : client;
 }
 
 /** `askMember` in the form of `MemberRequests.ask`. The body of an answer with an error status is left out. */
@@ -181,7 +210,7 @@ async function atAdminPort(
   if (silent) return { problem: NO_CONNECTION };
   const left = (): AdminGet => ({
     ...options,
-    timeoutMs: Math.max(1, Math.ceil(startMs + timeoutMs - clock.monotonicMs())),
+    timeoutMs: msUntil(startMs + timeoutMs),
   });
   const answer = await adminGet(address, path, left());
   if (answer.problem !== NOT_RUNNING || !(await isOwnOuterAddress(address.host))) return answer;

@@ -10,7 +10,7 @@ import { type ClusterFile, keySchema } from "../../protocol/membership/cluster.t
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import type { Asker } from "../terminal/io.ts";
 import { FORBIDDEN, NOT_RUNNING } from "./admin-port.ts";
-import { askMember, type MemberAddress, type MemberBytes } from "./member-ports.ts";
+import { askMember, type MemberAddress, type MemberBytes, type MemberGet } from "./member-ports.ts";
 
 const count = z.int().min(0);
 /** Since 1970, up to the largest time that a `Date` can hold. */
@@ -194,11 +194,12 @@ function isLinked(replica: number, answers: readonly StatusAnswer[], file: Clust
 /** An answer of another replica or cluster at that address does not count. */
 export async function askReplica(
   member: MemberAddress,
-  { clusterId, ...limits }: { clusterId: string; timeoutMs: number; asker: Asker | null },
+  asking: { clusterId: string; timeoutMs: number; asker: Asker | null },
 ): Promise<StatusAnswer> {
+  const { clusterId } = asking;
   const { id: replica, host, adminPort } = member;
   const about = { replica, host, adminPort };
-  const body = await memberText(member, "/status", limits);
+  const body = await memberText(member, "/status", asking);
   if (body.problem !== null) {
     const { problem, tried } = body;
     return { ...about, status: null, problem, refuses: body.status === FORBIDDEN, tried };
@@ -227,8 +228,8 @@ const ANSWER_BYTES_MAX = 1024 * 1024;
 export async function memberText(
   member: MemberAddress,
   path: string,
-  { timeoutMs, asker }: { readonly timeoutMs: number; readonly asker: Asker | null },
+  asking: Pick<MemberGet, "timeoutMs" | "asker" | "clusterId">,
 ): Promise<{ readonly text: string; readonly problem: null } | Exclude<MemberBytes, { readonly problem: null }>> {
-  const answer = await askMember(member, path, { timeoutMs, bytesMax: ANSWER_BYTES_MAX, asker });
+  const answer = await askMember(member, path, { ...asking, bytesMax: ANSWER_BYTES_MAX });
   return answer.problem === null ? { text: Buffer.from(answer.bytes).toString("utf8"), problem: null } : answer;
 }

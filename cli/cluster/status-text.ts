@@ -222,9 +222,9 @@ export function alarmLines(cluster: Pick<ClusterStatus, "replicas">, nowMs: numb
 export function statusLines(cluster: ClusterStatus, nowMs: number): string {
   const top = furthest(cluster);
   const time = new Date(nowMs).toISOString();
-  const lines = cluster.replicas.map(({ replica, status, problem, name, signKey = "" }) => {
+  const lines = cluster.replicas.map(({ replica, status, problem, tried, name, signKey = "" }) => {
     const who = name ? ` · ${shownName(name, signKey)}` : "";
-    if (!status) return `replica ${replica}: ${printableText(problem ?? "")}${who}`;
+    if (!status) return printableText(`replica ${replica}: ${problem ?? ""}${tried ? ` · ${tried}` : ""}${who}`);
     const lag = top - status.executed;
     const progress = status.recovery ? ` · ${recoveryText(status.recovery)}` : "";
     return `replica ${replica}: ${stateOf(status, lag)} · executed ${status.executed} · lag ${lag}${progress}${who}`;

@@ -69,9 +69,14 @@ test("an older replica is not asked at its client port each time", async () => {
   expect(opened.length).toBeLessThan(3);
 });
 
-test("without a key only the admin port is asked, and the problem says what the client port needs", async () => {
-  const { opened, options } = networkWith("closed", "closed");
-  const answer = await askMember(member, "/status", { ...options, asker: null });
-  expect(answer).toMatchObject({ tried: expect.stringMatching(/^admin port 7012: closed; .*--identity/) });
-  expect(opened).toEqual([]);
+test("without a key, the client port is asked only if the admin port is closed", async () => {
+  const keyless = { asker: null, clusterId: "09".repeat(32) };
+  const open = networkWith("refusing", "open");
+  expect(await askMember(member, "/status", { ...open.options, ...keyless })).toMatchObject({ problem: null });
+  expect(open.opened).toEqual([]);
+  expect(await askMember(member, "/status", { ...networkWith("refusing", "closed").options, ...keyless })).toEqual({
+    problem: "answers only with a key (--identity)",
+    status: 403,
+    tried: "client port 7010: answers only with a key (--identity); admin port 7012: closed",
+  });
 });
