@@ -71,7 +71,7 @@ async function metricsCpuUs(member: Member, asker: Asker | null): Promise<number
 }
 
 export function cpuUsOfMetrics(text: string): number | null {
-  const match = /^process_cpu_seconds_total(?:\{[^}]*\})? (\S+)/m.exec(text);
+  const match = /^(?:quorate_)?process_cpu_seconds_total(?:\{[^}]*\})? (\S+)/m.exec(text);
   const seconds = Number(match?.[1] ?? Number.NaN);
   return Number.isFinite(seconds) ? Math.round(seconds * 1e6) : null;
 }

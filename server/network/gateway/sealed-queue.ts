@@ -16,10 +16,10 @@ import {
 } from "../../../protocol/gateway/client-frames.ts";
 import type { ClientConnection } from "../base/contract.ts";
 
-/** Both costs are several times what the event loop spends. */
-export const REQUEST_MS = 5;
-export const BYTES_PER_MS = 50_000;
-export const BURST_MS = 100;
+/** Together about three times what the event loop spends on the dearest answers: the metrics, or a chunk. */
+export const REQUEST_MS = 20;
+export const BYTES_PER_MS = 100_000;
+export const BURST_MS = 500;
 export const WAITING_MAX = 64;
 
 export type SealedSender = Pick<ClientConnection, "client" | "send" | "turnedAway"> & { readonly closed: boolean };

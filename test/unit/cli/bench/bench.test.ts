@@ -137,7 +137,7 @@ describe("the report", () => {
     expect(cpuUsOfStat("")).toBeNull();
     const metrics = '# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total{a="b"} 1.5\n';
     expect(cpuUsOfMetrics(metrics)).toBe(1_500_000);
-    expect(cpuUsOfMetrics("process_cpu_seconds_total 0.25\n")).toBe(250_000);
+    expect(cpuUsOfMetrics("quorate_process_cpu_seconds_total 0.25\n")).toBe(250_000);
     expect(cpuUsOfMetrics("other 1\n")).toBeNull();
   });
 });

@@ -10,6 +10,7 @@ import { statusJson, statusTable } from "../../../../cli/cluster/status-text.ts"
 import { addressesOf, firstTaken } from "../../../../cli/local/ports.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
 import { type ClusterFile, clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { freePort } from "../../network/free-port.ts";
 import { kv, temporaryFolder } from "../streams.ts";
 
 const MIB = 1024 * 1024;
@@ -60,6 +61,7 @@ beforeEach(async () => {
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     servers.push(server);
+    member.clientPort = await freePort();
     member.adminPort = (server.address() as AddressInfo).port;
   }
   writeFileSync(folder.in("c/cluster.json"), clusterFileText(file));
@@ -154,6 +156,23 @@ describe("kv status", () => {
     const parsed = JSON.parse(out);
     expect(Object.keys(parsed)).toEqual(["mode", "n", "f", "quorum", "rotation", "reachable", "replicas"]);
     expect(parsed.replicas[1]).toMatchObject({ replica: 1, reachable: true, lag: 1, revision: "9007199254740991" });
+  });
+
+  test("a replica with closed ports runs if f+1 others have a link to it, as during a transfer", async () => {
+    await new Promise((resolve) => servers[3]?.close(resolve));
+    const linkedTo =
+      (count: number): Answer =>
+      (replica) =>
+        good(replica, { peers: [{ replica: 3, connected: replica < count }] });
+    answer = linkedTo(2);
+    const { clientPort, adminPort } = file.members[3] ?? {};
+    const { out } = await status();
+    expect(out).toMatch(/3 +no .*runs, but its ports are closed/);
+    expect(out).toContain(
+      `replica 3 at 127.0.0.1: client port ${clientPort}: closed; admin port ${adminPort}: closed\n`,
+    );
+    answer = linkedTo(1);
+    expect((await status()).out).toMatch(/3 +no .*not running/);
   });
 
   test("one down is fine, two are no quorum: exit 3", async () => {
