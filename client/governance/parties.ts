@@ -71,3 +71,22 @@ export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
   const known = new Set(unnamed(before));
   return unnamed(after).filter((text) => !known.has(text));
 }
+
+/** Whoever carried the file with the keys could have exchanged it. */
+export function newKeys(before: NamedView, after: NamedView): string[] {
+  const keys = ({ view }: NamedView): string[] =>
+    [...view.members.map(({ signKey }) => signKey), ...view.administrators].map(hex);
+  const known = new Set(keys(before));
+  if (keys(after).every((key) => known.has(key))) return [];
+  return ["compare the new keys with their owner, by a way that the proposer does not control"];
+}
+
+/** f liars should not reach the threshold, and the others should. */
+export function weakThreshold({ view: before }: NamedView, { view }: NamedView): string[] {
+  const { f, administratorThreshold: threshold } = view;
+  const keys = view.administrators.length;
+  const same = threshold === before.administratorThreshold && keys === before.administrators.length && f === before.f;
+  if (same || (f < threshold && threshold <= keys - f)) return [];
+  const then = threshold <= f ? "make" : "block";
+  return [`${threshold} of ${keys} administrators would sign, so ${f} faulty of them could ${then} any change`];
+}

@@ -5,7 +5,7 @@
 
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
-import { REPLICAS_MAX } from "../../protocol/base/limits.ts";
+import { REPLICA_ID_MAX, REPLICAS_MAX } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
@@ -18,6 +18,9 @@ import {
   replicasFor,
   type View,
 } from "../../protocol/ordering/view.ts";
+
+/** A new replica may skip so many ids without a note. */
+const IDS_SKIPPED_MAX = 1_000;
 
 export interface Sizes {
   readonly n: number;
@@ -155,6 +158,9 @@ function notesOn(
   if (after.mayStop < before.mayStop) notes.push(`afterwards only ${after.mayStop} may be stopped at the same time`);
   if (most > after.f && change.type !== "setF") {
     notes.push(`${after.n} replicas can tolerate ${most} faulty ones: kv view set-f ${most}`);
+  }
+  if ("member" in change && change.member.id > view.idsBelow + IDS_SKIPPED_MAX) {
+    notes.push(`ids only rise: afterwards only ${REPLICA_ID_MAX - change.member.id} are left for later replicas`);
   }
   if (change.type === "setAddress") notes.push(moveNote(view, reached, change));
   if (change.type === "administrators") notes.push(...administratorNotes(view, change));

@@ -25,7 +25,15 @@ import { decodeUpgrade, type StatementType } from "../../protocol/ordering/admin
 import type { View } from "../../protocol/ordering/view.ts";
 import { quoted, timeText } from "../base/text.ts";
 import { type Description, type DescriptionContext, describeStatement, descriptionLines } from "./describe.ts";
-import { concentrations, type NamedView, newlyUnnamed, type PartyShare, sharesOf } from "./parties.ts";
+import {
+  concentrations,
+  type NamedView,
+  newKeys,
+  newlyUnnamed,
+  type PartyShare,
+  sharesOf,
+  weakThreshold,
+} from "./parties.ts";
 import { planOf } from "./plan.ts";
 import { type PendingProposal, rivalries } from "./rivals.ts";
 
@@ -85,7 +93,14 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const course = new Course(context);
   for (const step of proposal.steps) course.take(step);
   const before = { view: chain.newest, names: context.names };
-  const unnamed = newlyUnnamed(before, course).map((text) => ({ code: "UNNAMED_KEY", text }));
+  // Anybody can stop after any step, so each view on the way counts.
+  const stages = (course.later.length > 0 ? course.later : [course.view]).map((view) => ({
+    view,
+    names: course.names,
+  }));
+  const atAnyStage = (code: string, textsOf: (before: NamedView, after: NamedView) => string[]): Finding[] =>
+    [...new Set(stages.flatMap((stage) => textsOf(before, stage)))].map((text) => ({ code, text }));
+  const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (course.level ?? HARDENING_LEVEL) >= HARDENING_LEVEL;
   const others = context.pending.filter((other) => other.id !== id);
   return {
@@ -104,15 +119,12 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...invitationRefusals(proposal),
       ...oldClientRefusals(proposal, context),
     ],
-    risks: [
-      ...concentrations(before, course).map((text) => ({ code: "PARTY_POWER", text })),
-      ...(canName ? unnamed : []),
-    ],
+    risks: [...atAnyStage("PARTY_POWER", concentrations), ...(canName ? unnamed : [])],
     warnings: [
-      ...newKeyWarnings(before.view, course.view),
+      ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),
-      ...thresholdWarnings(before.view, course.view),
-      ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, after: course.view }),
+      ...atAnyStage("THRESHOLD", weakThreshold),
+      ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, later: course.later }),
     ],
   };
 }
@@ -143,11 +155,11 @@ export function validityText({ number, notAfterMs }: Pick<Proposal, "number" | "
 }
 
 /** The steps, what the parties hold afterwards, and the findings. */
-export function stepLines({ steps, parties, warnings, risks, refusals }: Review): string[] {
+export function stepLines({ title, steps, parties, warnings, risks, refusals }: Review): string[] {
   const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
   const shares = new Map<string, string[]>();
   for (const { party, replicas, administrators } of parties) {
-    const share = `${counted(replicas, "replica")} and ${counted(administrators, "administrator's key")}`;
+    const share = `${counted(replicas, "replica")} and ${counted(administrators, "administrator key")}`;
     shares.set(share, [...(shares.get(share) ?? []), party ?? "(no name)"]);
   }
   const found = (word: string, findings: readonly Finding[]): string[] =>
@@ -156,6 +168,8 @@ export function stepLines({ steps, parties, warnings, risks, refusals }: Review)
     ...steps.flatMap((step, index) =>
       descriptionLines(step).map((line, at) => (at === 0 ? `step ${index + 1}: ${line}` : line)),
     ),
+    // Long steps can push others off the screen.
+    ...(steps.length > 1 ? [`in short: ${title}`] : []),
     ...[...shares].map(
       ([share, names]) => `afterwards ${share}${names.length > 1 ? " each" : ""}: ${names.join(", ")}`,
     ),
@@ -171,7 +185,8 @@ const DROPS_OLD_CLIENTS =
 /** Follows the steps in their order: the view, the names and the level that each one meets. */
 class Course implements NamedView {
   readonly #context: ReviewContext;
-  readonly #later: View[] = [];
+  /** The views that the steps create. */
+  readonly later: View[] = [];
   readonly steps: Description[] = [];
   readonly refusals: Finding[] = [];
   readonly names: Map<string, string>;
@@ -189,7 +204,7 @@ class Course implements NamedView {
   }
 
   take(step: Step): void {
-    const description = describeStatement({ ...this.#context, later: this.#later }, step);
+    const description = describeStatement({ ...this.#context, later: this.later }, step);
     this.steps.push(description);
     if (description.fault !== null) return void this.#refuse("STEP_INVALID", description.fault);
     this.#requireLevel(LEVELS[step.type] ?? 0);
@@ -208,7 +223,7 @@ class Course implements NamedView {
     if (awaitsReady(change)) this.#requireLevel(HARDENING_LEVEL);
     if (expected === this.view.digest) {
       this.view = planOf(crypto, this.view, change).next;
-      this.#later.push(this.view);
+      this.later.push(this.view);
       return;
     }
     // The step may be done already.
@@ -289,25 +304,4 @@ function oldClientRefusals(proposal: Proposal, { chartered }: ReviewContext): Fi
   const text =
     "programs with an SDK that does not know level 6 cannot follow this change; update them, and propose it with --drop-old-clients, or use --sign-only";
   return [{ code: "OLD_CLIENTS", text }];
-}
-
-/** Whoever carried the file with the keys could have exchanged it. */
-function newKeyWarnings(before: View, after: View): Finding[] {
-  const keys = ({ members, administrators }: View): string[] =>
-    [...members.map(({ signKey }) => signKey), ...administrators].map(hex);
-  const known = new Set(keys(before));
-  if (keys(after).every((key) => known.has(key))) return [];
-  return [
-    { code: "NEW_KEYS", text: "compare the new keys with their owner, by a way that the proposer does not control" },
-  ];
-}
-
-/** Like the founding's: f liars must not reach the threshold, and n - f parties must. */
-function thresholdWarnings(before: View, { f, administratorThreshold: threshold, administrators }: View): Finding[] {
-  const keys = administrators.length;
-  const same = threshold === before.administratorThreshold && keys === before.administrators.length && f === before.f;
-  if (same || (f < threshold && threshold <= keys - f)) return [];
-  const then = threshold <= f ? "they can change the cluster alone" : "they can block every change";
-  const text = `afterwards ${threshold} of ${keys} administrators sign; if ${f} of them are faulty, ${then}`;
-  return [{ code: "THRESHOLD", text }];
 }

@@ -24,14 +24,14 @@ interface Contest {
   readonly proposal: Proposal;
   readonly others: readonly PendingProposal[];
   readonly level: number | null;
-  /** The views before and after the proposal. */
+  /** The view before the proposal, and those that it creates. */
   readonly before: View;
-  readonly after: View;
+  readonly later: readonly View[];
 }
 
 export const SHORT_ID_DIGITS = 12;
 
-export function rivalries(crypto: Crypto, { proposal, others, level, before, after }: Contest): Rivalry[] {
+export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Rivalry[] {
   const global = level !== null && level < HARDENING_LEVEL;
   const own = numbered(crypto, proposal);
   return others.flatMap((other) => {
@@ -53,7 +53,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, aft
     }
     if (undoes)
       found.push({ code: "UNDONE_BY", text: `${which} is a later change of the same thing, and could undo it` });
-    if (!isApproved(other, before) && isApproved(other, after)) {
+    if (!isApproved(other, before) && later.some((view) => isApproved(other, view))) {
       found.push({ code: "COMPLETES", text: `afterwards ${which} has enough approvals, and anybody can finish it` });
     }
     return found;

@@ -19,6 +19,7 @@ import { RECORD_BUGS } from "./record.ts";
 import { RECOVERY_BUGS } from "./recovery.ts";
 import { REMOVED_MEMBER_BUGS } from "./removed-members.ts";
 import { RESTART_BUGS } from "./restart.ts";
+import { REVIEW_BUGS } from "./review.ts";
 import { RIGHTS_BUGS } from "./rights.ts";
 import { ROOM_BUGS } from "./room.ts";
 import { SEALED_REQUEST_BUGS } from "./sealed-requests.ts";
@@ -48,6 +49,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...RECOVERY_BUGS,
   ...LIVENESS_BUGS,
   ...RIGHTS_BUGS,
+  ...REVIEW_BUGS,
   ...TURN_BUGS,
   ...SERVICE_BUGS,
   ...SHARE_BUGS,

@@ -42,6 +42,9 @@ const ADMINISTRATORS =
   "rm -f alice*; for name in alice bob carol; do kv admin-key $name-admin.key -o json >$name.pub; done";
 const PARTIES = `kv party init alice --host alice.example --dir q
   for name in bob carol dave; do kv party init $name --host $name.example --dir $name; cp $name/*.party.json .; done`;
+const PROPOSED = (options = ""): string =>
+  `PROPOSAL=$(kv client limit 50000 --propose -o json ${options} | cut -d'"' -f4)`;
+const ERIN = `kv party init erin --host 127.0.0.1 --base-port $PORT --dir replica-4 --join; cp replica-4/erin.party.json .; serve 4`;
 const CHANGE = { options: "--yes", place: "alone" } as const;
 
 /** The first case whose pattern fits counts. An example without a case needs nothing. */
@@ -52,6 +55,29 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv party found/, { place: "empty", before: PARTIES }],
   [/^kv party init.*--join/, { place: "alone" }],
   [/^kv party init/, { place: "empty" }],
+  [/^kv party remove/, { ...CHANGE, before: "kv name set 3=dave", options: "--yes --force" }],
+  [
+    /^kv party (add|replace)/,
+    { ...CHANGE, before: `kv name set 3=dave; ${ERIN}`, options: "--yes --drop-old-clients" },
+  ],
+  [/^kv name set alice/, { before: ALICE }],
+  [
+    /^kv client revoke alice/,
+    {
+      before: `kv client revoke alice/app || true; ${ALICE}; kv client grant --key-file alice.pub --read a --name alice/app`,
+    },
+  ],
+  [
+    /^kv proposal reject/,
+    {
+      place: "alone",
+      before: `${ADMINISTRATORS}; kv view set-administrators admin.key bob.pub --threshold 2 --yes; ${PROPOSED("--admin-key bob-admin.key")}`,
+    },
+  ],
+  [/^kv proposal approve/, { before: PROPOSED(), options: "--yes" }],
+  [/\$PROPOSAL/, { before: PROPOSED() }],
+  [/^kv proposal import/, { before: `${PROPOSED()}; kv proposal export $PROPOSAL p.json` }],
+  [/^kv sign p\.json/, { before: `${PROPOSED()}; kv proposal export $PROPOSAL p.json`, options: "--yes" }],
   [/^kv init.*--from-snapshot/, { before: "kv snapshot save backup.qsnap" }],
   [/^kv init --(join|rotate-key)/, { place: "alone" }],
   [/^kv init/, { place: "empty" }],
@@ -118,6 +144,7 @@ function localized(example: string): string {
     .replace(/(--base-port |--port |127\.0\.0\.1:)\d+/g, "$1$PORT")
     .replace("/etc/quorate/", "replica-3/")
     .replace("00000000075bcd15", "$LEASE")
+    .replace(" 7f3a", " $PROPOSAL")
     .replace(/ 12\b/, " $REVISION")
     .replace(/ (ID|HEX)\b/, " $$$1");
 }

@@ -1,0 +1,177 @@
+/** What `kv` does about proposals without a connection: the options, and `kv sign` for an exported file. */
+import { readFileSync, truncateSync, writeFileSync } from "node:fs";
+import type { Command } from "commander";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { buildProgram } from "../../../../cli/program.ts";
+import { keyMeant } from "../../../../cli/proposal/keys.ts";
+import { shortId } from "../../../../cli/proposal/text.ts";
+import type { Network } from "../../../../cli/terminal/io.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { proposalFileText, withApproval } from "../../../../client/governance/proposal-file.ts";
+import { type ProposedChange, stepsOf } from "../../../../client/governance/steps.ts";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { type Identity, keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { type Proposal, proposalId } from "../../../../protocol/governance/proposal.ts";
+import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
+import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
+import { kv as run, temporaryFolder, testIo } from "../streams.ts";
+
+const cluster = new FakeCluster({ clock: systemClock(), administrators: 3, threshold: 2 });
+const [alice, bob] = cluster.world.administrators as [Identity, Identity];
+const connects = (): never => {
+  throw new Error("a connection was opened");
+};
+const network: Network = { transport: { open: connects }, fetch: connects };
+let folder: ReturnType<typeof temporaryFolder>;
+let file: string;
+
+beforeEach(() => {
+  folder = temporaryFolder();
+  file = folder.in("p.json");
+  writeFileSync(folder.in("cluster.json"), clusterFileText(cluster.file));
+  writeFileSync(folder.in("admin.key"), keyFileText("admin", bob), { mode: 0o600 });
+});
+afterEach(() => folder.remove());
+
+const kv = (...argv: string[]) => run(["--cluster", folder.in("cluster.json"), ...argv], { network });
+
+/** The text of a file that alice has approved. */
+function exported(change: ProposedChange = { type: "limitClients", maxClients: 9 }, fields: Partial<Proposal> = {}) {
+  const { view } = cluster;
+  const nowMs = Date.now();
+  const names = new Map([[hex(alice.signKey), "alice"]]);
+  const steps = stepsOf(crypto, change, { view, level: 6, names, clients: { open: false, clients: [] } });
+  const proposal = {
+    number: nowMs * 1_000,
+    notAfterMs: nowMs + 3_600_000,
+    note: "",
+    dropsOldClients: false,
+    steps,
+    ...fields,
+  };
+  const id = hex(proposalId(crypto, view.cluster, proposal));
+  const empty = { id, proposal, chain: ViewChain.of(view), names, ballots: [], approvers: [], rejecters: [] };
+  return proposalFileText(withApproval(crypto, empty, { administrator: alice, nowMs }));
+}
+
+test("every command that signs a change takes --propose, --note and --valid-for", () => {
+  const below = (command: Command, path: string): [string, string[]][] => [
+    [path, command.options.map(({ long }) => long as string)],
+    ...command.commands.flatMap((verb) => below(verb, `${path} ${verb.name()}`)),
+  ];
+  const signing = below(
+    buildProgram(testIo(), () => {}),
+    "kv",
+  ).filter(([, flags]) => flags.includes("--admin-key"));
+  const lacking = signing.filter(
+    ([, flags]) => !["--propose", "--note", "--valid-for"].every((flag) => flags.includes(flag)),
+  );
+  const others = lacking.map(([path]) => path).filter((path) => !/^kv proposal | list$/.test(path));
+  expect(others).toEqual(["kv view set-addresses", "kv sign"]);
+});
+
+test.each([
+  [["view", "set-addresses", "0=10.1.0.1", "--propose"], "a proposal needs a quorum"],
+  [["client", "limit", "5", "--note", "x"], "--note can be used only with --propose"],
+  [["client", "limit", "5", "--valid-for", "1d"], "--valid-for can be used only with"],
+  [["client", "limit", "5", "--propose", "--valid-for", "31d"], "from 1ms to 30d"],
+  [["client", "limit", "5", "--propose", "--sign-only", "x"], "cannot be used with"],
+  [["client", "grant", "--name", "Bob"], "a name is PARTY or PARTY/LABEL"],
+  [["name", "set", "alice"], "write WHO=NAME"],
+  [["proposal", "show", "7f"], "4 to 64 hexadecimal digits"],
+  [["approve", "7f3a"], "here it is: kv proposal approve ID"],
+])("%j is refused before it connects", async (argv, cause) => {
+  expect(await kv(...argv)).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
+});
+
+test("two proposals with the same short id: --yes needs the whole id, and lists show it", async () => {
+  const [one, other] = ["7f3a".repeat(16), `${"7f3a".repeat(15)}0000`];
+  const short = await kv("proposal", "approve", one.slice(0, 63), "--yes");
+  expect(short).toMatchObject({ code: 2, err: expect.stringContaining("--yes needs all 64 digits") });
+  expect([shortId(one, [one]), shortId(one, [one, other])]).toEqual(["7f3a7f3a7f3a", one]);
+});
+
+test("a name that two clients have, or that looks like the digits of another, means neither", () => {
+  const keys = ["1".repeat(64), "2".repeat(64), "3".repeat(64), "4".repeat(64)];
+  const names = new Map(["bob/app", "bob/app", "44444444"].map((name, at) => [keys[at] as string, name]));
+  const meant = (word: string): string => keyMeant(word, { keys, names, what: "client" });
+  expect(meant("11111111")).toBe(keys[0]);
+  for (const word of ["bob/app", "44444444"]) expect(() => meant(word)).toThrow("can mean several");
+  expect(() => meant("bob")).toThrow("no client has the name bob");
+});
+
+test("an export does not overwrite a key", async () => {
+  const over = await kv("proposal", "export", "7f3a", folder.in("admin.key"));
+  expect(over).toMatchObject({ code: 2, err: expect.stringContaining("is no exported proposal") });
+});
+
+describe("kv sign for an exported proposal", () => {
+  test("shows it, marks names as unproven, and signs only with consent", async () => {
+    const text = exported(undefined, { note: "\u001b[2J" });
+    writeFileSync(file, text);
+    const shown = await kv("sign", file, "--dry-run");
+    expect(shown.out).toMatch(
+      /says: "\\u\{1b\}\[2J"\nstep 1: allow at most 9 clients\n[\s\S]*names come from the file and are unproven/,
+    );
+    expect(await kv("sign", file)).toMatchObject({ code: 2, err: expect.stringContaining("--yes") });
+    expect(readFileSync(file, "utf8")).toBe(text);
+    const signed = await kv("sign", file, "--yes", "-o", "json");
+    expect(JSON.parse(signed.out)).toEqual({ file, signatures: 2, needed: 2, id: JSON.parse(text).id });
+    expect((await kv("sign", file, "--yes")).out).toMatch(/has 2 of 2 approvals\n.*kv proposal import /);
+  });
+
+  test("refuses what the review refuses, and a risk without --force", async () => {
+    const ahead = exported(undefined, { number: (Date.now() + 1_800_000) * 1_000 });
+    writeFileSync(file, ahead);
+    expect(await kv("sign", file, "--yes", "--force")).toMatchObject({
+      code: 4,
+      err: expect.stringContaining("minutes ahead"),
+    });
+    expect(readFileSync(file, "utf8")).toBe(ahead);
+    writeFileSync(file, exported({ type: "administrators", keys: [alice.signKey, newIdentity(crypto).signKey] }));
+    expect(await kv("sign", file, "--yes")).toMatchObject({ code: 4, err: expect.stringContaining("add --force") });
+    expect((await kv("sign", file, "--yes", "--force")).code).toBe(0);
+  });
+
+  test.each<[string, (text: string) => string | Buffer]>([
+    ["CRLF", (text) => text.replaceAll("\n", "\r\n")],
+    ["CR", (text) => text.replaceAll("\n", "\r")],
+    ["a BOM", (text) => `\ufeff${text}`],
+    ["UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
+  ])("takes a file with %s", async (_, saved) => {
+    writeFileSync(file, saved(exported()));
+    expect(await kv("sign", file, "--yes")).toMatchObject({ code: 0, out: expect.stringContaining("2 of 2") });
+  });
+
+  test.each<[string, (text: string) => string, string]>([
+    ["cut", (text) => text.slice(0, 500), "is not JSON"],
+    ["cut to its first bytes", (text) => text.slice(0, 9), "is not JSON"],
+    ["empty", () => "", "is not JSON"],
+    ["quoted by a mail program", (text) => text.replace(/^/gm, "> "), "is not JSON"],
+    [
+      "changed",
+      (text) => text.replace(/(?<=\[\s*\[\s*"\w{20})\w/, (digit) => (digit === "0" ? "1" : "0")),
+      "was changed",
+    ],
+    ["of another cluster", (text) => text.replace(hex(cluster.view.cluster), "1".repeat(64)), "another cluster"],
+  ])("refuses a file that is %s with its cause, as import does, and changes nothing", async (_, damaged, cause) => {
+    const text = damaged(exported());
+    writeFileSync(file, text);
+    for (const command of [
+      ["sign", file, "--yes"],
+      ["proposal", "import", file],
+    ]) {
+      expect(await kv(...command)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(cause) });
+    }
+    expect(readFileSync(file, "utf8")).toBe(text);
+  });
+
+  test("refuses a huge file without reading all of it", async () => {
+    for (const beginning of [exported(), "{"]) {
+      writeFileSync(file, beginning);
+      truncateSync(file, 8 * 1024 ** 3);
+      expect(await kv("sign", file, "--yes")).toMatchObject({ code: 2, err: expect.stringContaining("too large") });
+    }
+  });
+});

@@ -1,0 +1,73 @@
+/** The steps that a change becomes (protocol section 11, "What an approver sees"). */
+import { describe, expect, it } from "vitest";
+import type { ClientRights } from "../../../../client/admin/administration.ts";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { decodeUpgrade } from "../../../../protocol/ordering/administration.ts";
+import { crypto } from "../../protocol/view-fixture.ts";
+import { joiningParty, names, reviewed, steps } from "./named-parties.ts";
+
+const client = (digit: string, state: ClientRights["state"] = "granted"): ClientRights => {
+  return { id: digit.repeat(64), state, keys: null, read: [], write: [], expiresMs: null };
+};
+const typesOf = (list: readonly { type: string }[]): string => list.map(({ type }) => type).join(" ");
+
+describe("a change of parties", () => {
+  it("invites, changes the members, the rights and the names, and last the administrators", () => {
+    const clients = [client("1"), client("2", "founding"), client("3"), client("4"), client("5", "revoked")];
+    const given = ["dave", "dave/app", "daveson", undefined, "dave/old"];
+    const all = new Map([...names, ...clients.flatMap(({ id }, at) => (given[at] ? [[id, given[at]] as const] : []))]);
+    const change = { type: "replaceParty", name: "dave", party: joiningParty("erin") } as const;
+    const review = reviewed(steps(change, { names: all, clients: { open: false, clients } }), { names: all });
+    expect(typesOf(review.steps)).toBe("invite reconfigure revoke revoke grant name name name reconfigure");
+    expect(review.steps.slice(2, 4).map(({ fields }) => fields[0]?.value)).toEqual(["1".repeat(64), "2".repeat(64)]);
+    expect(review).toMatchObject({ refusals: [], risks: [] });
+    expect(review.parties.map(({ party }) => party)).toEqual(["alice", "bob", "carol", "erin"]);
+  });
+
+  it("grants nothing in an open cluster, which would refuse that step", () => {
+    const list = steps({ type: "addParty", party: joiningParty("erin") }, { clients: { open: true, clients: [] } });
+    expect(typesOf(list)).toBe("invite reconfigure name name name reconfigure");
+  });
+
+  it("keeps the threshold at the quorum, unless one is given", () => {
+    const last = (threshold?: number) =>
+      reviewed(steps({ type: "addParty", party: joiningParty("erin"), threshold })).steps.at(-1);
+    expect(last()?.title).toContain("4 of 5 must sign");
+    expect(last(3)?.title).toContain("3 of 5 must sign");
+  });
+
+  it("lowers f before a removal that leaves too few replicas, which needs force if f becomes 0", () => {
+    const review = reviewed(steps({ type: "removeParty", name: "dave" }));
+    expect(review.steps.map(({ title }) => title)).toEqual([
+      "set f from 1 to 0: view 0 -> 1",
+      expect.stringMatching(/^remove replica 3 of dave \(\w{8}\): view 1 -> 2$/),
+      "set the administrators' keys: 2 of 3 must sign: view 2 -> 3",
+    ]);
+    expect(review).toMatchObject({
+      refusals: [],
+      risks: expect.arrayContaining([expect.objectContaining({ code: "PARTY_POWER" })]),
+    });
+  });
+
+  it("lets a party replace itself, and refuses a name in use, an unknown party and a changed file", () => {
+    expect(reviewed(steps({ type: "replaceParty", name: "dave", party: joiningParty("dave") })).risks).toEqual([]);
+    expect(() => steps({ type: "addParty", party: joiningParty("bob") })).toThrow("there is a party bob already");
+    expect(() => steps({ type: "removeParty", name: "erin" })).toThrow("the parties are alice, bob, carol, dave");
+    const file = { ...joiningParty("erin").file, name: "frank" };
+    expect(() => steps({ type: "addParty", party: { file } })).toThrow("the file was changed");
+  });
+});
+
+it("a replica's new keys keep its name", () => {
+  const { signKey, boxKey } = newIdentity(crypto);
+  const review = reviewed(steps({ type: "rotateKey", id: 2, signKey, boxKey }));
+  expect(review.steps.at(-1)?.title).toBe(`name replica 2: carol (${hex(signKey).slice(0, 8)})`);
+  expect(review.risks).toEqual([]);
+});
+
+it("an upgrade has one step for each level", () => {
+  const levels = (to?: number) => steps({ type: "upgrade", to }, { level: 3 }).map(({ body }) => decodeUpgrade(body));
+  expect([levels(), levels(4)]).toEqual([[4, 5, 6], [4]]);
+  expect(() => levels(3)).toThrow("level 3 is in force");
+});
