@@ -60,20 +60,31 @@ export async function governed<T>(
   }
 }
 
-/** For what needs no signature: a client that may read everything will do, so admin.key can stay offline. */
-export async function readerOf({ globals, cluster }: Invocation, adminKey?: readonly string[]): Promise<Identity> {
-  const beside = ["admin.key", "client.key"].map((name) => join(dirname(cluster.path), name));
-  const path = adminKey?.[0] ?? globals.identity ?? beside.find((file) => existsSync(file));
-  if (path !== undefined) return await readIdentityFile(path);
-  const todo = "name an administrator's key with --admin-key, or a client that may read everything with --identity";
-  throw new QuorateError("KEY_FILE_UNREADABLE", `there is no ${beside.join(" or ")}; ${todo}`, { path: beside[0] });
-}
-
+/**
+ * For what needs no signature. A client that may read everything will do, so admin.key can stay offline, or be that of
+ * a former administrator.
+ */
 export async function reading<T>(
   invocation: Invocation,
   { adminKey }: { readonly adminKey?: readonly string[] | undefined },
   use: (governance: Governance, identity: Identity) => Promise<T>,
 ): Promise<T> {
-  const identity = await readerOf(invocation, adminKey);
-  return await governed(invocation, identity, (governance) => use(governance, identity));
+  const beside = ["admin.key", "client.key"].map((name) => join(dirname(invocation.cluster.path), name));
+  const named = adminKey?.[0] ?? invocation.globals.identity;
+  const paths = named === undefined ? beside.filter((file) => existsSync(file)) : [named];
+  for (const path of paths) {
+    const identity = await readIdentityFile(path);
+    let connected = false;
+    try {
+      return await governed(invocation, identity, (governance) => {
+        connected = true;
+        return use(governance, identity);
+      });
+    } catch (error) {
+      const refused = !connected && error instanceof QuorateError && error.code === "REFUSED";
+      if (!refused || path === paths.at(-1)) throw error;
+    }
+  }
+  const todo = "name an administrator's key with --admin-key, or a client that may read everything with --identity";
+  throw new QuorateError("KEY_FILE_UNREADABLE", `there is no ${beside.join(" or ")}; ${todo}`, { path: beside[0] });
 }
