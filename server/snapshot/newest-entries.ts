@@ -6,8 +6,7 @@
  */
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
-import { encodeLevel } from "../service/level.ts";
+import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { isStoreEntry, numberName, SERVICE_SPACE } from "../service/state.ts";
 import { CountedEntries } from "../service/store/counted-entries.ts";
 import { SUMMARY_SPACE, writeSummary } from "../service/store/entries.ts";
@@ -19,8 +18,8 @@ import type { ScratchState } from "./scratch-state.ts";
 export type Entry = readonly [key: string, value: Uint8Array];
 
 /**
- * `level` is the snapshot's, and `newLevel` that of the new cluster. The first entry is the store's revision, raised by
- * `revisionOffset`.
+ * `level` is the snapshot's, and is in the entries. `newLevel` is the one that the caller puts in its place. The first
+ * entry is the store's revision, raised by `revisionOffset`.
  */
 export async function* newestEntries(
   state: Pick<ScratchState, "get" | "entries">,
@@ -50,7 +49,8 @@ export async function* newestEntries(
     counted.include(SERVICE_SPACE + key);
     yield [SERVICE_SPACE + key, writer.u53(version.version).raw(value).finish()];
   }
-  if (newLevel > FOUNDING_LEVEL) yield [LEVEL_ENTRY, encodeLevel(newLevel)];
+  const levelValue = get(LEVEL_ENTRY);
+  if (levelValue) yield [LEVEL_ENTRY, levelValue];
   const ids = leases.foundingEntry;
   if (!ids) return;
   counted.include(ids[0]);

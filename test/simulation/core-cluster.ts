@@ -67,6 +67,8 @@ export interface ClusterOptions {
   readonly level?: number;
   /** When the service wants the next batch, after one with this time. By default it wants none. */
   readonly wakeMs?: (timestampMs: number) => number | null;
+  /** As in a cluster with a charter. */
+  readonly wantsFirstBatch?: boolean;
   /** UPGRADEs that a replica was founded with: none by default. */
   readonly foundingUpgrades?: (replica: number) => readonly Request[];
   /** What every choice is drawn from; by default a generator for `seed`. */
@@ -139,8 +141,8 @@ export class CoreCluster {
     const { level = FOUNDING_LEVEL } = this.#options;
     const foundingUpgrades = this.#options.foundingUpgrades?.(id) ?? [];
     const levels = { levelNewest, level, foundingUpgrades };
-    const { wakeMs = () => null } = this.#options;
-    return boot({ view: this.view, id, slot, disk, authenticate, requestTimeoutMs, hear, wakeMs, ...levels });
+    const { wakeMs = () => null, wantsFirstBatch = false } = this.#options;
+    return boot({ view: this.view, id, slot, disk, authenticate, requestTimeoutMs, hear, wakeMs, wantsFirstBatch, ...levels });
   }
 
   /** Correct and not a twin, so that what it does is checked. */

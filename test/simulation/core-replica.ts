@@ -124,6 +124,7 @@ export interface BootOptions {
   readonly level: number;
   /** When its service wants the next batch, after one with this time. */
   readonly wakeMs: (timestampMs: number) => number | null;
+  readonly wantsFirstBatch?: boolean;
   /** What it orders before anything else, on an empty disk. */
   readonly foundingUpgrades: readonly Request[];
 }
@@ -183,6 +184,7 @@ export function boot(options: BootOptions): SimulatedReplica {
       levelNewest,
       level: () => level,
       wakeMs: () => options.wakeMs(executedAt.timestampMs),
+      wantsFirstBatch: options.wantsFirstBatch ?? false,
       executedMs: () => executedAt.timestampMs,
       foundingUpgrades,
       options: {

@@ -1,0 +1,355 @@
+/** `kv party init` and `kv party found`, and the first state of a replica (protocol section 11, "Founding"). */
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { readParty } from "../../../../cli/party/read-party.ts";
+import type { Transport } from "../../../../client/base/ports.ts";
+import { fromHex, hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { type Identity, newIdentity, type Role } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { isChartered } from "../../../../protocol/governance/charter.ts";
+import {
+  byRole,
+  joiningMember,
+  type NewParty,
+  partyFileText,
+  signPartyFile,
+} from "../../../../protocol/governance/party-file.ts";
+import { clusterOf } from "../../../../protocol/membership/cluster.ts";
+import { loadServerConfig, readClusterFile } from "../../../../server/config.ts";
+import { kv } from "../streams.ts";
+import { NAMES, Parties } from "./parties.ts";
+
+let made: Parties;
+let parties: Parties;
+beforeAll(async () => {
+  made = await Parties.create();
+  return () => made.folder.remove();
+});
+beforeEach(() => {
+  parties = made.copy();
+});
+afterEach(() => parties.folder.remove());
+
+const text = (dir: string, file: string): string => readFileSync(parties.of(dir, file), "utf8");
+const edit = (dir: string, file: string, from: string | RegExp, to: string): void => {
+  expect(text(dir, file)).toMatch(from);
+  writeFileSync(parties.of(dir, file), text(dir, file).replace(from, to));
+};
+
+/** Alice's founding ends with this cause, and changes nothing. */
+async function expectRefused(why: RegExp, files?: readonly string[], ...options: string[]): Promise<void> {
+  const before = parties.contents("alice");
+  expect(await parties.found("alice", files, ...options)).toEqual({ code: 2, out: "", err: expect.stringMatching(why) });
+  expect(parties.contents("alice")).toEqual(before);
+}
+
+/** A file with valid signatures, which its maker has shaped. */
+function forged(party: Partial<NewParty>, change: Partial<Record<Role, Partial<Identity>>> = {}): string {
+  const address = { host: "mallory.example", clientPort: 1, peerPort: 2, adminPort: 3 };
+  const identities = byRole((role) => ({ ...newIdentity(nodeCrypto), ...change[role] }));
+  const file = signPartyFile(nodeCrypto, { name: "mallory", level: LEVEL_NEWEST, address, ...party }, identities);
+  writeFileSync(parties.folder.in("forged.json"), partyFileText(file));
+  return parties.folder.in("forged.json");
+}
+
+function orders<T>(items: readonly T[]): T[][] {
+  if (items.length <= 1) return [[...items]];
+  return items.flatMap((item, at) => orders(items.filter((_, other) => other !== at)).map((rest) => [item, ...rest]));
+}
+
+describe("one round", () => {
+  test("all orders of the party files give equal bytes, at every party, with or without its own file", async () => {
+    const written = new Set<string>();
+    for (const [at, order] of orders(NAMES).entries()) {
+      const own = NAMES[at % 4] as string;
+      for (const file of ["charter.json", "cluster.json"]) rmSync(parties.of(own, file), { force: true });
+      const files = order.filter((name) => at % 3 > 0 || name !== own).map((name) => parties.file(name));
+      expect(await parties.found(own, files)).toMatchObject({ code: 0, err: "" });
+      written.add(text(own, "charter.json") + text(own, "cluster.json"));
+    }
+    expect(written.size).toBe(1);
+    const replicas = NAMES.map((name) => loadServerConfig(parties.of(name, "node.yaml"), { env: {} }));
+    expect(replicas.map(({ replica }) => replica)).toEqual([0, 1, 2, 3]);
+    expect(replicas[2]?.listen).toMatchObject({ host: "carol.example", adminHost: "127.0.0.1" });
+  });
+
+  test("the output has the parties, the settings and 40 digits of the genesis digest", async () => {
+    const { out } = await parties.foundWith("bob");
+    const { genesis, view } = clusterOf(nodeCrypto, readClusterFile(parties.of("bob", "cluster.json")));
+    const fingerprint = await parties.fingerprint("bob");
+    expect(fingerprint.replaceAll(" ", "")).toBe(hex(genesis).slice(0, 40));
+    expect(out).toContain(`\nfingerprint  ${fingerprint}\n`);
+    expect(out).toMatch(/you are bob, replica 1\n.*\n0 +alice +alice.example:7000,7001 .*n=4 f=1.*3 of 4 parties/s);
+    expect([view.administrators.length, view.administratorThreshold]).toEqual([4, 3]);
+    const json = JSON.parse((await parties.foundWith("bob", "-o", "json")).out);
+    expect(json).toMatchObject({ fingerprint, written: "unchanged", replica: 1, settings: { threshold: 3 } });
+  });
+
+  test("no secret is in a public file or the output, and only the owner can read one", async () => {
+    const { out, err } = await parties.foundWith("alice");
+    const contents = parties.contents("alice");
+    const modes = Object.entries(contents).map(([name, content]) => `${name} ${content.slice(0, 3)}`);
+    expect(modes).toEqual([
+      ...["admin.key 600", "alice.party.json 644", "charter.json 644", "client.key 600", "cluster.json 644"],
+      ...["data 700", "data/founding.json 600", "node.yaml 600", "replica.key 600"],
+    ]);
+    const said = [out, err, ...Object.entries(contents).flatMap(([name, all]) => (name.endsWith(".key") ? [] : all))];
+    for (const role of ["replica", "admin", "client"]) {
+      const { signSeed, boxSecret } = JSON.parse(text("alice", `${role}.key`));
+      for (const secret of [signSeed, boxSecret]) expect(said.join()).not.toContain(secret);
+    }
+  });
+
+  test("the administrator's key may be offline", async () => {
+    rmSync(parties.of("alice", "admin.key"));
+    expect((await parties.foundWith("alice")).code).toBe(0);
+  });
+
+  test("every setting changes the charter and the fingerprint", async () => {
+    const choices = ["--threshold 2", "--faults 0", "--mode cft", "--signed-requests", "--fault-model malicious"];
+    choices.push("--fault-model malicious --rotation 5", "--clients all", "--clients none", "--clients open");
+    const charters = new Set<string>();
+    const fingerprints = new Set<string>();
+    for (const options of [[], ...choices.map((choice) => choice.split(" "))]) {
+      expect((await parties.foundWith("alice", ...options)).code).toBe(0);
+      charters.add(text("alice", "charter.json"));
+      fingerprints.add(await parties.fingerprint("alice"));
+    }
+    expect([charters.size, fingerprints.size]).toEqual([10, 10]);
+  });
+
+  test.each([
+    ["--threshold 1", /each party can change the cluster alone/],
+    ["--threshold 4", /once 1 of 4 parties refuse/],
+    ["--mode cft", /can falsify everything/],
+    ["--clients open", /the cluster is open/],
+  ])("%s warns", async (options, warning) => {
+    expect(await parties.foundWith("alice", ...options.split(" "))).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(warning),
+    });
+  });
+
+  test("three parties are told that they tolerate no fault", async () => {
+    const { err } = await parties.found("alice", [parties.file("bob"), parties.file("carol")]);
+    expect(err).toMatch(/f=0\); that takes 4 parties, and there are 3/);
+  });
+
+  test.each([
+    ["--threshold 5", /4 parties cannot give 5 approvals/],
+    ["--faults 2", /needs 7 parties/],
+    ["--mode cft --fault-model malicious", /needs --fault-model plain/],
+    ["--rotation 5", /only with --fault-model malicious/],
+    ["--keep", /only with --from-snapshot/],
+    ["--from-snapshot s", /needs --cluster/],
+  ])("%s is refused", (options, why) => expectRefused(why, undefined, ...options.split(" ")));
+});
+
+describe("a second run", () => {
+  test("replaces a founding that never ran, and keeps what the operator has set", async () => {
+    await parties.found("dave", [parties.file("alice")]);
+    edit("dave", "node.yaml", "logLevel: info", "logLevel: warn # quiet");
+    expect((await parties.foundWith("dave")).out).toMatch(/^replaced the earlier founding/);
+    expect(text("dave", "node.yaml")).toMatch(/replica: 3\n.*logLevel: warn # quiet/s);
+    expect(text("dave", "data/founding.json")).toContain(JSON.parse(text("dave", "cluster.json")).clusterId);
+  });
+
+  test("refuses another founding once the replica has started, also after it has lost its disk", async () => {
+    await parties.foundWith("alice");
+    mkdirSync(parties.of("alice", "data/journal"));
+    await expectRefused(/has started/, undefined, "--threshold", "2");
+    rmSync(parties.of("alice", "data"), { recursive: true });
+    await expectRefused(/has started/, undefined, "--threshold", "2");
+  });
+
+  test.each(["charter.json", "cluster.json"])("restores %s, but never allows a second first start", async (lost) => {
+    await parties.foundWith("alice");
+    rmSync(parties.of("alice", "data"), { recursive: true });
+    const before = parties.contents("alice");
+    rmSync(parties.of("alice", lost));
+    expect((await parties.foundWith("alice")).out).toMatch(/^this cluster is founded already/);
+    expect(parties.contents("alice")).toEqual(before);
+  });
+});
+
+describe("whoever carries a party file", () => {
+  const others = (): string[] => ["bob", "carol", "dave"].map((name) => parties.file(name));
+
+  test("can exchange it for an own one, but cannot pass the fingerprints", async () => {
+    await parties.init("dave", { dir: "mallory" });
+    const exchanged = parties.file("dave", "mallory");
+    expect((await parties.found("alice", [parties.file("bob"), parties.file("carol"), exchanged])).code).toBe(0);
+    await parties.foundWith("dave");
+    expect(await parties.fingerprint("alice")).not.toBe(await parties.fingerprint("dave"));
+  });
+
+  test("cannot give a party another file in place of its own, not even in its folder", async () => {
+    await parties.init("alice", { dir: "mallory" });
+    const exchanged = parties.file("alice", "mallory");
+    await expectRefused(/has your name alice, but not your keys/, [exchanged, ...others()]);
+    copyFileSync(exchanged, parties.file("alice"));
+    await expectRefused(/yours was exchanged or is lost/, [exchanged, ...others()]);
+  });
+
+  test.each([0, 0x80])("can copy an X25519 key (top bit %i), which stops the founding", async (bit) => {
+    const boxKey = Uint8Array.from((await readParty(parties.file("bob"))).replica.boxKey);
+    boxKey[31] = (boxKey[31] as number) | bit;
+    await expectRefused(/bob and mallory list the same key/, [...others(), forged({}, { client: { boxKey } })]);
+  });
+
+  test("cannot list the signing key of another party", async () => {
+    const { signKey } = (await readParty(parties.file("bob"))).admin;
+    await expectRefused(/signature of its admin key is wrong/, [forged({}, { admin: { signKey } })]);
+  });
+
+  test("cannot change any value in it", async () => {
+    const original = text("bob", "bob.party.json");
+    const values = [...original.matchAll(/": "?([\w.]+)/g)];
+    expect(values).toHaveLength(16);
+    for (const { index, 0: whole } of values) {
+      const at = index + whole.length - 1;
+      const changed = `${original.slice(0, at)}${original[at] === "7" ? "8" : "7"}${original.slice(at + 1)}`;
+      writeFileSync(parties.file("bob"), changed);
+      await expectRefused(/the file was changed|format: must be 1/);
+    }
+  });
+});
+
+describe("refused party files", () => {
+  test("a name, an address or a key twice, a weak key, an old level, a file for joining, too many", async () => {
+    const bob = parties.file("bob");
+    await expectRefused(/two different party files have the name bob/, [bob, forged({ name: "bob" })]);
+    const address = { host: "BOB.example", clientPort: 7001, peerPort: 1, adminPort: 2 };
+    await expectRefused(/bob and mallory use the same port/, [bob, forged({ address })]);
+    await expectRefused(/two of its ports/, [forged({ address: { ...address, peerPort: 2 } })]);
+    await expectRefused(/no host name/, [forged({ address: { ...address, host: "a\u001b[2J" } })]);
+    const twice = newIdentity(nodeCrypto);
+    await expectRefused(/has one key twice/, [forged({}, { admin: twice, client: twice })]);
+    await expectRefused(/weak key/, [forged({}, { replica: { boxKey: new Uint8Array(32) } })]);
+    await expectRefused(/made with --join/, [forged({ join: { clusterId: "ab".repeat(32), replica: 4 } })]);
+    const many = Array.from({ length: 16 }, (_, at) => {
+      copyFileSync(forged({ name: `p${at}` }), parties.folder.in(`p${at}`));
+      return parties.folder.in(`p${at}`);
+    });
+    await expectRefused(/at most 16 parties, not 17/, many);
+    edit("bob", "bob.party.json", /"level": \d+/, '"level": 5');
+    await expectRefused(/level: /);
+  });
+
+  test.each<[string, (original: string) => string | Buffer, RegExp]>([
+    ["cut", (original) => original.slice(0, 600), /is not JSON \(line \d+/],
+    ["empty", () => "", /it is empty/],
+    ["too large", (original) => original + " ".repeat(1 << 20), /has more than 16384 bytes/],
+    ["binary", () => Buffer.from(fromHex("504b0304ff80")), /is not text/],
+    ["with a field twice", (original) => original.replace('"name"', '"name": "eve", "name"'), /has "name" twice/],
+    ["with another field", (original) => original.replace('"name"', '"\\u001b": 1, "name"'), /no setting "\\u001b"/],
+    ["a key file", () => text("bob", "admin.key"), /is no party file \(name: is missing\)/],
+  ])("%s", async (_, change, why) => {
+    writeFileSync(parties.file("bob"), change(text("bob", "bob.party.json")));
+    await expectRefused(why);
+  });
+
+  test("a missing file and a folder", async () => {
+    await expectRefused(/does not exist/, [parties.folder.in("*.party.json")]);
+    await expectRefused(/cannot be read/, [parties.folder.path]);
+  });
+});
+
+test("a party file that an editor or a mail program has saved gives the same cluster", async () => {
+  await parties.foundWith("alice");
+  const original = text("bob", "bob.party.json");
+  const crlf = original.replaceAll("\n", "\r\n");
+  const utf16 = Buffer.from(`\ufeff${crlf}`, "utf16le");
+  const oneLine = JSON.stringify(Object.fromEntries(Object.entries(JSON.parse(original)).reverse()));
+  for (const saved of [`\ufeff${crlf}`, utf16, Buffer.from(utf16).swap16(), original.replaceAll("\n", "\r"), oneLine]) {
+    writeFileSync(parties.file("bob"), saved);
+    expect((await parties.foundWith("alice")).out).toMatch(/^this cluster is founded already/);
+  }
+});
+
+describe("the first state", () => {
+  test("has the newest level, the parties' names and their grants, and is the same at all parties", async () => {
+    for (const name of ["alice", "bob"]) await parties.foundWith(name);
+    const { outcome, executor, cluster, entries } = await parties.start("alice");
+    expect([outcome, executor.level, executor.revision]).toEqual(["installed", LEVEL_NEWEST, 0]);
+    expect(executor.grants.rightsOf(parties.client("bob"), 0)).toMatchObject({ read: [""], write: ["bob/"] });
+    const keys = [...cluster.view.members.map(({ signKey }) => signKey), ...cluster.view.administrators].map(latin1);
+    const named = [...keys, ...NAMES.map((name) => parties.client(name))].map((key) => executor.names.get(key));
+    expect(named).toEqual([...NAMES, ...NAMES, ...NAMES]);
+    expect((await parties.start("bob")).entries).toEqual(entries);
+  });
+
+  test.each([
+    ["all", [""], undefined],
+    ["none", undefined, undefined],
+    ["open", [""], [""]],
+  ])("--clients %s", async (clients, party, stranger) => {
+    await parties.foundWith("alice", "--clients", clients);
+    const { grants, level } = (await parties.start("alice")).executor;
+    const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map((id) => grants.rightsOf(id, 0)?.write);
+    expect([level, ...writes]).toEqual([LEVEL_NEWEST, party, stranger]);
+  });
+
+  test("a founder without the charter fetches the state; one saved by another editor counts", async () => {
+    await parties.foundWith("alice");
+    writeFileSync(parties.of("alice", "charter.json"), `\ufeff${text("alice", "charter.json").replaceAll("\n", "\r\n")}`);
+    expect((await parties.start("alice")).outcome).toBe("installed");
+    rmSync(parties.of("alice", "charter.json"));
+    expect(await parties.start("alice")).toMatchObject({ outcome: "gone", entries: [] });
+  });
+
+  test.each([
+    ['"clients": "own"', '"clients": "all"', /charter.json is not the charter that .*cluster.json names/],
+    ['"parties"', "", /charter.json is damaged/],
+  ])("a wrong charter stops a first start; later the state is fetched (%s)", async (from, to, why) => {
+    await parties.foundWith("alice");
+    edit("alice", "charter.json", from, to);
+    await expect(parties.start("alice")).rejects.toThrow(why);
+    expect(await parties.start("alice", { hasRun: true })).toMatchObject({ outcome: "gone", entries: [] });
+  });
+
+  test("a cluster file that does not follow from its charter is refused", async () => {
+    await parties.foundWith("alice");
+    edit("alice", "cluster.json", '"administratorThreshold": 3', '"administratorThreshold": 1');
+    await expect(parties.start("alice")).rejects.toThrow(/is not what its charter says: administratorThreshold/);
+  });
+
+  test("a cluster file cannot be opened to all clients under the same fingerprint", async () => {
+    await parties.foundWith("alice");
+    edit("alice", "cluster.json", '"clients": []', '"clients": "open"');
+    const ran = await kv(["party", "fingerprint", "--cluster", parties.of("alice", "cluster.json")]);
+    expect(ran).toMatchObject({ code: 2, err: expect.stringContaining("is not what the parties founded") });
+  });
+});
+
+describe("kv party init", () => {
+  test("refuses a bad name, a used folder, and options of --join without it", async () => {
+    for (const name of ["Alice", "a/b", "../a", "", "a".repeat(33)]) {
+      expect((await parties.init(name, { dir: "new", host: "h" })).err).toMatch(/1 to 32 characters/);
+    }
+    expect((await parties.init("alice")).err).toMatch(/exists already/);
+    expect((await parties.init("erin", {}, "--id", "4")).err).toMatch(/only with --join/);
+  });
+
+  test("--join gives a replica that can start, the fingerprint, and a file for this cluster and id only", async () => {
+    await parties.foundWith("alice");
+    const clusterPath = parties.of("alice", "cluster.json");
+    const open: Transport["open"] = (_, events) => {
+      setImmediate(() => events.onClosed({ code: 1006, reason: "unreachable" }));
+      return { send: () => {}, queuedBytes: 0, close: () => {} };
+    };
+    const args = ["party", "init", "erin", "--host", "erin.example", "--dir", parties.folder.in("erin"), "--join"];
+    const { out } = await kv([...args, "--cluster", clusterPath], { network: { transport: { open }, fetch } });
+    expect(out).toContain(await parties.fingerprint("alice"));
+    const { member, cluster, listen } = loadServerConfig(parties.of("erin", "node.yaml"), { env: {} });
+    expect([member.id, listen.adminHost, isChartered(cluster)]).toEqual([4, "127.0.0.1", true]);
+    const erin = await readParty(parties.file("erin"));
+    const { view } = cluster;
+    expect(joiningMember(erin, view)).toEqual(member);
+    expect(() => joiningMember(erin, { ...view, idsBelow: 5 })).toThrow(/is for replica 4, but the ids below 5/);
+    expect(() => joiningMember(erin, { ...view, cluster: cluster.genesis })).toThrow(/for another cluster/);
+    const bob = await readParty(parties.file("bob"));
+    expect(() => joiningMember(bob, view)).toThrow(/not to join one/);
+  });
+});

@@ -1,0 +1,190 @@
+/** Founding from a snapshot, by several parties and by one owner (docs/internals/snapshot-format.md, "Founding"). */
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { bytesOf, type Digest, hex } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
+import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { readClusterFile } from "../../../../server/config.ts";
+import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { History, Keys, START_MS } from "../snapshot/histories.ts";
+import { kv } from "../streams.ts";
+import { Parties } from "./parties.ts";
+
+const HISTORY = { seconds: 7_200, changes: 50_000, bytes: 1 << 28 };
+const [app, expiring, expired] = [0, START_MS * 2, START_MS].map((expiresMs) => {
+  const keys = newIdentity(crypto);
+  return { id: clientIdOf(crypto, keys), keys: publicKeysBytes(keys), read: ["a"], write: ["b\u001b"], expiresMs };
+}) as [Client, Client, Client];
+type Client = { id: Digest; keys: Uint8Array; read: string[]; write: string[]; expiresMs: number };
+
+let parties: Parties;
+let keys: Keys;
+let path: string;
+let founder: Digest;
+let truth: History;
+
+async function oldCluster(...options: string[]): Promise<void> {
+  rmSync(parties.folder.in("old"), { recursive: true, force: true });
+  keys = await Keys.create(parties.folder.in("old"), ...options);
+  founder = parties.client("old");
+  const names = [
+    { key: bytesOf(app.id), name: "erin/app" },
+    { key: keys.cluster.view.administrators[0] as Uint8Array, name: "owner" },
+  ];
+  const grants = keys.file.clients === "open" ? [] : [app, expiring, expired];
+  const first = { level: LEVEL_NEWEST, grants, names, maxClients: 500, history: HISTORY, clientsMustEncrypt: true };
+  truth = History.of(keys, foundingEntries(crypto, first)).put("a", "1").put("z", "2");
+  await save(truth);
+}
+
+const save = (history: History) => history.writeSnapshot(path, { roots: { 0: history.last, 1: history.last } });
+const from = (): string[] => ["--from-snapshot", path, "--cluster", keys.clusterPath];
+const refound = (dir: string, ...options: string[]) => parties.foundWith(dir, ...from(), ...options);
+const writesOf = async (...clients: Digest[]) => {
+  const { grants } = (await parties.start("alice")).executor;
+  return clients.map((id) => grants.rightsOf(id, 0)?.write ?? null);
+};
+
+async function expectRefused(code: number, why: RegExp, ...options: string[]): Promise<void> {
+  const before = parties.contents("alice");
+  expect(await refound("alice", ...options)).toEqual({ code, out: "", err: expect.stringMatching(why) });
+  expect(parties.contents("alice")).toEqual(before);
+}
+
+let made: Parties;
+beforeAll(async () => {
+  made = await Parties.create();
+  return () => made.folder.remove();
+});
+beforeEach(async () => {
+  parties = made.copy();
+  path = parties.folder.in("s.qsnap");
+  await oldCluster();
+});
+afterEach(() => parties.folder.remove());
+
+describe("kv party found --from-snapshot", () => {
+  test("without --keep, only the data and the fault model go on, and it says what is proven", async () => {
+    await oldCluster("--fault-model", "malicious", "--rotation", "7");
+    const { out, err } = await refound("alice");
+    expect(err).toBe("");
+    expect(out).toMatch(/\nproven +the old cluster had these keys.*\nnot proven +that the newest writes and revoc/s);
+    const { executor, cluster } = await parties.start("alice");
+    expect([executor.revision, executor.maxClients, executor.clientsMustEncrypt]).toEqual([2 ** 32 + 2, 10_000, false]);
+    expect(cluster.view).toMatchObject({ rotation: 7, administratorThreshold: 3 });
+    expect(await writesOf(app.id, founder, parties.client("bob"))).toEqual([null, null, ["bob/"]]);
+  });
+
+  test("a snapshot of level 0 founds a cluster at the newest level", async () => {
+    await save(History.of(keys).put("a", "1").administer("grant", encodeGrant(app)));
+    await refound("alice", "--keep");
+    const { executor, entries } = await parties.start("alice");
+    expect([executor.level, executor.revision]).toEqual([LEVEL_NEWEST, 2 ** 32 + 1]);
+    expect(entries).toEqual([...new Set(entries)].sort());
+    expect(await writesOf(app.id)).toEqual([app.write]);
+  });
+
+  test("--keep takes over rights, names, limits and the threshold, and prints each client", async () => {
+    const { out, err } = await refound("alice", "--keep");
+    expect(out).toContain(`${hex(app.id)}  erin/app  "a"         "b\\x1b"     never`);
+    expect(out).toMatch(new RegExp(`${hex(founder)} +- +everything +everything +never`));
+    expect(out).not.toContain(hex(expired.id));
+    expect(err).toMatch(/clients of erin keep their rights.*threshold 1, each party can change the cluster alone/s);
+    const { executor, entries } = await parties.start("alice");
+    expect(executor).toMatchObject({ maxClients: 500, retention: HISTORY, clientsMustEncrypt: true });
+    expect([...executor.names.all.values()].filter((name) => /erin|owner/.test(name))).toEqual(["erin/app"]);
+    expect(executor.grants.rightsOf(expiring.id, 0)).toMatchObject({ expiresMs: expiring.expiresMs });
+    expect(await writesOf(app.id, founder, expired.id)).toEqual([app.write, [""], null]);
+    await refound("bob", "--keep");
+    expect((await parties.start("bob")).entries).toEqual(entries);
+  });
+
+  test("--keep does not revive a founding client that was revoked, nor widen one that was limited", async () => {
+    await save(truth.administer("revoke", bytesOf(founder)));
+    expect((await refound("alice", "--keep")).out).not.toContain(hex(founder));
+    expect(await writesOf(founder)).toEqual([null]);
+    const { signKey, boxKey } = JSON.parse(readFileSync(parties.of("old", "client.key"), "utf8"));
+    await save(truth.administer("grant", encodeGrant({ ...app, keys: Buffer.from(signKey + boxKey, "hex") })));
+    await refound("alice", "--keep");
+    expect(await writesOf(founder)).toEqual([app.write]);
+    expect(readClusterFile(parties.of("alice", "cluster.json")).clients).toEqual([]);
+  });
+
+  test("--drop-client leaves out rights and name, and refuses an id that is not there", async () => {
+    await expectRefused(2, /has no such client/, "--keep", "--drop-client", hex(app.id).slice(0, 8));
+    await refound("alice", "--keep", "--drop-client", hex(app.id), "--drop-client", hex(founder).toUpperCase());
+    expect(await writesOf(app.id, founder, expiring.id)).toEqual([null, null, app.write]);
+    expect(readFileSync(parties.of("alice", "charter.json"), "utf8")).not.toContain("erin/app");
+  });
+
+  test("--keep leaves an open cluster open, and never opens another", async () => {
+    await expectRefused(2, /cannot keep the grants/, "--keep", "--clients", "open");
+    await oldCluster("--clients", "open");
+    expect((await refound("alice", "--keep")).err).toContain("the cluster is open");
+    expect((await parties.start("alice")).executor.names.get(app.id)).toBe("erin/app");
+  });
+
+  test("an unproven file needs --unproven, which is in the charter", async () => {
+    await truth.writeData(3, { applied: truth.last });
+    rmSync(path);
+    expect((await kv(["snapshot", "salvage", keys.of(3, "node.yaml"), path])).code).toBe(0);
+    await expectRefused(4, /may have invented every value.* add --unproven/, "--keep");
+    expect((await refound("alice", "--unproven")).out).toMatch(/\nproven +NO VALUE, GRANT OR NAME: only replica 3 /);
+    expect(readFileSync(parties.of("alice", "charter.json"), "utf8")).toContain('"unproven": true');
+    expect((await parties.start("alice")).executor.revision).toBe(2 ** 32 + 2);
+    truth.rotate(3).publishViews();
+    await expectRefused(4, /a key that the cluster has replaced.* add --former-view/, "--unproven");
+  });
+
+  test("a file of former keys, or damaged views, need --former-view", async () => {
+    truth.rotate(0, 1).publishViews();
+    await expectRefused(4, /is not current.* add --former-view/, "--unproven");
+    expect((await refound("alice", "--former-view")).out).toMatch(/\nproven +ONLY BY KEYS THAT WERE REPLACED/);
+    writeFileSync(`${keys.clusterPath}.views`, "");
+    await expectRefused(4, /damaged or of another cluster.* --former-view/);
+  });
+
+  test("the replica refuses another snapshot than the charter names, and fetches the state without one", async () => {
+    await refound("alice");
+    await save(truth.put("a", "other"));
+    copyFileSync(path, parties.of("alice", "data/snapshot"));
+    await expect(parties.start("alice")).rejects.toThrow(/is not the snapshot .* that charter.json names/);
+    rmSync(parties.of("alice", "data/snapshot"));
+    expect((await parties.start("alice")).outcome).toBe("gone");
+  });
+});
+
+describe("kv init --from-snapshot of a cluster with listed clients and the malicious fault model", () => {
+  beforeEach(() => oldCluster("--fault-model", "malicious", "--rotation", "7"));
+
+  async function init(...options: string[]) {
+    const { code, err } = await kv(["init", "--dir", parties.folder.in("new"), ...options]);
+    expect(code, err).toBe(0);
+    return { err, file: readClusterFile(parties.of("new", "cluster.json")) };
+  }
+
+  test("keeps both if the old cluster file is named, and tells what is lost", async () => {
+    const { file, err } = await init(...from());
+    const clients = [parties.client("new"), founder].map(hex);
+    expect(file).toMatchObject({ clients, faultModel: "malicious", rotation: 7, signedRequests: true });
+    expect(err).toMatch(/keeps all rights.*grants of 3 clients are not taken over.*kv client encryption required/s);
+  });
+
+  test("does not list a revoked client again", async () => {
+    await save(truth.administer("revoke", bytesOf(founder)));
+    expect((await init(...from())).file.clients).toEqual([hex(parties.client("new"))]);
+  });
+
+  test("follows the options", async () => {
+    const { file } = await init(...from(), "--clients", "open", "--fault-model", "plain");
+    expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
+  });
+
+  test("warns of both without the old cluster file", async () => {
+    const { file, err } = await init("--from-snapshot", path);
+    expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
+    expect(err).toMatch(/warning: THE NEW CLUSTER IS OPEN.*\n.*warning: THE NEW CLUSTER HAS THE FAULT MODEL PLAIN/);
+  });
+});
