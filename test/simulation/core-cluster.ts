@@ -142,7 +142,18 @@ export class CoreCluster {
     const foundingUpgrades = this.#options.foundingUpgrades?.(id) ?? [];
     const levels = { levelNewest, level, foundingUpgrades };
     const { wakeMs = () => null, wantsFirstBatch = false } = this.#options;
-    return boot({ view: this.view, id, slot, disk, authenticate, requestTimeoutMs, hear, wakeMs, wantsFirstBatch, ...levels });
+    return boot({
+      view: this.view,
+      id,
+      slot,
+      disk,
+      authenticate,
+      requestTimeoutMs,
+      hear,
+      wakeMs,
+      wantsFirstBatch,
+      ...levels,
+    });
   }
 
   /** Correct and not a twin, so that what it does is checked. */

@@ -8,6 +8,7 @@ import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { DEPLOYMENT_BUGS } from "./deployment.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
 import { FOLLOWER_BUGS } from "./followers.ts";
+import { FOUNDING_BUGS } from "./founding.ts";
 import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
 import { LEASE_BUGS } from "./leases.ts";
 import { LEVEL_BUGS } from "./levels.ts";
@@ -74,6 +75,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...ONE_ANSWER_BUGS,
   ...STORAGE_BUGS,
   ...SNAPSHOT_BUGS,
+  ...FOUNDING_BUGS,
   ...LEVEL_BUGS,
   ...TRANSACTION_BUGS,
   ...WATCH_BUGS,

@@ -40,7 +40,11 @@ const edit = (dir: string, file: string, from: string | RegExp, to: string): voi
 /** Alice's founding ends with this cause, and changes nothing. */
 async function expectRefused(why: RegExp, files?: readonly string[], ...options: string[]): Promise<void> {
   const before = parties.contents("alice");
-  expect(await parties.found("alice", files, ...options)).toEqual({ code: 2, out: "", err: expect.stringMatching(why) });
+  expect(await parties.found("alice", files, ...options)).toEqual({
+    code: 2,
+    out: "",
+    err: expect.stringMatching(why),
+  });
   expect(parties.contents("alice")).toEqual(before);
 }
 
@@ -287,13 +291,18 @@ describe("the first state", () => {
   ])("--clients %s", async (clients, party, stranger) => {
     await parties.foundWith("alice", "--clients", clients);
     const { grants, level } = (await parties.start("alice")).executor;
-    const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map((id) => grants.rightsOf(id, 0)?.write);
+    const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map(
+      (id) => grants.rightsOf(id, 0)?.write,
+    );
     expect([level, ...writes]).toEqual([LEVEL_NEWEST, party, stranger]);
   });
 
   test("a founder without the charter fetches the state; one saved by another editor counts", async () => {
     await parties.foundWith("alice");
-    writeFileSync(parties.of("alice", "charter.json"), `\ufeff${text("alice", "charter.json").replaceAll("\n", "\r\n")}`);
+    writeFileSync(
+      parties.of("alice", "charter.json"),
+      `\ufeff${text("alice", "charter.json").replaceAll("\n", "\r\n")}`,
+    );
     expect((await parties.start("alice")).outcome).toBe("installed");
     rmSync(parties.of("alice", "charter.json"));
     expect(await parties.start("alice")).toMatchObject({ outcome: "gone", entries: [] });

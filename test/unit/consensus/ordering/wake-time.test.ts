@@ -230,3 +230,22 @@ describe("the time is not lost", () => {
     }
   });
 });
+
+describe("a cluster with a charter", () => {
+  const chartered = (): CoreCluster => clusterOf({ wakeMs: () => null, wantsFirstBatch: true });
+
+  it("orders one batch, and proposes it only when a quorum runs", () => {
+    const cluster = chartered();
+    for (const id of [1, 2, 3]) cluster.crash(id);
+    pass(cluster, 120);
+    for (const id of [1, 2, 3]) cluster.restart(id);
+    expect(pass(cluster, 30)).toBe(1);
+    calm(cluster);
+  });
+
+  it("does not wait for its first leader", () => {
+    const cluster = chartered();
+    cluster.crash(0);
+    expect(pass(cluster, 30, 1)).toBe(1);
+  });
+});
