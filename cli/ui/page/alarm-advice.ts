@@ -14,7 +14,7 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   ROLLED_BACK: "find out whether an old copy was restored, or the disk lost writes",
   ROOT_MISMATCH:
     "check the disk of the replica that differs from the others. A replica that differs from a quorum repairs itself",
-  SNAPSHOT_MISSING: "copy the file `snapshot` from another member and start again, or wait",
+  SNAPSHOT_MISSING: "wait, or copy `charter.json` or `data/snapshot` from a founder and start again",
   TIME_AHEAD:
     "you need not correct anything, but find out why the clocks were ahead: see docs/operating/troubleshooting.md",
 };
