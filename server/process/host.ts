@@ -64,6 +64,8 @@ export class Host implements HostView {
    * Transfers that ended without a checkpoint. Above 0, even an empty replica fetches the log (`withoutCheckpoint`).
    */
   #needless = 0;
+  /** The first state can come only from the others. */
+  #unfounded = false;
   readonly #disk: DiskWatch;
   #diskUse: DiskUse = { journalBytes: 0, stateBytes: 0, asideBytes: 0, stagingBytes: 0 };
   readonly #views: Views;
@@ -266,18 +268,20 @@ export class Host implements HostView {
    * charter or snapshot with which the cluster begins.
    */
   async #firstStage(storage: Storage): Promise<Next> {
-    const { found } = this.#parts;
+    const { found, cluster, self } = this.#parts;
     const { journal, state } = storage;
     this.#repairs.opened(storage.repairs);
     this.#lasting.keptHistory = await storage.keptHistory();
     this.#views.load(state);
     const founded = await found?.(storage);
     if (founded === "installed") return { type: "close", why: { type: "installed" } };
-    const unfounded = founded === "gone";
-    if (unfounded && !this.#lasting.unfounded) this.#parts.logger.warn({}, UNFOUNDED);
-    this.#lasting.unfounded = unfounded ? UNFOUNDED : null;
+    this.#unfounded = founded === "gone";
+    // A replica that joins never had these files.
+    const lacks = this.#unfounded && memberOf(cluster.view, self) !== undefined;
+    if (lacks && !this.#lasting.unfounded) this.#parts.logger.warn({}, UNFOUNDED);
+    this.#lasting.unfounded = lacks ? UNFOUNDED : null;
     const outOfReach = state.applied.instance < journal.base.instance;
-    return unfounded || outOfReach ? { type: "transfer" } : { type: "replica", kept: null };
+    return this.#unfounded || outOfReach ? { type: "transfer" } : { type: "replica", kept: null };
   }
 
   #after(ending: StageEnding): Next {
@@ -315,7 +319,7 @@ export class Host implements HostView {
         this.#needless++;
         await closeFailed(storage);
         // The others have no checkpoint yet. Asking without a pause would flood their logs.
-        if (this.#lasting.unfounded) await this.#interruption.pause(UNFOUNDED_PAUSE_US);
+        if (this.#unfounded) await this.#interruption.pause(UNFOUNDED_PAUSE_US);
         return;
       case "space":
         return closeFailed(storage);

@@ -66,7 +66,7 @@ test(
     await cluster.startOne(2);
     await voting(cluster, 2);
     await cluster.kill(1, "SIGTERM");
-    await run("recover", "1", "--yes");
+    await run("recover", "--replica", "1", "--yes");
     await cluster.startOne(1);
     await voting(cluster, 1);
     await run("status");
