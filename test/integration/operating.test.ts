@@ -48,9 +48,9 @@ test.skipIf(!PROXY_WORKS)("clients and administrators get through proxies that s
     connectAdministration({ cluster: env.KV_CLUSTER, administrators, secure: true, timeoutMs: 2_000 }),
   ).rejects.toThrow(/self.signed/);
 
-  // The cluster serves although its admin port is out of reach.
+  // The status also comes through the proxy of the client port.
   adminProxy?.close();
-  expect(await kv("status")).toContain("reachable=0");
+  expect(await kv("status")).toContain("reachable=1");
 });
 
 test("kv retention set keeps the other limits, also beside other administrators and without a client's key", async () => {
