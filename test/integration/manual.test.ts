@@ -22,7 +22,7 @@ function start(command: string, cwd: string): Program {
   return program;
 }
 
-async function follow({ command, output }: Step, cwd: string): Promise<void> {
+async function follow({ command, output }: Omit<Step, "prompt">, cwd: string): Promise<void> {
   const toEnd = async (): Promise<object> => {
     const program = start(command, cwd);
     return { ...(await program.exited), stdout: program.stdout, stderr: program.stderr };

@@ -17,6 +17,8 @@ export const PROGRAM_PAGES = ["README.md", "docs/guides/sdk.md"];
 export const programOf = (page: string): string => blocksOf(page, "ts").join("\n");
 
 export interface Step {
+  /** The word before the "$", or empty. */
+  readonly prompt: string;
   readonly command: string;
   /** Its whole stdout. In the page, "…" stands for any text within a line, and alone for any lines. */
   readonly output: RegExp;
@@ -24,13 +26,16 @@ export interface Step {
 
 /** The commands after "$ " in the `console` blocks of a page. A command includes its here-document, which ends with END. */
 export function stepsOf(page: string): Step[] {
-  const parts = blocksOf(page, "console").join("").split(/^\$ /m).slice(1);
+  const parts = blocksOf(page, "console")
+    .join("")
+    .split(/^(?=[a-z]*\$ )/m);
   return parts.map((part) => {
-    const [, command = "", shown = ""] = /^([^\n]*<<'END'\n.*?\nEND|[^\n]*)\n(.*)$/s.exec(part) ?? [];
+    const [, prompt = "", command = "", shown = ""] =
+      /^([a-z]*)\$ ([^\n]*<<'END'\n.*?\nEND|[^\n]*)\n(.*)$/s.exec(part) ?? [];
     const pattern = shown
       .replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")
       .replace(/^…\n/gm, "(?:.*\n)*")
       .replaceAll("…", ".*");
-    return { command, output: new RegExp(`^${pattern}$`) };
+    return { prompt, command, output: new RegExp(`^${pattern}$`) };
   });
 }

@@ -54,10 +54,10 @@ export class Party {
   }
 
   /** Puts a copy of this party's file into the home of each of the others. */
-  send(path: string, others: readonly Party[]): void {
+  send(path: string, others: readonly Party[], mode = 0o644): void {
     for (const other of others.filter((party) => party !== this)) {
       const copy = join(other.home, basename(path));
-      writeFileSync(copy, readFileSync(join(this.home, path)));
+      writeFileSync(copy, readFileSync(join(this.home, path)), { mode });
       other.#own(copy);
     }
   }
@@ -65,7 +65,9 @@ export class Party {
   /** Every file of this party, by its path. */
   files(): Map<string, Buffer> {
     const entries = readdirSync(this.home, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-    return new Map(entries.map(({ parentPath, name }) => join(parentPath, name)).map((path) => [path, readFileSync(path)]));
+    return new Map(
+      entries.map(({ parentPath, name }) => join(parentPath, name)).map((path) => [path, readFileSync(path)]),
+    );
   }
 
   #own(path: string): void {

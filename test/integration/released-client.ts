@@ -1,5 +1,5 @@
 /**
- * `released-client.ts SDK CLUSTER`: writes with the SDK at that address until its standard input ends, reads everything back, and
+ * `released-client.ts SDK CLUSTER PREFIX`: writes with the SDK at that address until its standard input ends, reads everything back, and
  * prints a `ClientReport`. The types are those of today's SDK, which the released one has to fit.
  */
 import type { Kv } from "../../client/index.ts";
@@ -8,7 +8,7 @@ import type { ClientReport } from "./released.ts";
 const WRITERS = 4;
 const PAUSE_MS = 10;
 
-const [sdk = "", cluster = ""] = process.argv.slice(2);
+const [sdk = "", cluster = "", prefix = ""] = process.argv.slice(2);
 const { connect } = (await import(sdk)) as typeof import("../../client/index.ts");
 const kv: Kv<string> = await connect({ cluster, timeoutMs: 60_000 });
 let stopping = false;
@@ -38,7 +38,7 @@ async function write(key: string): Promise<void> {
   if (Number(entry?.value) < newest) lost.push(`${key}: ${entry?.value} at the end instead of ${newest}`);
 }
 
-await Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(`released/${writer}`)));
+await Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(`${prefix}/${writer}`)));
 await kv.close();
 const report: ClientReport = { acknowledged, errors, lost };
 console.log(JSON.stringify(report));

@@ -57,9 +57,9 @@ export interface ClientReport {
 export class ReleasedClient {
   readonly #program: Program;
 
-  constructor(released: ReleasedPrograms, cluster: TestCluster) {
+  constructor(released: ReleasedPrograms, cluster: Pick<TestCluster, "clusterPath">, prefix = "released") {
     const program = new URL("released-client.ts", import.meta.url);
-    this.#program = new Program(program, [released.sdk.href, cluster.clusterPath]);
+    this.#program = new Program(program, [released.sdk.href, cluster.clusterPath, prefix]);
   }
 
   async stop(): Promise<ClientReport> {
