@@ -190,7 +190,7 @@ export interface NodeSettings {
 
 /**
  * Reads and checks one replica's configuration; changes nothing on disk.
- * @param file node.yaml, or null if environment variables give the settings
+ * @param file node.yaml, or null for the one in `QUORATE_CONFIG`; without that, environment variables give all settings
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID, REPLICA_RETIRED
  */
 export function loadServerConfig(file: string | null, overrides: ConfigOverrides = {}): ServerConfig {
@@ -232,14 +232,17 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, naming the flag, the variable or the setting in the file */
 export function readSettings(
-  file: string | null,
+  named: string | null,
   { flags = {}, env = process.env }: ConfigOverrides = {},
 ): NodeSettings {
+  const file = named ?? env.QUORATE_CONFIG ?? null;
+  if (named === null && file === "") throw emptyVariable("QUORATE_CONFIG");
   const name = file === null ? "" : resolve(file);
+  const read = (): Buffer => readConfigBytes(name, "a replica's node.yaml, as kv init writes it");
   let fields: unknown =
     file === null
       ? WITHOUT_FILE
-      : fieldsIn(fileText(readConfigBytes(name, "a replica's node.yaml, as kv init writes it")), name);
+      : fieldsIn(fileText(naming(named === null ? "QUORATE_CONFIG" : undefined, read)), name);
   const flagged: Record<string, [flag: string, text: string | undefined]> = {
     logLevel: ["--log-level", flags.logLevel],
     dataDir: ["dataDir", flags.dataDir],
@@ -249,9 +252,7 @@ export function readSettings(
     const flag = flagged[setting.name];
     const [source, text] = flag?.[1] === undefined ? [setting.variable, env[setting.variable]] : flag;
     if (text === undefined) continue;
-    if (text === "" && source === setting.variable) {
-      throw new QuorateError("CONFIG_INVALID", `${source} is empty; unset it or give it a value`);
-    }
+    if (text === "" && source === setting.variable) throw emptyVariable(source);
     sources.set(setting.name, source);
     fields = withSetting(fields, setting.name, setting.schema === path ? resolve(text) : valueFrom(text, setting));
   }
@@ -259,6 +260,10 @@ export function readSettings(
   const parsed = nodeFileSchema.safeParse(fields, { error: settingFault, reportInput: true });
   if (!parsed.success) throw refusal(parsed.error, { file: name, sources, warnings });
   return { file: name, node: parsed.data, sources, warnings, beside: (other) => resolve(dirname(name), other) };
+}
+
+function emptyVariable(variable: string): QuorateError {
+  return new QuorateError("CONFIG_INVALID", `${variable} is empty; unset it or give it a value`);
 }
 
 function refusal(error: z.ZodError, { file, sources, warnings }: Omit<NodeSettings, "node" | "beside">): QuorateError {
@@ -275,7 +280,7 @@ function refusal(error: z.ZodError, { file, sources, warnings }: Omit<NodeSettin
   // A misspelt variable is the likely reason for a missing setting.
   const hints = issue?.input === undefined ? warnings.map((warning) => `; ${warning}`).join("") : "";
   if (file !== "") return invalid(file, `${firstIssue(error)}${hints}`);
-  const why = `${variableOf(setting)} is not set; set it, or name a node.yaml with --config${hints}`;
+  const why = `${variableOf(setting)} is not set; set it, or name a node.yaml with --config or QUORATE_CONFIG${hints}`;
   return new QuorateError("CONFIG_MISSING", why, { name: variableOf(setting) });
 }
 

@@ -16,11 +16,12 @@ import { loadServerConfig, newestViewBeside, SETTINGS } from "./config.ts";
 import { serve } from "./library.ts";
 import { checkCertificate } from "./network/gateway/certificate.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
+import { probe } from "./process/probe.ts";
 import { collectLessOften } from "./replica/garbage-limit.ts";
 import { kvService } from "./service/kv-service.ts";
 
 const EXIT_USAGE = 2;
-const CONFIG_HELP = "the replica's node.yaml; without it, environment variables give all settings";
+const CONFIG_HELP = "the replica's node.yaml (default: $QUORATE_CONFIG, or only the variables of the settings)";
 let served = false;
 
 function complain(error: unknown): number {
@@ -49,11 +50,13 @@ function program(done: (code: number) => void): Command {
       `
 Also:
   kv-server config validate --config <file>  reads node.yaml and what it names, says what is wrong, and changes nothing
+  kv-server health --config <file> [--ready] asks the running replica for /livez or /readyz; exit code 0 or 1
 
 Each setting of node.yaml has a variable, which wins over the file:
 ${SETTINGS.map(({ name, variable }) => `  ${variable.padEnd(28)} ${name}`).join("\n")}
 
 Environment:
+  QUORATE_CONFIG               like --config, which wins
   QUORATE_HEAP_MIB             the heap for keys, in MiB; by default three quarters of the machine's or container's memory
                                beyond 256 MiB
   QUORATE_REPLICAS_HERE        how many replicas share that memory
@@ -86,8 +89,28 @@ function configProgram(): Command {
   return new Command("kv-server config").description("Looks at a configuration.").exitOverride().addCommand(validate);
 }
 
+/** Container engines take exit code 1 for "unhealthy", and reserve 2. */
+async function health(argv: readonly string[]): Promise<number> {
+  const { config, ready } = new Command("kv-server health")
+    .description("Asks the replica on this machine whether it runs. The exit code is 0 if so, and otherwise 1.")
+    .exitOverride()
+    .option("--config <file>", CONFIG_HELP)
+    .option("--ready", "ask whether it also votes with a quorum")
+    .parse([...argv], { from: "user" })
+    .opts<{ config?: string; ready?: true }>();
+  try {
+    const { ok, text } = await probe(loadServerConfig(config ?? null), ready ? "/readyz" : "/livez");
+    process.stdout.write(`${text}\n`);
+    return ok ? 0 : 1;
+  } catch (error) {
+    complain(error);
+    return 1;
+  }
+}
+
 async function main(argv: readonly string[]): Promise<number> {
   try {
+    if (argv[0] === "health") return await health(argv.slice(1));
     if (argv[0] === "config") {
       configProgram().parse(argv.slice(1), { from: "user" });
       return 0;

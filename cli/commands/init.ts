@@ -34,6 +34,7 @@ export interface InitOptions {
   readonly dir: string;
   readonly host: string;
   readonly basePort: number;
+  readonly samePorts?: true;
   readonly clients: "open" | "listed";
   /** The ids of clients that are listed besides the new one. */
   readonly keptClients?: readonly string[];
@@ -64,6 +65,7 @@ const FOUNDING_OPTIONS = [
   "rotation",
   "clients",
   "signedRequests",
+  "samePorts",
   "fromSnapshot",
   "level",
 ] as const;
@@ -143,6 +145,7 @@ export function initCommand(io: Io): Command {
         .choices(["open", "listed"])
         .default("open"),
     )
+    .option("--same-ports", "give every replica the three ports from --base-port on; each needs a host of its own")
     .option("--signed-requests", "clients must sign every request")
     .option("--from-snapshot <file>", "begin with the data of a file that kv snapshot save or salvage wrote")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
@@ -314,6 +317,7 @@ export async function createCluster(
     mode: options.mode,
     hosts: options.host.split(","),
     basePort: options.basePort,
+    samePorts: options.samePorts === true,
     clients: options.clients,
     keptClients: options.keptClients ?? [],
     signedRequests: options.signedRequests === true || options.faultModel === "malicious",

@@ -8,7 +8,7 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
-import { listenAt } from "../../server/process/listen-at.ts";
+import { listenAt, ownHost } from "../../server/process/listen-at.ts";
 import { type AdminAddress, askerOf } from "../cluster/admin-port.ts";
 import { followViews } from "../cluster/follow.ts";
 import { askReplica, type ReplicaStatus } from "../cluster/replica-status.ts";
@@ -25,8 +25,6 @@ import { refuseLocked, type SetAside, setStoresAside, storesIn } from "./set-asi
 const STATUS_TIMEOUT_MS = 1_000;
 const ASK_MS = 500;
 const VOTING = "voting";
-/** A replica that listens on every interface is asked on loopback. */
-const ANY_HOST: Readonly<Record<string, string>> = { "0.0.0.0": "127.0.0.1", "::": "::1" };
 
 export interface RecoverOptions {
   readonly replica: number;
@@ -44,7 +42,7 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
   const file = besideCluster ? nodeFileIn(dirname(chosen?.path ?? ""), options.replica) : (options.config ?? null);
   const config = loadServerConfig(file, { env: io.env });
   if (config.replica !== options.replica) {
-    const source = io.env.QUORATE_REPLICA === undefined ? file : "QUORATE_REPLICA";
+    const source = io.env.QUORATE_REPLICA === undefined ? config.file : "QUORATE_REPLICA";
     throw usageError(`${source} belongs to replica ${config.replica}, not to replica ${options.replica}`);
   }
   const chain = await newestChain(globals, io, { config, named: chosen });
@@ -97,7 +95,7 @@ async function newestChain(
 function adminOf(config: ServerConfig, chain: ViewChain): AdminAddress {
   const { adminHost, adminPort } = listenAt(config, chain, chain.newest);
   const { boxKey } = config.identity;
-  return { id: config.replica, host: ANY_HOST[adminHost] ?? adminHost, adminPort, boxKey, direct: true };
+  return { id: config.replica, host: ownHost(adminHost), adminPort, boxKey, direct: true };
 }
 
 /** Questions are signed with the replica's key, so that the others answer them. */

@@ -32,6 +32,8 @@ export interface NewCluster {
   /** One host for all replicas, or one for each. */
   readonly hosts: readonly string[];
   readonly basePort: number;
+  /** By default each replica has other ports. */
+  readonly samePorts?: boolean;
   /** "open" accepts every client, for development; "listed" only the new client.key. */
   readonly clients: "open" | "listed";
   /** The ids of further clients to list. */
@@ -67,7 +69,8 @@ export async function writeCluster(options: NewCluster): Promise<ClusterFile> {
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-function checkSizes({ replicas, hosts, basePort, faultModel, rotation, origin, level }: NewCluster): void {
+function checkSizes(options: NewCluster): void {
+  const { replicas, hosts, basePort, faultModel, rotation, origin, level } = options;
   const wrong = (why: string): QuorateError => new QuorateError("INVALID_ARGUMENT", why);
   if (origin && level !== undefined && level < origin.level) {
     throw wrong(`--level ${level}: the snapshot is at level ${origin.level}, and a level cannot be lowered`);
@@ -82,11 +85,18 @@ function checkSizes({ replicas, hosts, basePort, faultModel, rotation, origin, l
   for (const host of hosts) {
     if (!/^[\w.:-]{1,255}$/.test(host)) throw wrong(`--host: "${host}" is no host name or address`);
   }
-  const last = basePort + PORTS_PER_REPLICA * (replicas - 1) + 2;
+  if (options.samePorts && new Set(hosts.map((host) => host.toLowerCase())).size < replicas) {
+    throw wrong(`--same-ports needs another host for each replica; name ${replicas} different ones with --host`);
+  }
+  const last = firstPortOf(options, replicas - 1) + 2;
   if (last > PORT_MAX) {
     const highest = PORT_MAX - (last - basePort);
     throw wrong(`--base-port ${basePort} would need port ${last}; for ${replicas} replicas it is at most ${highest}`);
   }
+}
+
+function firstPortOf({ basePort, samePorts }: NewCluster, replica: number): number {
+  return samePorts ? basePort : basePort + PORTS_PER_REPLICA * replica;
 }
 
 async function writeFiles(directory: string, options: NewCluster): Promise<ClusterFile> {
@@ -130,7 +140,7 @@ function clusterFileOf(
   options: NewCluster,
   keys: { replicas: readonly Identity[]; administrator: Identity; client: Identity },
 ): ClusterFile {
-  const { replicas, hosts, basePort, mode = "bft", keptClients = [] } = options;
+  const { replicas, hosts, mode = "bft", keptClients = [] } = options;
   const id = latin1(nodeCrypto.random(32)) as Digest;
   return {
     format: 1,
@@ -140,9 +150,9 @@ function clusterFileOf(
     members: keys.replicas.map((identity, replica) => ({
       id: replica,
       host: hosts[hosts.length === 1 ? 0 : replica] as string,
-      clientPort: basePort + PORTS_PER_REPLICA * replica,
-      peerPort: basePort + PORTS_PER_REPLICA * replica + 1,
-      adminPort: basePort + PORTS_PER_REPLICA * replica + 2,
+      clientPort: firstPortOf(options, replica),
+      peerPort: firstPortOf(options, replica) + 1,
+      adminPort: firstPortOf(options, replica) + 2,
       signKey: hex(identity.signKey),
       boxKey: hex(identity.boxKey),
     })),

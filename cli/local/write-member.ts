@@ -81,14 +81,14 @@ export interface NextKeys {
 }
 
 /**
- * Must run on the replica's machine. Without a `nodeFile`, the public file goes beside the key.
+ * Must run on the replica's machine. Without a node.yaml, the public file goes beside the key.
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT (the keys exist already)
  */
 export function writeNextKeys(nodeFile: string | null, env: Environment): NextKeys {
-  const { node, beside } = readSettings(nodeFile, { env });
+  const { node, beside, file } = readSettings(nodeFile, { env });
   const { id: cluster } = clusterOf(nodeCrypto, readClusterFile(beside(node.cluster)));
   const keyFile = `${beside(node.keyFile)}${NEXT_KEY_SUFFIX}`;
-  const rotationFile = nodeFile === null ? join(dirname(keyFile), ROTATION_FILE) : beside(ROTATION_FILE);
+  const rotationFile = file === "" ? join(dirname(keyFile), ROTATION_FILE) : beside(ROTATION_FILE);
   const identity = newIdentity(nodeCrypto);
   try {
     writeFileSync(keyFile, keyFileText("replica", identity), { mode: 0o600, flag: "wx" });

@@ -7,7 +7,7 @@ import { quoted } from "./json-text.ts";
 
 const PREFIX = "QUORATE_";
 /** Variables of kv-server that are no settings of node.yaml. */
-const OTHER_VARIABLES = ["HEAP_MIB", "REPLICAS_HERE", "STOP_ON_STDIN_END"].map((name) => `${PREFIX}${name}`);
+const OTHER_VARIABLES = ["CONFIG", "HEAP_MIB", "REPLICAS_HERE", "STOP_ON_STDIN_END"].map((name) => `${PREFIX}${name}`);
 /** The tests set these, and the replicas that they start inherit them. */
 const OF_THE_TESTS = /^QUORATE_(?:LONG|DIST|RECORD|RECORDING|TEST_\w+)$/;
 /** Kubernetes sets these in every pod, for each Service whose name begins with "quorate". */
@@ -42,9 +42,9 @@ export function variableOf(setting: string): string {
   return `${PREFIX}${setting.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
 }
 
-/** Whether the environment has all that a replica needs to start without a file. */
+/** Whether the environment names a node.yaml, or has all that a replica needs without one. */
 export function describesReplica(env: Environment): boolean {
-  return REQUIRED.every((setting) => env[variableOf(setting)] !== undefined);
+  return env.QUORATE_CONFIG !== undefined || REQUIRED.every((setting) => env[variableOf(setting)] !== undefined);
 }
 
 /** What a variable's text means for its setting. The schema has yet to check it. */

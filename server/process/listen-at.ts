@@ -8,6 +8,12 @@ import { type ListenAddresses, listenOf, type ServerConfig } from "../config.ts"
 import type { PeerAddress } from "../network/links/presentation.ts";
 
 const FORMER_ADDRESSES_MAX = 16;
+const ANY_HOST: Readonly<Record<string, string>> = { "0.0.0.0": "127.0.0.1", "::": "::1" };
+
+/** Where a program on the replica's machine reaches it: on loopback if it listens on every interface. */
+export function ownHost(listenHost: string): string {
+  return ANY_HOST[listenHost] ?? listenHost;
+}
 
 /** A replica that is no member of the view listens at the last address that a view gave it. */
 export function listenAt(config: ServerConfig, chain: ViewChain, view: View): ListenAddresses {

@@ -82,6 +82,13 @@ describe("variables", () => {
     expect([describesReplica(own), describesReplica({ ...own, QUORATE_CLUSTER: undefined })]).toEqual([true, false]);
   });
 
+  test("name the file, unless the command line does", () => {
+    const env = { QUORATE_CONFIG: join(folder, "replica-3", "node.yaml") };
+    expect([loadServerConfig(null, { env }).replica, loadServerConfig(file, { env }).replica]).toEqual([3, 1]);
+    expect(describesReplica(env)).toBe(true);
+    expect(() => loadServerConfig(null, { env: { QUORATE_CONFIG: "none" } })).toThrow(/^QUORATE_CONFIG: .*not exist/);
+  });
+
   test("tell kv init --rotate-key where the key is", () => {
     expect(writeNextKeys(null, own)).toEqual({
       replica: 2,

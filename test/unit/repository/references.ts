@@ -7,7 +7,20 @@ import { BENCHMARKS } from "../../evaluation/benchmarks.ts";
 export type Files = ReadonlyMap<string, string>;
 
 const PROTOCOL = "docs/internals/protocol";
-const FOLDERS = [".ci", "build", "cli", "client", "docs", "examples", "files", "protocol", "server", "storage", "test"];
+const FOLDERS = [
+  ".ci",
+  "build",
+  "cli",
+  "client",
+  "deploy",
+  "docs",
+  "examples",
+  "files",
+  "protocol",
+  "server",
+  "storage",
+  "test",
+];
 
 export function filesIn(root: string): Files {
   const paths = ["", ...FOLDERS].flatMap((folder) =>
@@ -15,7 +28,8 @@ export function filesIn(root: string): Files {
       .filter((entry) => entry.isFile())
       .map((entry) => posix.relative(root, join(entry.parentPath, entry.name))),
   );
-  const isText = (path: string): boolean => /\.(?:md|ts|mjs|sh|yml|yaml|html)$|^package\.json$|^\.ci\//.test(path);
+  const isText = (path: string): boolean =>
+    /\.(?:md|ts|mjs|sh|yml|yaml|html|service)$|Containerfile$|^package\.json$|^\.ci\//.test(path);
   return new Map(paths.map((path) => [path, isText(path) ? readFileSync(join(root, path), "utf8") : ""]));
 }
 

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: quorate
+description: One party's replica of a Quorate cluster, or a whole cluster
+version: 0.2.0
+appVersion: 0.2.0
+# For the label with a pod's index.
+kubeVersion: ">=1.28.0-0"

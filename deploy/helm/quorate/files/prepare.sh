@@ -1,0 +1,51 @@
+# Runs before each start of a pod, and fills an empty volume from the replica's Secret. The keys must be on the volume, because
+# the replica changes and erases them, and so must cluster.json, because kv writes beside it.
+set -eu
+umask 077
+home=$(dirname "$QUORATE_KEY_FILE")
+secret=$SECRETS/$QUORATE_REPLICA
+
+fail() {
+  echo "$1" >&2
+  exit 2
+}
+
+copy() {
+  target=$1
+  shift
+  for name; do
+    [ ! -e "$secret/$name" ] || cat "$secret/$name" >"$target/$name"
+  done
+}
+
+is_of_this_cluster() {
+  grep -qi "\"clusterId\" *: *\"$CLUSTER_ID\"" "$1/cluster.json"
+}
+
+if [ ! -d "$home" ]; then
+  for name in cluster.json replica.key ${QUORATE_JOIN:+join.json}; do
+    [ -s "$secret/$name" ] || fail "the volume is empty, and the Secret of replica $QUORATE_REPLICA has no $name; create it"
+  done
+  is_of_this_cluster "$secret" || fail "the Secret of replica $QUORATE_REPLICA has another cluster.json than the value cluster"
+  mkdir -p "$home.new/data"
+  copy "$home.new" cluster.json cluster.json.views charter.json join.json replica.key replica.key.rotated
+  # founding.json says that the replica has never voted. On a volume that replaces a lost one, that would let it vote twice.
+  if [ "$(date +%s)" -lt "$(date -d "$FIRST_START_UNTIL" +%s)" ]; then
+    [ -s "$secret/founding.json" ] || fail "the Secret of replica $QUORATE_REPLICA has no founding.json; add it, or if the replica has run before, set firstStartUntil to a past time"
+    copy "$home.new/data" founding.json upgrades.json
+    if [ "$FROM_SNAPSHOT" = true ]; then
+      echo "waiting for the snapshot in $(dirname "$home")/snapshot"
+      until [ -e "$home.new/data/snapshot" ] || mv "$(dirname "$home")/snapshot" "$home.new/data" 2>/dev/null; do sleep 1; done
+    fi
+  else
+    echo "firstStartUntil has passed, so replica $QUORATE_REPLICA starts as one that has lost its disk"
+  fi
+  sync -f "$home.new"
+  mv "$home.new" "$home"
+  sync -f "$home"
+fi
+
+is_of_this_cluster "$home" || fail "the volume has the data of another cluster; use another release name, or delete its claim"
+copy "$home" cluster.json.addresses
+# For fsGroup, Kubernetes may open every file of a volume to the group, and the replica refuses such a key.
+chmod go= "$home" "$home"/replica.key*
