@@ -17,7 +17,11 @@ export default defineConfig({
   },
   test: {
     include: ["test/**/*.test.ts"],
-    exclude: LONG ? [] : ["test/**/*.long.test.ts"],
+    exclude: [
+      ...(LONG ? [] : ["test/**/*.long.test.ts"]),
+      // `npm run test:deploy` builds the image for these, and gives them a network.
+      ...(process.env.QUORATE_TEST_IMAGE ? [] : ["test/deploy/**"]),
+    ],
     testTimeout: 120_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 60_000 } },

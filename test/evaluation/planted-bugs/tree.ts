@@ -16,6 +16,7 @@ const PARTS = [
   "client",
   "server",
   "cli",
+  "deploy",
   "examples",
   "test",
   "package.json",

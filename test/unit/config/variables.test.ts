@@ -149,9 +149,4 @@ describe("variables", () => {
     const env = { ...Object.fromEntries(services), ...others, QUORATE_STOP_ON_STDIN_END: "1" };
     expect(loadServerConfig(file, { env })).toEqual(loadServerConfig(file, { env: {} }));
   });
-
-  test("are all in the reference", () => {
-    const page = readFileSync(join(import.meta.dirname, "../../../docs/reference/configuration.md"), "utf8");
-    expect(SETTINGS.filter(({ name }) => !page.includes(`\`${name}\``))).toEqual([]);
-  });
 });

@@ -1,0 +1,30 @@
+/** A network for each container, on one bridge in the tests' own network namespace. */
+import { execFileSync } from "node:child_process";
+
+/** Also makes room for the names of the networks. */
+export const BRIDGE = `
+mount -t tmpfs tmpfs /run
+ip link set lo up
+ip link add name pods type bridge
+ip address add 10.9.0.1/16 dev pods
+ip link set pods up`;
+
+export interface Network {
+  readonly name: string;
+  readonly address: string;
+}
+
+/** Each has a new address, as each new pod has. */
+export function newNetwork(): Network {
+  const number = execFileSync("ip", ["netns", "list"], { encoding: "utf8" }).split("\n").length + 1;
+  const [name, address] = [`pod${number}`, `10.9.0.${number}`];
+  const script = `
+ip netns add ${name}
+ip link add name ${name} type veth peer name eth0 netns ${name}
+ip link set ${name} master pods up
+ip -n ${name} address add ${address}/16 dev eth0
+ip -n ${name} link set eth0 up
+ip -n ${name} link set lo up`;
+  execFileSync("sh", ["-ec", script]);
+  return { name, address };
+}

@@ -1,0 +1,91 @@
+/** deploy/backup.sh keeps the newest good backups, whatever kv does. A script plays kv here; test/deploy has the real one. */
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+
+const SCRIPT = join(import.meta.dirname, "../../../deploy/backup.sh");
+const ID = "0123456789abcdef";
+const KV = `#!/bin/sh
+case $2 in
+  save) echo "$DAY" >"$3"; exit \${SAVE:-0} ;;
+  verify) [ "$3" != --current ] || exit \${VERIFY:-0} ;;
+esac`;
+let top: string;
+
+beforeEach(() => {
+  top = mkdtempSync(join(tmpdir(), "quorate-backup-"));
+  for (const name of ["bin", "my backups"]) mkdirSync(join(top, name));
+  writeFileSync(join(top, "bin/kv"), KV, { mode: 0o755 });
+  writeFileSync(join(top, "bin/date"), '#!/bin/sh\necho "203001$DAY"T030000Z', { mode: 0o755 });
+  writeFileSync(join(top, "cluster.json"), `{\n  "format": 1,\n  "clusterId": "${ID.repeat(4)}"\n}\n`);
+});
+afterEach(() => rmSync(top, { recursive: true, force: true }));
+
+function backUp(day: number, env: Record<string, string> = {}, command = ["sh", SCRIPT, "my backups", "2"]) {
+  const all = { PATH: `${top}/bin:${process.env.PATH}`, KV_CLUSTER: "cluster.json", DAY: String(day), ...env };
+  return spawnSync(command[0] ?? "", command.slice(1), { cwd: top, env: all, encoding: "utf8" });
+}
+
+const inFolder = (name = ""): string => join(top, "my backups", ID, name);
+const days = (): number[] =>
+  readdirSync(inFolder())
+    .filter((name) => name.endsWith(".qsnap"))
+    .map((name) => Number(readFileSync(inFolder(name), "utf8")));
+
+describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
+  test("keeps the newest, and leaves other files alone", () => {
+    backUp(11);
+    writeFileSync(inFolder("by-hand.qsnap"), "1");
+    for (const day of [12, 13]) expect(backUp(day)).toMatchObject({ status: 0, stderr: "" });
+    expect(days()).toEqual([12, 13, 1]);
+    expect(readdirSync(inFolder()).filter((name) => name.endsWith(".sha256"))).toHaveLength(2);
+  });
+
+  test.each([{ SAVE: "3" }, { VERIFY: "2" }])("changes nothing when kv fails with %j", (failure) => {
+    for (const day of [11, 12]) backUp(day);
+    const before = readdirSync(inFolder());
+    expect(backUp(13, failure).status).toBe(Number(Object.values(failure)[0]));
+    expect(readdirSync(inFolder())).toEqual(before);
+  });
+
+  test("does not count a damaged backup, and reports it once", () => {
+    for (const day of [11, 12]) backUp(day);
+    writeFileSync(inFolder("20300112T030000Z.qsnap"), "0");
+    expect(backUp(13)).toMatchObject({ status: 1, stderr: expect.stringContaining("20300112T030000Z.qsnap") });
+    expect(days()).toEqual([11, 13]);
+    expect(backUp(14).status).toBe(0);
+  });
+
+  test("keeps the new one when the clock was set back", () => {
+    for (const day of [21, 22, 11]) backUp(day);
+    expect(days()).toEqual([11, 22]);
+  });
+
+  test("never lets another cluster push out a backup, and reads its file in UTF-16", () => {
+    backUp(11);
+    const text = `\ufeff{\r\n"clusterId": "${"F".repeat(64)}"\r\n}`;
+    writeFileSync(join(top, "cluster.json"), Buffer.from(text, "utf16le"));
+    for (const day of [12, 13]) expect(backUp(day).stdout).toContain("/ffffffffffffffff/");
+    expect(days()).toEqual([11]);
+  });
+
+  test("refuses a second run at the same time", () => {
+    backUp(11);
+    const second = backUp(12, {}, ["flock", inFolder(".lock"), "sh", SCRIPT, "my backups", "1"]);
+    expect(second).toMatchObject({ status: 1, stderr: expect.stringContaining("another run") });
+    expect(days()).toEqual([11]);
+  });
+
+  test.each([
+    [["my backups", "0"], {}, /KEEP must be/],
+    [["my backups"], {}, /usage/],
+    [["unmounted", "2"], {}, /no folder unmounted/],
+    [["my backups", "2"], { KV_CLUSTER: "" }, /KV_CLUSTER must name/],
+    [["my backups", "2"], { KV_CLUSTER: "bin/kv" }, /not the cluster\.json/],
+  ])("refuses %j with %j", (args, env, why) => {
+    expect(backUp(11, env, ["sh", SCRIPT, ...args])).toMatchObject({ status: 2, stderr: expect.stringMatching(why) });
+    expect(readdirSync(join(top, "my backups"))).toEqual([]);
+  });
+});
