@@ -126,8 +126,8 @@ export class Kubelet {
 
   async #watch(): Promise<void> {
     while (!this.#isOver) {
-      this.#services = (await this.#plane.ask<{ items: ServiceObject[] }>("GET", "/api/v1/services")).body.items;
-      for (const object of (await this.#plane.ask<{ items: PodObject[] }>("GET", "/api/v1/pods")).body.items) {
+      this.#services = await this.#list<ServiceObject>("services");
+      for (const object of await this.#list<PodObject>("pods")) {
         const known = this.pods.find((pod) => pod.object.metadata.uid === object.metadata.uid);
         const pod = known ?? { object, network: newNetwork(), volumes: new Map(), isReady: false, isDeleted: false };
         if (!known) this.pods.push(pod);
@@ -135,8 +135,14 @@ export class Kubelet {
         work?.catch((error) => this.faults.push(String(error)));
       }
       this.#publish();
-      await pause(200);
+      await pause(400);
     }
+  }
+
+  async #list<T>(kind: string): Promise<T[]> {
+    const { status, body } = await this.#plane.ask<{ items: T[] }>("GET", `/api/v1/${kind}`);
+    if (status !== 200) throw new Error(`${kind}: ${JSON.stringify(body)}`);
+    return body.items;
   }
 
   #behind({ metadata, spec }: ServiceObject): Pod[] {

@@ -12,7 +12,7 @@ import { Kubelet, type Pod } from "./kubelet.ts";
 const isSkipped = lacks("the chart", "helm", "kubectl", "kube-apiserver", "kube-controller-manager", "etcd", "openssl");
 const LONG = { timeout: 900_000 };
 const PATIENTLY = { timeout: 180_000, interval: 500 };
-const ROLLOUT = "kubectl rollout status statefulset/quorate --timeout 5m";
+const ROLLOUT = "kubectl rollout status statefulset/quorate --timeout 3m";
 const UPGRADE = "helm upgrade quorate deploy/helm/quorate --reset-then-reuse-values";
 
 function documented(words: string): string {

@@ -98,6 +98,8 @@ export class ControlPlane {
       ],
       ...[`--service-account-key-file=${key}`, `--service-account-signing-key-file=${key}`],
       ...["--service-account-issuer=test", `--token-auth-file=${folder}/tokens`, "--anonymous-auth=false"],
+      // With the cache, lists may fail on an old etcd.
+      "--watch-cache=false",
       "--disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection",
     ]);
     const statusOf = (path: string) => () =>
