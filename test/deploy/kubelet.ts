@@ -204,7 +204,10 @@ export class Kubelet {
     const { metadata, spec } = pod.object;
     this.events.push(`stop ${metadata.name}`);
     await pod.container?.stop(spec.terminationGracePeriodSeconds * 1_000);
-    await this.#ask(pod, "DELETE", `pods/${metadata.name}`, { gracePeriodSeconds: 0 });
+    await this.#ask(pod, "DELETE", `pods/${metadata.name}`, {
+      gracePeriodSeconds: 0,
+      preconditions: { uid: metadata.uid },
+    });
   }
 
   /** Files belong to root and the fsGroup. A claim's files are opened to that group at each mount, as some drivers do. */

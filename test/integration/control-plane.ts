@@ -98,7 +98,6 @@ export class ControlPlane {
       ],
       ...[`--service-account-key-file=${key}`, `--service-account-signing-key-file=${key}`],
       ...["--service-account-issuer=test", `--token-auth-file=${folder}/tokens`, "--anonymous-auth=false"],
-      // With the cache, lists may fail on an old etcd.
       "--watch-cache=false",
       "--disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection",
     ]);
@@ -122,7 +121,8 @@ export class ControlPlane {
 
   ask<T = unknown>(method: string, path: string, body?: object): Promise<Answer<T>> {
     const type = method === "PATCH" ? "application/merge-patch+json" : "application/json";
-    const headers = { authorization: `Bearer ${this.#token}`, "content-type": type };
+    const sent = Buffer.from(body ? JSON.stringify(body) : "");
+    const headers = { authorization: `Bearer ${this.#token}`, "content-type": type, "content-length": sent.length };
     return new Promise((resolve, reject) => {
       request(`${this.#server}${path}`, { method, headers, ca: readFileSync(this.#authority) }, (response) => {
         const { statusCode: status = 0, headers } = response;
@@ -131,7 +131,7 @@ export class ControlPlane {
         text(response).then((all) => resolve({ status, warning: headers.warning, body: parsed(all) }), reject);
       })
         .on("error", reject)
-        .end(body && JSON.stringify(body));
+        .end(sent);
     });
   }
 }
