@@ -193,7 +193,9 @@ async function shell(script: string, at: { cwd: string; env: NodeJS.ProcessEnv; 
 async function folderOfCluster(stopped?: number): Promise<TestCluster> {
   const cluster = await TestCluster.start({ clients: "listed" });
   symlinkSync(".", join(cluster.directory, ".kv"));
-  if (stopped !== undefined) await cluster.kill(stopped, "SIGTERM");
+  if (stopped === undefined) return cluster;
+  await until(async () => (await cluster.status(stopped)).executed > 0 || null, { what: "data to leave behind" });
+  await cluster.kill(stopped, "SIGTERM");
   return cluster;
 }
 
