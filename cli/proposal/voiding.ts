@@ -5,21 +5,19 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { knownView } from "../cluster/session.ts";
-import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
 import { type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
 
-const ASK_MS_MAX = 3_000;
-
-/** Null if the cluster does not tell soon, as released replicas do not. The change itself will report a real problem. */
+/** Null if the cluster does not tell, as released replicas do not. The change itself will report a real problem. */
 export async function contextIfTold(invocation: Invocation, options: ProposeOptions): Promise<ReviewContext | null> {
-  const timeout = Math.min(invocation.globals.timeout ?? DEFAULT_TIMEOUT_MS, ASK_MS_MAX);
-  const brief = { ...invocation, globals: { ...invocation.globals, timeout } };
   try {
-    return await reading(brief, options, (governance) => governance.reviewContext());
+    return await reading(invocation, options, (governance) => governance.reviewContext());
   } catch (error) {
-    if (error instanceof QuorateError) return null;
-    throw error;
+    if (!(error instanceof QuorateError)) throw error;
+    if (error.code === "QUORUM_UNAVAILABLE") {
+      invocation.io.stderr.write("warning: too few replicas tell the names and the pending proposals\n");
+    }
+    return null;
   }
 }
 
