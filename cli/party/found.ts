@@ -31,7 +31,7 @@ export async function found(io: Io, globals: Globals, files: readonly string[], 
   const format = requireFormat(globals, ["simple", "json"]);
   const { dir: directory } = options;
   const { parties, own } = await gatherParties(directory, files);
-  const old = await refoundingFor(io, globals, options, parties.length);
+  const old = await refoundingFor(io, globals, options, parties);
   const settings = settingsOf(parties, options, old?.inherited ?? {});
   const charter = charterOf(nodeCrypto, parties, { settings, ...old?.inCharter });
   const file = charteredClusterFile(nodeCrypto, charter);
@@ -67,7 +67,7 @@ async function refoundingFor(
   io: Io,
   globals: Globals,
   options: FoundOptions,
-  parties: number,
+  parties: readonly Party[],
 ): Promise<Refounding | null> {
   const { fromSnapshot: file, keep, unproven, formerView, dropClient } = options;
   if (dropClient && !keep) throw usageError("--drop-client can be used only with --keep");

@@ -42,7 +42,7 @@ function proofLines({ summary: { standing, signedBy, chain } }: Refounding): str
   if (standing === "current") {
     const keys = `with keys of view ${chain.newest.id}, the newest that is known here`;
     return [
-      "proven       the old cluster had these keys, values and grants at that time",
+      "proven       the old cluster had this data and these grants at that time",
       `${INDENT}by ${signers}, ${keys}`,
     ];
   }

@@ -3,9 +3,12 @@
  * never on the clock or on the views that one party knows, so that all parties get the same bytes.
  */
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import type { Charter } from "../../protocol/governance/charter.ts";
+import type { Party } from "../../protocol/governance/party-file.ts";
 import { rotationOf } from "../../protocol/membership/cluster.ts";
 import { encodeGrant, type ListedClient } from "../../protocol/ordering/grants.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import type { Foundable } from "../snapshot/foundable.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { FoundOptions, InheritedSettings } from "./settings.ts";
@@ -19,7 +22,13 @@ export interface Refounding extends Foundable {
 }
 
 /** @throws CommandExit (usage) */
-export function refoundingOf(file: string, old: Foundable, options: FoundOptions, parties: number): Refounding {
+export function refoundingOf(
+  file: string,
+  old: Foundable,
+  options: FoundOptions,
+  parties: readonly Party[],
+): Refounding {
+  refuseOldKeys(old, parties);
   const { clusterFile, view, instance, root, sha256 } = old.summary;
   const { clusterId, mode, faultModel = "plain", signedRequests } = clusterFile;
   const snapshot = {
@@ -47,9 +56,25 @@ export function refoundingOf(file: string, old: Foundable, options: FoundOptions
     clients,
     threshold: view.administratorThreshold,
     // The parties' new clients count, too.
-    maxClients: Math.max(maxClients, keptClients.length + parties),
+    maxClients: Math.min(Math.max(maxClients, keptClients.length + parties.length), CLIENTS_MAX),
   };
   return { ...old, file, inherited, inCharter: { snapshot, kept }, keptClients };
+}
+
+/** A party file of the first founding may still lie in the folder, and its keys may be lost or stolen. */
+function refuseOldKeys({ summary: { chain } }: Foundable, parties: readonly Party[]): void {
+  const views = Array.from({ length: chain.newest.id + 1 }, (_, id) => chain.of(id) as View);
+  const oldKeys = new Set(views.flatMap(signingKeysOf));
+  const stale = parties.find(({ replica, admin }) =>
+    [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey))),
+  );
+  if (!stale) return;
+  const todo = "leave it out, or use the one that the party has made with a new kv party init";
+  throw usageError(`the party file of ${stale.name} has keys of the old cluster; ${todo}`);
+}
+
+function signingKeysOf({ members, administrators }: View): string[] {
+  return [...members.map(({ signKey }) => signKey), ...administrators].map(latin1);
 }
 
 /** Those with rights at the time of the snapshot. @throws CommandExit (usage) */
@@ -72,8 +97,7 @@ function grantText({ keys, expiresMs, read, write }: Extract<ListedClient, { typ
 
 /** In an open cluster a client has no record, so all names stay but those of members and administrators. */
 function namesToKeep({ summary, contents }: Foundable, kept: readonly ListedClient[]): { key: string; name: string }[] {
-  const { members, administrators } = summary.view;
-  const leaving = new Set([...members.map(({ signKey }) => signKey), ...administrators].map(latin1));
+  const leaving = new Set(signingKeysOf(summary.view));
   const staying = new Set(kept.map(({ id }) => latin1(id)));
   return [...contents.names]
     .filter(([key]) => (contents.settings.open ? !leaving.has(key) : staying.has(key)))

@@ -99,6 +99,11 @@ export const FOUNDING_BUGS: readonly Mutation[] = [
     find: 'clients: keptClients.filter(({ type }) => type === "founding").map(({ id }) => hex(id)),',
     replace: 'clients: clusterFile.clients === "open" ? [] : clusterFile.clients,',
   }),
+  bug("refound", "old-party-file-founds", "a new founding has no key of the old cluster", {
+    file: REFOUNDING,
+    find: "  refuseOldKeys(old, parties);\n",
+    replace: "",
+  }),
   bug("refound", "restored-cluster-opens", "a restored cluster lists its clients if the named old one did", {
     file: "cli/snapshot/restored-settings.ts",
     find: 'options.clients = "listed";',

@@ -1,10 +1,12 @@
 /** Founding from a snapshot, by several parties and by one owner (docs/internals/snapshot-format.md, "Founding"). */
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { readParty } from "../../../../cli/party/read-party.ts";
 import { bytesOf, type Digest, hex } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
+import { byRole, partyFileText, signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { readClusterFile } from "../../../../server/config.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
@@ -70,7 +72,7 @@ describe("kv party found --from-snapshot", () => {
     await oldCluster("--fault-model", "malicious", "--rotation", "7");
     const { out, err } = await refound("alice");
     expect(err).toBe("");
-    expect(out).toMatch(/\nproven +the old cluster had these keys.*\nnot proven +that the newest writes and revoc/s);
+    expect(out).toMatch(/\nproven +the old cluster had this data.*\nnot proven +that the newest writes and revoc/s);
     const { executor, cluster } = await parties.start("alice");
     expect([executor.revision, executor.maxClients, executor.clientsMustEncrypt]).toEqual([2 ** 32 + 2, 10_000, false]);
     expect(cluster.view).toMatchObject({ rotation: 7, administratorThreshold: 3 });
@@ -110,6 +112,13 @@ describe("kv party found --from-snapshot", () => {
     await refound("alice", "--keep");
     expect(await writesOf(founder)).toEqual([app.write]);
     expect(readClusterFile(parties.of("alice", "cluster.json")).clients).toEqual([]);
+  });
+
+  test("a party file with a key of the old cluster is refused", async () => {
+    const { name, level, address } = (await readParty(parties.file("dave"))).file;
+    const identities = { ...byRole(() => newIdentity(crypto)), replica: keys.identity(keys.cluster.view, 3) };
+    writeFileSync(parties.file("dave"), partyFileText(signPartyFile(crypto, { name, level, address }, identities)));
+    await expectRefused(2, /the party file of dave has keys of the old cluster/);
   });
 
   test("--drop-client leaves out rights and name, and refuses an id that is not there", async () => {
