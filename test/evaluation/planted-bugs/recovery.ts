@@ -421,7 +421,7 @@ const TRIAL_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: LOG_SERVER,
-        find: "certificate && (await this.#port.holds(certificate))) return { links, certificate };",
+        find: "certificate && (await source.holds(certificate))) return { links, certificate };",
         replace: "certificate) return { links, certificate };",
       },
     ],

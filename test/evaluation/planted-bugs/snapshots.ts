@@ -65,9 +65,4 @@ export const SNAPSHOT_BUGS: readonly Mutation[] = [
     find: "openStorage({ directory: folder,",
     replace: "openStorage({ directory: dataDir,",
   }),
-  bug("salvage", "init-from-unproven", "an unproven file founds a cluster only with --unproven", {
-    file: "cli/commands/init.ts",
-    find: 'if (standing === "unproven" && !unproven) {',
-    replace: "if (false) {",
-  }),
 ];
