@@ -99,6 +99,8 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.shows(/The cluster has 4 replicas[\s\S]*kv name set 0=NAME[\s\S]*One administrator decides alone/);
   await browser.press("Grants");
   await browser.shows(/This cluster is open/);
+  await open("config/limit");
+  await browser.shows(/config\/limit\s+revision \d+/);
 
   // Typed text stays, wherever the user goes, and Windows line ends stay, too.
   await kv.put("a.ini", "a=1\r\n".repeat(2_000));
