@@ -173,9 +173,10 @@ export async function askReplicas(
   file: ClusterFile,
   timeoutMs: number,
   asker: Asker | null = null,
+  ask: typeof askReplica = askReplica,
 ): Promise<StatusAnswer[]> {
   const { clusterId, members } = file;
-  const answers = await Promise.all(members.map((member) => askReplica(member, { clusterId, timeoutMs, asker })));
+  const answers = await Promise.all(members.map((member) => ask(member, { clusterId, timeoutMs, asker })));
   return answers.map((answer) =>
     answer.problem === NOT_RUNNING && isLinked(answer.replica, answers, file) ? { ...answer, problem: CLOSED } : answer,
   );

@@ -15,17 +15,18 @@ import { askingOver } from "./member-ports.ts";
 import type { StatusAnswer } from "./replica-status.ts";
 import { isVoting } from "./serving.ts";
 
-/** The connections of the reports are still open, so one round trip is usually enough. */
-const NAMES_MS_MAX = 1_000;
+const NAMES_MS = 2_000;
 
 /**
  * By signing key, in hexadecimal digits. Null if no quorum confirms them. Nobody is asked unless a quorum has just
- * reported that it votes in this view at a level with names, so a cluster that cannot answer causes no wait.
+ * reported that it votes in this view at a level with names, so a cluster that cannot answer causes no wait. The
+ * connections of those reports are still open.
  */
 export async function viewNames(
   network: Network,
   known: KnownAddresses,
   reports: readonly Pick<StatusAnswer, "replica" | "status">[],
+  timeoutMs = NAMES_MS,
 ): Promise<ReadonlyMap<string, string> | null> {
   const { id, quorum } = known.chain.newest;
   const able = reports.filter(
@@ -39,7 +40,7 @@ export async function viewNames(
   };
   try {
     const asking = { members: { ask }, session: { known }, clock: systemClock() };
-    const names = await equalAnswer(asking, VIEW_NAMES_READ, {}, { timeoutMs: NAMES_MS_MAX });
+    const names = await equalAnswer(asking, VIEW_NAMES_READ, {}, { timeoutMs });
     // In crash mode nothing rules out a liar, and a name goes to the terminal.
     return new Map(names.flatMap(({ key, name }) => (isName(name) ? [[hex(key), name]] : [])));
   } catch (error) {

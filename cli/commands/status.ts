@@ -85,7 +85,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const { viewNames } = await import("../cluster/view-names.ts");
       const asker = await askerFor(globals, choice);
       const namesIn: Asking["namesIn"] = async (reports) =>
-        await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports);
+        await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports, timeoutMs);
       const asking = { timeoutMs, asker, namesIn };
       const first = await look(known, asking);
       const { editedLines } = await import("../cluster/edited-file.ts");

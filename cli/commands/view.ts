@@ -90,7 +90,8 @@ function showCommand(io: Io): Command {
         const levels = levelsAmong(kv.view, statuses);
         const { viewNames } = await import("../cluster/view-names.ts");
         const reports = statuses.map((status) => ({ replica: status.replica, status }));
-        const names = (await viewNames(network, await knownAddresses(chooseCluster(globals)), reports)) ?? new Map();
+        const known = await knownAddresses(chooseCluster(globals));
+        const names = (await viewNames(network, known, reports, globals.timeout)) ?? new Map();
         const shown = { states, levels, plainClients: plainClientsAmong(kv.view, statuses), names };
         await writeOut(io, format === "json" ? viewJson(kv.view, shown) : viewText(kv.view, shown));
       });

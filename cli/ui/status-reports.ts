@@ -1,17 +1,45 @@
 /** Collects for the page what each replica reports, and who the members and administrators are. */
+import { setTimeout as pause } from "node:timers/promises";
 import { hex } from "../../protocol/base/bytes.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import { realTransport } from "../cluster/network.ts";
-import { askReplicas, type StatusAnswer } from "../cluster/replica-status.ts";
+import { askReplica, askReplicas, type StatusAnswer } from "../cluster/replica-status.ts";
 import { knownAddresses, newestFile } from "../cluster/session.ts";
 import { viewNames } from "../cluster/view-names.ts";
 import type { ClusterChoice } from "../input/globals.ts";
 import type { Asker } from "../terminal/io.ts";
 import type { Named, StatusReport } from "./api.ts";
 
+/** Long enough to connect to another continent. */
+const ANSWER_MS_MAX = 5_000;
 /** Short, because a silent replica delays the reports of the others. */
-const STATUS_MS_MAX = 900;
+const WAIT_MS = 900;
+const NAMES_WAIT_MS = 200;
 const RENEW_MS = 3_000;
+
+/**
+ * Waits only `waitMs` for a replica, but lets the request go on, and returns its answer to the next caller. The first
+ * time in a row, a late replica's previous answer stands in.
+ */
+export function withoutWaiting(ask: typeof askReplica, waitMs: number): typeof askReplica {
+  const pending = new Map<number, Promise<StatusAnswer>>();
+  const previous = new Map<number, StatusAnswer>();
+  return async (member, options) => {
+    const { id: replica, host, adminPort } = member;
+    const asking = pending.get(replica) ?? ask(member, options);
+    pending.set(replica, asking);
+    const answer = await Promise.race([asking, pause(waitMs, null, { ref: false })]).catch((error: unknown) => {
+      pending.delete(replica);
+      throw error;
+    });
+    const standIn = previous.get(replica) ?? { replica, host, adminPort, status: null, problem: "no answer in time" };
+    previous.delete(replica);
+    if (!answer) return standIn;
+    if (pending.get(replica) === asking) pending.delete(replica);
+    previous.set(replica, answer);
+    return answer;
+  };
+}
 
 export class StatusReports {
   readonly #cluster: ClusterChoice;
@@ -20,6 +48,7 @@ export class StatusReports {
   /** The last that a quorum has confirmed. They stay when it is lost, to show who is missing. */
   #names: ReadonlyMap<string, string> | null = null;
   #renewAtMs = 0;
+  readonly #ask = withoutWaiting(askReplica, WAIT_MS);
 
   constructor(cluster: ClusterChoice, asker: Asker, follow: () => Promise<void>) {
     this.#cluster = cluster;
@@ -28,8 +57,9 @@ export class StatusReports {
   }
 
   async read(): Promise<Omit<StatusReport, "local">> {
-    const replicas = await askReplicas(await newestFile(this.#cluster), STATUS_MS_MAX, this.#asker);
-    if (performance.now() >= this.#renewAtMs) await this.#renew(replicas);
+    const replicas = await askReplicas(await newestFile(this.#cluster), ANSWER_MS_MAX, this.#asker, this.#ask);
+    if (performance.now() >= this.#renewAtMs)
+      await Promise.race([this.#renew(replicas), pause(NAMES_WAIT_MS, null, { ref: false })]);
     const known = await knownAddresses(this.#cluster);
     const { administrators, administratorThreshold: threshold } = known.chain.newest;
     const named = (key: Uint8Array): Named => ({ key: hex(key), name: this.#names?.get(hex(key)) ?? null });
@@ -49,6 +79,6 @@ export class StatusReports {
     // Not awaited, because a liar can claim a newer view each time. A later report has the result.
     if (replicas.some(({ status }) => status && status.view > known.chain.newest.id)) this.#follow().catch(() => null);
     const network = { transport: await realTransport(), asker: this.#asker };
-    this.#names = (await viewNames(network, known, replicas)) ?? this.#names;
+    this.#names = (await viewNames(network, known, replicas, ANSWER_MS_MAX)) ?? this.#names;
   }
 }

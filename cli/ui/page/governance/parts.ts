@@ -135,6 +135,6 @@ export function problemNote({ cause, text }: ReadProblem): HTMLElement {
     { class: "notice", role: "status" },
     make("h2", {}, title),
     make("p", {}, todo),
-    quiet(sentence(text)),
+    cause === "quorum" || cause === "other" ? quiet(`${capital(text)}.`) : null,
   );
 }

@@ -1,6 +1,7 @@
 /** What `kv ui` gives away, and to whom: the page, its policy, the client's keys, and the files that lead to them. */
 import { readFileSync, statSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import type { StatusAnswer } from "../../../../cli/cluster/replica-status.ts";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
 import type { Condition, LocalReplica } from "../../../../cli/local/conditions.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
@@ -9,6 +10,7 @@ import { contentPolicy, openConsole } from "../../../../cli/ui/console-server.ts
 import { answerChange, findDevControl, openDevControl } from "../../../../cli/ui/dev-control.ts";
 import { json } from "../../../../cli/ui/guarded-server.ts";
 import { openerOf, writeRedirect } from "../../../../cli/ui/open-browser.ts";
+import { withoutWaiting } from "../../../../cli/ui/status-reports.ts";
 import { temporaryFolder } from "../streams.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;
@@ -51,6 +53,21 @@ test("the client's keys are only in the answer that needs the token", async () =
   } finally {
     await server.close();
   }
+});
+
+test("a distant replica's report is not given up, and does not delay those of the others", async () => {
+  const asked: ((answer: StatusAnswer) => void)[] = [];
+  const ask = withoutWaiting(() => new Promise((resolve) => asked.push(resolve)), 1);
+  const address = { host: "far.example", adminPort: 7_002 };
+  const look = async () => (await ask({ id: 1, ...address }, { clusterId: "", timeoutMs: 5_000, asker: null })).problem;
+  expect([await look(), await look(), asked.length]).toEqual(["no answer in time", "no answer in time", 1]);
+  asked[0]?.({ replica: 1, ...address, status: null, problem: "the late answer" });
+  expect([await look(), await look(), await look()]).toEqual([
+    "the late answer",
+    "the late answer",
+    "no answer in time",
+  ]);
+  expect(asked).toHaveLength(2);
 });
 
 test("the browser gets the token through a file that only the user can read, not through an argument", () => {
