@@ -28,8 +28,8 @@ test.skipIf(MISSING !== null).for([
       clients: "listed",
     });
     /** Each administrator has a folder with the cluster file and only the own key. */
-    const kv = (name: string, args: readonly string[], program = compiled("cli/main")) =>
-      run(program, ["--cluster", "cluster.json", "--timeout", "60s", ...args], {
+    const kv = (name: string, args: readonly string[]) =>
+      run(compiled("cli/main"), ["--cluster", "cluster.json", "--timeout", "60s", ...args], {
         cwd: join(cluster.folder, name),
         timeoutMs: 120_000,
       });
@@ -44,22 +44,18 @@ test.skipIf(MISSING !== null).for([
       copyFileSync(cluster.clusterPath, join(cluster.folder, name, "cluster.json"));
       writeFileSync(
         join(cluster.folder, `${name}.pub`),
-        await succeeds(name, ["admin-key", "admin.key", "-o", "json"], released.kv),
+        await succeeds(name, ["admin-key", "admin.key", "-o", "json"]),
       );
     }
     await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: released.server })));
     const first = ["--admin-key", join(cluster.directory, "admin.key")];
-    await succeeds(
-      "alice",
-      ["view", "set-administrators", ...publicFiles, "--threshold", "3", "--yes", ...first],
-      released.kv,
-    );
-    const early = await kv("alice", ["view", "upgrade", "--propose", "--yes"]);
+    const early = await kv("alice", ["view", "upgrade", "--propose", "--yes", ...first]);
     expect(early.code, "released replicas keep no proposals").not.toBe(0);
     expect(early.stderr).toMatch(/release/);
 
     await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
     await cluster.startAll();
+    await succeeds("alice", ["view", "set-administrators", ...publicFiles, "--threshold", "3", "--yes", ...first]);
     const client = await cluster.connect({ timeoutMs: 60_000 });
     expect(await client.level()).toBe(level);
     const old = new ReleasedClient(released, cluster);
