@@ -50,7 +50,6 @@ const REPLICAS_DEFAULT: Readonly<Record<Mode, number>> = { bft: 4, cft: 3 };
 
 interface InitCommandOptions extends InitOptions {
   readonly unproven?: true;
-  readonly formerView?: true;
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
@@ -149,7 +148,6 @@ export function initCommand(io: Io): Command {
     .option("--signed-requests", "clients must sign every request")
     .option("--from-snapshot <file>", "begin with the data of a file that kv snapshot save or salvage wrote")
     .option("--unproven", "with --from-snapshot: accept a salvaged file that only one replica has signed")
-    .option("--former-view", "with --from-snapshot: accept a file whose proof needs keys that were replaced since")
     .option("--join", "write the files of one new replica for the cluster of --cluster; kv view add then adds it")
     .addOption(
       new Option(
@@ -222,12 +220,11 @@ export function initCommand(io: Io): Command {
 
 /** @throws CommandExit (usage) */
 function refuseMixed(options: InitCommandOptions, command: Command): void {
-  const { join, rotateKey, id, replaces, unproven, formerView, fromSnapshot } = options;
+  const { join, rotateKey, id, replaces, unproven, fromSnapshot } = options;
   if (join && rotateKey !== undefined) throw usageError("--join and --rotate-key cannot be used together");
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
   if (replaces !== undefined && !join) throw usageError("--replaces can be used only with --join");
   if (unproven && fromSnapshot === undefined) throw usageError("--unproven can be used only with --from-snapshot");
-  if (formerView && fromSnapshot === undefined) throw usageError("--former-view can be used only with --from-snapshot");
   if (!join && rotateKey === undefined) return;
   const founding = FOUNDING_OPTIONS.find((name) => command.getOptionValueSource(name) === "cli");
   if (founding === undefined) return;
@@ -287,7 +284,9 @@ async function restoreCluster(
   const { foundable } = await import("../snapshot/foundable.ts");
   const { restoredSettings } = await import("../snapshot/restored-settings.ts");
   const { warningsText } = await import("../snapshot/text.ts");
-  const old = await foundable(io, { file, old: namedCluster(globalsOf(command)) }, options);
+  // Scripts of earlier releases restore such files without an option, so former keys get only a warning.
+  const accepted = { unproven: options.unproven, formerView: true } as const;
+  const old = await foundable(io, { file, old: namedCluster(globalsOf(command)) }, accepted);
   const { clusterFile, standing, instance, root, sha256, level } = old.summary;
   const kind = standing === "unproven" ? "an unproven" : "a valid";
   io.stderr.write(`kv: ${file} is ${kind} snapshot of cluster ${clusterFile.clusterId} at instance ${instance}\n`);

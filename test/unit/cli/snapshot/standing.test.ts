@@ -163,16 +163,15 @@ test("views that cannot be used are reported, and --current refuses to go withou
   expect(await kv(["snapshot", "verify", path, "--current"])).toEqual(invalid(/add --cluster FILE/));
 });
 
-test("kv init needs --former-view for former keys, and refuses a snapshot after the end of its view", async () => {
-  const init = (dir: string, ...options: string[]) =>
-    kv(["init", "--dir", folder.in(dir), "--from-snapshot", path, "--cluster", keys.clusterPath, ...options]);
+test("kv init warns about former keys, and refuses a snapshot after the end of its view", async () => {
+  const init = (dir: string) =>
+    kv(["init", "--dir", folder.in(dir), "--from-snapshot", path, "--cluster", keys.clusterPath]);
   await early.writeSnapshot(path, { roots: { 0: 1, 1: 1 } });
-  expect(await init("refused")).toMatchObject({ code: 4, err: expect.stringContaining("add --former-view") });
-  expect(await init("warned", "--former-view")).toMatchObject({
+  expect(await init("warned")).toMatchObject({
     code: 0,
     err: expect.stringContaining("is not current"),
   });
   await early.put("a", "b", { timestampMs: 2 * START_MS }).writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
-  expect(await init("refused", "--former-view")).toEqual(invalid(/which ended at instance 5/));
+  expect(await init("refused")).toEqual(invalid(/which ended at instance 5/));
   expect(readdirSync(folder.path).sort()).toEqual(["c", "s.qsnap", "warned"]);
 });
