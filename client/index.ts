@@ -39,9 +39,10 @@ export {
 } from "./connect.ts";
 export type { Description } from "./governance/describe.ts";
 export type { Governance } from "./governance/governance.ts";
+export type { ChangeLog, LoggedChange } from "./governance/logged-change.ts";
 export type { PartyShare } from "./governance/parties.ts";
 export type * from "./governance/proposal-info.ts";
-export type { LogEntry, LogOptions, LogPage } from "./governance/reads.ts";
+export type { LogOptions } from "./governance/reads.ts";
 export type { Finding, Review } from "./governance/review.ts";
 export type { JoiningParty, KeyName, ProposedChange } from "./governance/steps.ts";
 

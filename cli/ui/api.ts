@@ -1,7 +1,6 @@
 /** The messages between the page of `kv ui` and its local server, as JSON. */
 
 import type { ClientRights } from "../../client/admin/administration.ts";
-import type { Description } from "../../client/governance/describe.ts";
 import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
 import type { Review } from "../../client/governance/review.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
@@ -76,24 +75,3 @@ export interface Grants {
 export interface ProposalLine
   extends Omit<ProposalInfo, "review" | "steps">,
     Pick<Review, "title" | "note" | "notAfterMs"> {}
-
-export interface RecordLine {
-  readonly instance: number;
-  readonly timestampMs: number;
-  readonly number: number;
-  readonly notAfterMs: number;
-  readonly description: Description;
-  readonly signers: readonly Named[];
-  /** Why it changed nothing, or null. */
-  readonly refusal: string | null;
-}
-
-/** Value of GET /api/record and /api/record/BEFORE. */
-export interface RecordPage {
-  /** The newest first. */
-  readonly entries: readonly RecordLine[];
-  /** Names the next page. */
-  readonly before: number | null;
-  /** Why older changes are not in the record. */
-  readonly missing: "cut" | "before-level-6" | null;
-}

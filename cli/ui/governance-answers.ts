@@ -4,18 +4,15 @@
  */
 import { systemClock } from "../../client/base/clock.ts";
 import { quotedBytes } from "../../client/base/text.ts";
-import { describeStatement } from "../../client/governance/describe.ts";
 import { OLDER_RELEASE } from "../../client/governance/equal-answers.ts";
 import { Governance } from "../../client/governance/governance.ts";
-import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { realTransport } from "../cluster/network.ts";
 import { viewStoreOf } from "../cluster/session.ts";
 import { type ClusterChoice, DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
-import { printableText } from "../terminal/text.ts";
-import type { Grants, ProposalLine, Read, ReadProblem, RecordPage } from "./api.ts";
+import type { Grants, ProposalLine, Read, ReadProblem } from "./api.ts";
 
 const GRANTS_MAX = 5_000;
 const RECORD_PAGE = 20;
@@ -35,11 +32,11 @@ export class GovernanceAnswers {
   answer(path: string): Promise<Read<unknown>> | null {
     if (path === "/api/grants") return this.#read(grantsOf);
     if (path === "/api/proposals") return this.#read(proposalsOf);
-    if (path === "/api/record") return this.#read((governance) => recordOf(governance, undefined));
+    if (path === "/api/record") return this.#read((governance) => governance.log({ limit: RECORD_PAGE }));
     const [, id] = /^\/api\/proposals\/([0-9a-f]{4,64})$/.exec(path) ?? [];
     if (id) return this.#read((governance) => governance.get(id));
     const [, before] = /^\/api\/record\/(\d{1,15})$/.exec(path) ?? [];
-    return before ? this.#read((governance) => recordOf(governance, Number(before))) : null;
+    return before ? this.#read((governance) => governance.log({ limit: RECORD_PAGE, before: Number(before) })) : null;
   }
 
   async close(): Promise<void> {
@@ -105,22 +102,4 @@ async function proposalsOf(governance: Governance): Promise<ProposalLine[]> {
     note,
     notAfterMs,
   }));
-}
-
-async function recordOf(governance: Governance, before: number | undefined): Promise<RecordPage> {
-  const [page, names] = await Promise.all([governance.log({ limit: RECORD_PAGE, before }), governance.names()]);
-  const context = { crypto: nodeCrypto, chain: governance.known.chain, names };
-  const entries = page.entries.map(({ instance, timestampMs, statement, result }) => ({
-    instance,
-    timestampMs,
-    number: statement.number,
-    notAfterMs: statement.notAfterMs,
-    // Notes and faults are advice for approvers, and are about the present view.
-    description: { ...describeStatement(context, statement), notes: [], fault: null },
-    signers: statement.signatures
-      .map(({ key }) => ({ key: hex(key), name: names.get(hex(key)) ?? null }))
-      .sort((a, b) => ((a.name ?? a.key) < (b.name ?? b.key) ? -1 : 1)),
-    refusal: result.type === "refused" ? printableText(result.message) : null,
-  }));
-  return { ...page, entries };
 }

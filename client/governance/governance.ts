@@ -28,6 +28,7 @@ import { followToNewest } from "../session/newest-view.ts";
 import { Session, type WaitOptions } from "../session/session.ts";
 import { BallotBox } from "./ballot-box.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
+import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import { isOpen } from "./progress.ts";
 import {
   approvalStands,
@@ -45,7 +46,7 @@ import type {
   ProposalInfo,
   ProposeOptions,
 } from "./proposal-info.ts";
-import { GovernanceReads, type LogOptions, type LogPage } from "./reads.ts";
+import { GovernanceReads, type LogOptions } from "./reads.ts";
 import { type ReviewContext, requireApprovable, reviewOf } from "./review.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
 import { Survey } from "./survey.ts";
@@ -259,8 +260,12 @@ export class Governance implements AsyncDisposable {
   }
 
   /** What administrators have changed, when, and who signed. */
-  log(options: LogOptions = {}): Promise<LogPage> {
-    return this.#call(options, (wait) => this.#reads.log({ ...options, ...wait }));
+  log(options: LogOptions = {}): Promise<ChangeLog> {
+    return this.#call(options, async (wait) => {
+      const [page, names] = await Promise.all([this.#reads.log({ ...options, ...wait }), this.#reads.names(wait)]);
+      const context = { crypto: this.#parts.crypto, chain: this.known.chain, names };
+      return { ...page, entries: page.entries.map((entry) => loggedChange(context, entry)) };
+    });
   }
 
   /** The names of members, administrators and clients, by signing key or client id in hexadecimal digits. Any client may read them. */

@@ -66,16 +66,10 @@ export interface LogOptions extends CallOptions {
   readonly before?: number | undefined;
 }
 
-/** A page of the changes that administrators have made. */
+/** A `ChangeLog` with the statements as they were signed. */
 export interface LogPage {
-  /** Newest first. */
   readonly entries: readonly LogEntry[];
-  /** The option `before` for the next page. Null if this is the last. */
   readonly before: number | null;
-  /**
-   * Why the whole log lacks older statements, or null if it has all. `cut`: the record was full. `before-level-6`: lower levels keep no
-   * record. Changes of the view are never missing.
-   */
   readonly missing: "cut" | "before-level-6" | null;
 }
 

@@ -95,7 +95,10 @@ test("administrators on their own machines raise the level, grant, add a replica
 
   const id = hex(clientIdOf(nodeCrypto, app));
   expect((await reader.clients()).clients).toContainEqual(expect.objectContaining({ id, state: "granted" }));
-  expect((await reader.log({ limit: 2 })).entries.map(({ statement }) => statement.type)).toEqual(["name", "grant"]);
+  expect((await reader.log({ limit: 2 })).entries.map(({ description }) => description.type)).toEqual([
+    "name",
+    "grant",
+  ]);
   expect((await reader.list()).map(({ state }) => state)).toEqual(["done", "done", "done", "done"]);
 
   // A client with fewer rights reads only the names.

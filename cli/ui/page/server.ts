@@ -1,8 +1,9 @@
 /** Sends the page's requests to the local server of `kv ui`. */
 
+import type { ChangeLog } from "../../../client/governance/logged-change.ts";
 import type { ProposalInfo } from "../../../client/governance/proposal-info.ts";
 import type { Condition } from "../../local/conditions.ts";
-import type { ClusterAnswer, Grants, ProposalLine, Read, RecordPage, StatusReport } from "../api.ts";
+import type { ClusterAnswer, Grants, ProposalLine, Read, StatusReport } from "../api.ts";
 
 const PLACE = "quorate-token";
 
@@ -47,7 +48,7 @@ export class Server {
     return this.#ask(`/api/proposals/${id}`);
   }
 
-  record(before: number | null): Promise<Read<RecordPage>> {
+  record(before: number | null): Promise<Read<ChangeLog>> {
     return this.#ask(before === null ? "/api/record" : `/api/record/${before}`);
   }
 

@@ -1,16 +1,16 @@
 /** The page "Record": what administrators have changed, when, and who signed it. */
 import { timeText } from "../../../../client/base/text.ts";
-import type { RecordLine, RecordPage } from "../../api.ts";
+import type { ChangeLog, LoggedChange } from "../../../../client/governance/logged-change.ts";
 import { addressOf } from "../address.ts";
 import { type Child, make } from "../dom.ts";
 import { capital, described, heading, quiet, time, whoAll } from "./parts.ts";
 
-const MISSING: Readonly<Record<NonNullable<RecordPage["missing"]>, string>> = {
+const MISSING: Readonly<Record<NonNullable<ChangeLog["missing"]>, string>> = {
   cut: "The record was full, so it has lost older changes, except those of members and administrators.",
   "before-level-6": "Below level 6, only changes of members and administrators are recorded.",
 };
 
-export function recordPage({ entries, before, missing }: RecordPage, { isNewest }: { isNewest: boolean }): Child[] {
+export function recordPage({ entries, before, missing }: ChangeLog, { isNewest }: { isNewest: boolean }): Child[] {
   const link = (label: string, to: number | null): HTMLElement =>
     make("a", { class: "button", href: addressOf({ type: "record", before: to }), "data-id": label }, label);
   const about =
@@ -32,7 +32,7 @@ export function recordPage({ entries, before, missing }: RecordPage, { isNewest 
   ];
 }
 
-function item({ instance, timestampMs, number, notAfterMs, description, signers, refusal }: RecordLine): HTMLElement {
+function item({ instance, timestampMs, number, notAfterMs, description, signers, refusal }: LoggedChange): HTMLElement {
   const summary = make(
     "summary",
     {},

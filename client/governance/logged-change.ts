@@ -1,0 +1,46 @@
+/** The log of changes in the words that approvers see. */
+import { hex } from "../../protocol/base/bytes.ts";
+import { type Description, describeStatement } from "./describe.ts";
+import type { LogEntry } from "./reads.ts";
+
+/** A statement that the cluster has executed or refused. */
+export interface LoggedChange {
+  readonly instance: number;
+  /** The cluster's time, in milliseconds since 1970. */
+  readonly timestampMs: number;
+  readonly number: number;
+  readonly notAfterMs: number;
+  readonly description: Description;
+  /** Keys in hexadecimal digits, with the names that they have now. */
+  readonly signers: readonly { readonly key: string; readonly name: string | null }[];
+  /** Why it changed nothing, or null. */
+  readonly refusal: string | null;
+}
+
+/** A page of the changes that administrators have made. */
+export interface ChangeLog {
+  /** Newest first. */
+  readonly entries: readonly LoggedChange[];
+  /** The option `before` for the next page. Null if this is the last. */
+  readonly before: number | null;
+  /**
+   * Why the whole log lacks older statements, or null if it has all. `cut`: the record was full. `before-level-6`: lower levels keep no
+   * record. Changes of the view are never missing.
+   */
+  readonly missing: "cut" | "before-level-6" | null;
+}
+
+export function loggedChange(context: Parameters<typeof describeStatement>[0], entry: LogEntry): LoggedChange {
+  const { instance, timestampMs, statement, result } = entry;
+  const signers = statement.signatures.map(({ key }) => ({ key: hex(key), name: context.names.get(hex(key)) ?? null }));
+  return {
+    instance,
+    timestampMs,
+    number: statement.number,
+    notAfterMs: statement.notAfterMs,
+    // Notes and faults are advice for approvers, and are about the present view.
+    description: { ...describeStatement(context, statement), notes: [], fault: null },
+    signers: signers.sort((a, b) => ((a.name ?? a.key) < (b.name ?? b.key) ? -1 : 1)),
+    refusal: result.type === "refused" ? result.message : null,
+  };
+}
