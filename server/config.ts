@@ -204,6 +204,11 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
   const keyPath = beside(node.keyFile);
   const identity = naming(sources.get("keyFile"), () => replicaIdentity(keyPath, member, clusterPath));
   const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin?.tokenFile, beside));
+  // Their content is checked later, where the variables are not known.
+  for (const [field, named] of Object.entries(node.tls ?? {})) {
+    const source = sources.get(`tls.${field}`);
+    if (source !== undefined) naming(source, () => readConfigBytes(named, "a PEM file"));
+  }
   const hosts = { listenHost: node.listen.host ?? null, listenAdminHost: node.listen.adminHost ?? null };
   return {
     file: settings.file,

@@ -57,6 +57,7 @@ interface Service {
 
 test.skipIf(lacks("the compose file", "docker-compose"))(
   "the first up makes a cluster, and the second keeps it",
+  { timeout: 600_000 },
   async () => {
     const config = ["-f", "deploy/compose.yaml", "config", "--format", "json"];
     const { services } = JSON.parse(execFileSync("docker-compose", config, { cwd: ROOT, encoding: "utf8" }));

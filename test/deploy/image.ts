@@ -99,10 +99,14 @@ exec chroot ${root} setpriv --reuid=${uid} --regid=${gid} --clear-groups ${dropp
 
   /** To its process 1, which ignores a signal that it has no handler for. */
   async stop(graceMs: number): Promise<Exit> {
-    const { pid, ended } = this.program;
-    const first = ended ? 0 : Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"));
-    if (first > 0) process.kill(first, "SIGTERM");
-    const timer = setTimeout(() => this.program.signal("SIGKILL"), graceMs);
+    const send = (signal: NodeJS.Signals): void => {
+      const { pid, ended } = this.program;
+      const first = ended ? 0 : Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"));
+      if (first > 0) process.kill(first, signal);
+      else this.program.signal(signal);
+    };
+    send("SIGTERM");
+    const timer = setTimeout(() => send("SIGKILL"), graceMs);
     return await this.program.exited.finally(() => clearTimeout(timer));
   }
 

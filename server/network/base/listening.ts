@@ -60,7 +60,7 @@ export function listenError(options: ListenOptions & { cause: unknown }): Quorat
     return new QuorateError("CONFIG_INVALID", message, detail, cause);
   }
   const otherwise = "or, when no quorum answers, with kv view set-addresses";
-  const todo = `check listen in node.yaml, or change host and ${setting} with kv view set-address, ${otherwise}`;
+  const todo = `check listen in node.yaml and the variables QUORATE_LISTEN_HOST and QUORATE_LISTEN_ADMIN_HOST, or change host and ${setting} with kv view set-address, ${otherwise}`;
   const message = `cannot listen on ${hostPort(listen.host, listen.port)} (${code}): ${todo}`;
   return new QuorateError("CONFIG_INVALID", message, detail, cause);
 }

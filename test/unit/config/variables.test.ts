@@ -115,6 +115,11 @@ describe("variables", () => {
     expect(load).toThrow(new RegExp(`^${variable}\\b.*${why.source}`));
   });
 
+  test("that name a missing certificate are named", () => {
+    const env = { QUORATE_TLS_CERT_FILE: file, QUORATE_TLS_KEY_FILE: join(top, "none") };
+    expect(() => loadServerConfig(file, { env })).toThrow(/^QUORATE_TLS_KEY_FILE: .*none does not exist/);
+  });
+
   test("that are missing are named, with the misspelt one", () => {
     const { QUORATE_KEY_FILE, ...others } = own;
     expect(() => loadServerConfig(null, { env: { ...others, QUORATE_KEYFILE: QUORATE_KEY_FILE } })).toThrow(

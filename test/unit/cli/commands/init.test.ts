@@ -156,6 +156,7 @@ describe("kv init", () => {
     [["--replicas", "0"], /integer from 1 to 64/],
     [["--base-port", "65510"], /would need port 65542; for 4 replicas it is at most 65503/],
     [["--host", "a,b"], /names 2 hosts for 4 replicas/],
+    [["--same-ports", "--host", "a,b,c,A"], /--same-ports needs another host for each replica/],
     [["--host", "a b"], /"a b" is no host name or address: it has a space/],
     [["--host", "127.0.0.1:24100"], /write 127\.0\.0\.1 alone, the port 24100 has its own place/],
     [["--host", "h1,h2,h3,http://h4"], /write the host alone/],

@@ -71,6 +71,21 @@ test("moves the stores aside, every time to a new place, and says how to go on",
   expect((await recover("--yes")).err).toMatch(/contains no data; start the replica, and it fetches everything: /);
 });
 
+test("needs no file if variables describe the replica", async () => {
+  await answering({ 0: "voting", 2: "voting", 3: "voting" });
+  const files = {
+    QUORATE_CLUSTER: folder.in("c/cluster.json"),
+    QUORATE_KEY_FILE: folder.in("c/replica-1/replica.key"),
+  };
+  const env = { ...files, QUORATE_REPLICA: "1", QUORATE_DATA_DIR: data() };
+  rmSync(folder.in("c/replica-1/node.yaml"));
+  expect((await kv(["recover", "--replica", "2", "--yes"], { env })).err).toContain("QUORATE_REPLICA belongs to");
+  expect(await kv(["recover", "--replica", "1", "--yes"], { env })).toMatchObject({
+    code: 0,
+    out: expect.stringContaining("\n  kv-server\n"),
+  });
+});
+
 test("the next start reports kv recover and the journal's new place once, and not for a later loss", async () => {
   for (const store of ["journal", "state"]) rmSync(data(store), { recursive: true });
   const { cluster, dataDir } = loadServerConfig(folder.in("c/replica-1/node.yaml"), { env: {} });
