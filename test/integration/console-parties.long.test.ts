@@ -106,6 +106,9 @@ test("names, round trips, grants, proposals and the record of four parties", { t
     escaped,
   );
   await isText();
+  await browser.type("#find-client", "bob/a");
+  expect(await browser.text()).toMatch(/Valid\s+bob\/app [^\n]*[\s\S]*until revoked\s+To propose a grant/);
+  expect(await browser.text()).not.toContain("carol (");
 
   // More changes than fit on one page.
   const signers = (["alice", "bob", "carol"] as const).flatMap((party) => ["--admin-key", at(party, "admin.key")]);

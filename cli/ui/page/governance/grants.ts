@@ -4,8 +4,6 @@ import { type Child, make } from "../dom.ts";
 import { type CommandOf, counted, heading, quiet, table, time, who } from "./parts.ts";
 
 const ROWS_MAX = 100;
-/** With more clients, the page offers to search. */
-const SEARCH_FROM = 10;
 
 export const SEARCH_ID = "find-client";
 
@@ -37,7 +35,7 @@ export function grantsPage({ open, clients, count }: Grants, search: string, com
       "Grants",
       count === 0 ? "No client has rights yet." : `${counted(count, "client")}, and the keys that each may use.`,
     ),
-    count > SEARCH_FROM || wanted !== "" ? make("div", { class: "search", "data-id": "search" }, label, field) : null,
+    count > 0 ? make("div", { class: "search", "data-id": "search" }, label, field) : null,
     rows.length > 0 ? table("Grants", ["Client", "Reads", "Writes", "Valid"], rows) : null,
     cuts.trim() === "" ? null : quiet(cuts),
     make(

@@ -53,10 +53,11 @@ export function proposalsPage(proposals: readonly ProposalLine[], command: Comma
   const [open, ended] = [proposals.filter(isOpen), proposals.filter((proposal) => !isOpen(proposal))];
   const list = (some: readonly ProposalLine[]): HTMLElement => make("ul", { class: "proposals" }, ...some.map(item));
   const waiting = open.length === 1 ? "One proposal waits." : `${open.length} proposals wait.`;
-  const how = "Every command of an administrator takes --propose, and then waits here for the others. For example:";
+  const how =
+    "Every command of an administrator takes --propose, and waits here if it needs more approvals. For example:";
   return [
     heading("Proposals", open.length === 0 ? "No proposal waits." : waiting),
-    open.length > 0 ? list(open) : command(how, "client limit 50000 --propose"),
+    open.length > 0 ? list(open) : command(how, "client limit NUMBER --propose"),
     ended.length > 0 ? section("Ended", list(ended)) : null,
   ];
 }
