@@ -249,7 +249,10 @@ class Course implements NamedView {
   }
 }
 
-const KINDS: Partial<Record<StatementType, string>> = { reconfigure: "change of the view", revoke: "revocation" };
+const KINDS: Partial<Record<StatementType, string>> = {
+  reconfigure: "change of members or administrators",
+  revoke: "revocation",
+};
 
 /** The first step that is more than a preparation, and the kinds of the others, so that none can hide behind it. */
 function titleOf(steps: readonly Description[], names: ReadonlySet<string>): string {

@@ -120,7 +120,7 @@ describe("the text", () => {
   it("names in its title what stands behind a harmless first step", () => {
     const takeOver = steps({ type: "administrators", keys: [stranger.signKey], threshold: 1 });
     expect(reviewed([...limit, ...grant, ...takeOver]).title).toBe(
-      "allow at most 9 clients; also grant, change of the view",
+      "allow at most 9 clients; also grant, change of members or administrators",
     );
   });
 });
