@@ -87,10 +87,14 @@ function exportsOf({ sdk }: ReleasedPrograms): string[] {
 function flagsOf({ command, text }: Help): string[] {
   const options = sectionOf(text, "Options").flatMap((option) => {
     const [head = ""] = option.split("  ");
-    const value = /[<[]/.test(head) ? " VALUE" : "";
+    // A flag with an optional value offers both forms.
+    const values = head.includes("<") ? [" VALUE"] : head.includes("[") ? ["", " VALUE"] : [""];
     const names = head.match(/(?<![\w<[])--?[a-z][\w-]*/g) ?? [];
     const choices = /choices: ((?:"\w+"(?:, )?)+)/.exec(option.replace(/\s+/g, " "))?.[1]?.match(/\w+/g) ?? [];
-    return names.flatMap((name) => [`${name}${value}`, ...choices.map((choice) => `${name} ${choice}`)]);
+    return names.flatMap((name) => [
+      ...values.map((value) => `${name}${value}`),
+      ...choices.map((choice) => `${name} ${choice}`),
+    ]);
   });
   const documented = /^With -o json.*/m.exec(text)?.[0].match(/(?<=[{,]")[a-z]\w*(?=")/gi) ?? [];
   return [
