@@ -1,11 +1,6 @@
 /**
-<<<<<<< HEAD
  * The keys that a command reads and writes, for `rights.ts`; a range is represented by some of its keys. Independent of
  * `server/service/store/commands.ts`, which it judges.
-=======
- * Which keys a command of the key-value service reads and writes, for `rights.ts`: this file names some keys of each range, and the client
- * needs the right to all of them. It does not use the rules of `server/service/store/commands.ts`, which it judges.
->>>>>>> eeb227ec (Dispatch the store's commands through one table)
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { decodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
