@@ -20,11 +20,14 @@ import {
   type Hello,
   type SealedAnswerFrame,
 } from "../../protocol/gateway/client-frames.ts";
+import { timeIn } from "../../protocol/gateway/client-handshake.ts";
 import { type SealedAnswer, sealRequest } from "../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
 
 const BUSY_PAUSE_MS = 250;
+/** Whoever holds a member's key could otherwise collect requests that become valid after that key is changed. */
+const AHEAD_MS_MAX = 60 * 60_000;
 
 export interface MemberRequest {
   /** With the query. */
@@ -84,6 +87,8 @@ export class MemberLine {
   /** The next frame of the handshake; null after it. */
   #expected: "HELLO" | "CAPABILITIES" | "WELCOME" | null = "HELLO";
   #lastId = 0;
+  /** The member's time minus the monotonic clock. */
+  #originMs = 0;
 
   constructor(member: Member, options: LineOptions) {
     this.#member = member;
@@ -164,7 +169,8 @@ export class MemberLine {
     const { crypto, cluster, clock, identity: keys, sign } = this.#options;
     const { id: replica, boxKey } = this.#member;
     const { path, body = EMPTY } = call.request;
-    const signed = { cluster, replica, timestampMs: Math.floor(clock.wallMs()), method: "SEALED", path, body } as const;
+    const timestampMs = Math.ceil(this.#originMs + clock.monotonicMs());
+    const signed = { cluster, replica, timestampMs, method: "SEALED", path, body } as const;
     const authorization = authorizationText(signed, { keys, sign });
     const { message, open } = sealRequest(crypto, { cluster, replica, boxKey }, { path, authorization, body });
     this.#lastId = (this.#lastId + 1) >>> 0;
@@ -194,12 +200,18 @@ export class MemberLine {
   }
 
   #greet(channel: Channel, { cluster, replica, nonce }: Hello): void {
-    const { crypto, identity, sign } = this.#options;
+    const { crypto, clock, identity, sign } = this.#options;
     if (cluster !== this.#options.cluster || replica !== this.#member.id) {
       const problem = cluster === this.#options.cluster ? `is replica ${replica}` : "belongs to another cluster";
       this.#fail({ problem, cause: "invalid" });
       return;
     }
+    const timeMs = timeIn(crypto, cluster, nonce) ?? clock.wallMs();
+    if (timeMs > clock.wallMs() + AHEAD_MS_MAX) {
+      this.#fail({ problem: "has a clock that is more than an hour ahead of this machine's", cause: "invalid" });
+      return;
+    }
+    this.#originMs = timeMs - clock.monotonicMs();
     this.#expected = "CAPABILITIES";
     channel.send(encodeSignal("ASK_CAPABILITIES"));
     // A connection replaces an older one of the same client and session. The numbers of real sessions are times, and far higher.

@@ -77,6 +77,8 @@ export interface AdminRequestCheck {
   readonly cluster: Digest;
   readonly replica: number;
   readonly nowMs: () => number;
+  /** The time that the gateway tells in HELLO, or null without one. A request may go by either clock. */
+  readonly toldMs?: () => number | null;
 }
 
 /**
@@ -84,14 +86,15 @@ export interface AdminRequestCheck {
  * the signature.
  */
 export function refusalOf(
-  { crypto, cluster, replica, nowMs }: AdminRequestCheck,
+  { crypto, cluster, replica, nowMs, toldMs }: AdminRequestCheck,
   { path, query, authorization, sealed, body = EMPTY }: SignedGet,
   refuses: (keys: PublicKeys) => string | null,
 ): string | null {
   const claim = parseAuthorization(authorization);
   if (!claim) return "sign the request: Authorization: Quorate <keys>:<milliseconds>:<signature>";
   const { keys, timestampMs, signature } = claim;
-  if (Math.abs(nowMs() - timestampMs) > ADMIN_REQUEST_MS_MAX) return "the request is not of now; check the clocks";
+  const fits = (ms: number | null = null): boolean => ms !== null && Math.abs(ms - timestampMs) <= ADMIN_REQUEST_MS_MAX;
+  if (!fits(nowMs()) && !fits(toldMs?.())) return "the request is not of now; check the clocks";
   const why = refuses(keys);
   if (why !== null) return why;
   const asked = { path: query === "" ? path : `${path}?${query}`, method: sealed ? "SEALED" : "GET" } as const;

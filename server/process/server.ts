@@ -203,7 +203,8 @@ export async function startServer(
   };
   try {
     await host.start();
-    const asked = { crypto: serverCrypto, replica: self, nowMs: () => Date.now() };
+    const toldMs = (): number | null => host.replica?.core.time.nowMs ?? null;
+    const asked = { crypto: serverCrypto, replica: self, nowMs: () => Date.now(), toldMs };
     const access = new SnapshotAccess({
       ...asked,
       cluster,

@@ -6,9 +6,8 @@
 
 import { type Digest, fromHex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX, SEAL_BYTES_MAX } from "../../protocol/base/limits.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
-import { refusalOf } from "../../protocol/gateway/admin-request.ts";
+import { type AdminRequestCheck, refusalOf } from "../../protocol/gateway/admin-request.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
 import type { SnapshotAnswer, SnapshotRequest } from "../network/admin/admin.ts";
@@ -24,12 +23,9 @@ export interface SnapshotSource {
   history(range: { from: number; to: number }): Promise<MessageOf<"HISTORY"> | null>;
 }
 
-export interface SnapshotAccessOptions {
-  readonly crypto: Crypto;
+export interface SnapshotAccessOptions extends Omit<AdminRequestCheck, "cluster"> {
   readonly cluster: Cluster;
-  readonly replica: number;
   readonly source: SnapshotSource;
-  readonly nowMs: () => number;
   /** Whether the client may read all keys, as it must, because a snapshot has everything. */
   readonly mayRead: (client: Digest) => boolean;
 }
@@ -68,8 +64,8 @@ export class SnapshotAccess {
 
   /** The reason, or null if the request is allowed. */
   #refused(request: SnapshotRequest): string | null {
-    const { crypto, cluster, replica, nowMs, mayRead } = this.#options;
-    return refusalOf({ crypto, cluster: cluster.id, replica, nowMs }, request, (keys) =>
+    const { crypto, cluster, mayRead } = this.#options;
+    return refusalOf({ ...this.#options, cluster: cluster.id }, request, (keys) =>
       mayRead(clientIdOf(crypto, keys)) ? null : "this client may not read everything",
     );
   }

@@ -11,20 +11,20 @@
  */
 
 import { timingSafeEqual } from "node:crypto";
-import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
-import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { BoxKeys } from "../../../protocol/crypto/noise.ts";
-import { parseAuthorization, refusalOf, type SignedGet } from "../../../protocol/gateway/admin-request.ts";
+import {
+  type AdminRequestCheck,
+  parseAuthorization,
+  refusalOf,
+  type SignedGet,
+} from "../../../protocol/gateway/admin-request.ts";
 import { openRequest, UNSEALED_PARAMETER } from "../../../protocol/gateway/sealed-request.ts";
 import { isThisMachine } from "../../ports/this-machine.ts";
 
-export interface AdminAccessOptions {
-  readonly crypto: Crypto;
-  readonly cluster: Digest;
-  readonly replica: number;
+export interface AdminAccessOptions extends AdminRequestCheck {
   readonly keys: () => BoxKeys;
-  readonly nowMs: () => number;
   /** "all": everybody may read the status and the metrics, and snapshots may be sent without encryption. */
   readonly access: "local" | "all";
   /** Opens the status and the metrics. Null if there is none. */

@@ -4,7 +4,7 @@
  * their unread bytes.
  */
 
-import type { Digest } from "../../../protocol/base/bytes.ts";
+import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { assertNever, isRejection, QuorateError } from "../../../protocol/base/errors.ts";
 import {
   CLIENT_FRAME_BYTES_MAX,
@@ -74,11 +74,12 @@ export type Authenticate = (
   auth: Auth,
   nonce: Uint8Array,
   encrypted: boolean,
-) => { client: Digest } | { refused: CloseName };
+) => { client: Digest; administers?: boolean } | { refused: CloseName };
 
 /**
  * The sender must be a client, with a MAC that is valid for this replica and nonce. An administrator must also sign,
- * because the MAC does not prove possession of the signing key.
+ * because the MAC does not prove possession of the signing key. It keeps the box key that it came with first: each other
+ * one would be a further client, with its own share of the connections and queues.
  */
 export function authenticator(options: {
   crypto: Crypto;
@@ -89,19 +90,24 @@ export function authenticator(options: {
   administers(signKey: Uint8Array): boolean;
 }): Authenticate {
   const { crypto, cluster, replica, identity, admit, administers } = options;
+  const clientOf = new Map<string, Digest>();
   return (auth, nonce, encrypted) => {
     const theirs = publicKeysFrom(auth.keys);
     if (isSmallOrder(theirs.signKey)) return { refused: "UNAUTHENTICATED" }; // every sender can sign with such a key
     const client = clientIdOf(crypto, theirs);
     const { signature } = auth;
     const admitted = admit(client);
-    if (!admitted && !(signature && administers(theirs.signKey))) return { refused: "NOT_A_CLIENT" };
+    const signer = signature && administers(theirs.signKey) ? latin1(theirs.signKey) : null;
+    const claims = signature !== null && signer !== null && (clientOf.get(signer) ?? client) === client;
+    if (!admitted && !claims) return { refused: "NOT_A_CLIENT" };
     try {
       const key = sharedMacKey(crypto, { cluster, mine: identity, theirs, purpose: "connect" });
       const statement = authStatement({ cluster, replica, nonce, client, session: auth.session, encrypted });
       if (!equalMacs(crypto.mac(key, statement), auth.mac)) return { refused: "UNAUTHENTICATED" };
-      const proven = admitted || (signature !== null && crypto.verify(theirs.signKey, statement, signature));
-      return proven ? { client } : { refused: "UNAUTHENTICATED" };
+      const proven = claims && crypto.verify(theirs.signKey, statement, signature);
+      if (!proven) return admitted ? { client } : { refused: "UNAUTHENTICATED" };
+      clientOf.set(signer, client);
+      return { client, administers: true };
     } catch (error) {
       if (error instanceof QuorateError) return { refused: "UNAUTHENTICATED" }; // everybody could compute the shared key
       throw error;
@@ -162,6 +168,8 @@ export class ClientSession implements ClientConnection, Receiver {
   readonly openedMs: number;
   readonly nonce: Uint8Array;
   authenticated = false;
+  /** It has proved the signing key of an administrator or a member. */
+  administers = false;
   /**
    * The client came back while it is cut off for flooding. It gets no answer until the handshake times out, because
    * after a refusal it would connect again at once.
@@ -414,6 +422,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     if ("refused" in outcome) session.fail(outcome.refused, outcome.refused);
     else if (!session.encrypted && this.events.admitPlain?.(outcome.client) === false) session.refusePlain();
     else {
+      session.administers = outcome.administers ?? false;
       this.#welcome(session, outcome.client, auth.session);
       if (session.authenticated) this.events.onAuthenticated?.(session, auth.keys);
     }

@@ -6,6 +6,7 @@
  *    begins only while the costs so far are less than `BURST_MS` ahead of the clock.
  * 2. Clients take turns, and each has at most `SEALED_PER_CONNECTION_MAX` requests in progress.
  * 3. At most `WAITING_MAX` requests wait. Then the client with the most loses its newest one, which is answered "busy".
+ *    An administrator wins a tie, so many clients together cannot crowd it out.
  */
 import { copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { SEALED_PER_CONNECTION_MAX } from "../../../protocol/base/limits.ts";
@@ -22,7 +23,10 @@ export const BYTES_PER_MS = 100_000;
 export const BURST_MS = 500;
 export const WAITING_MAX = 64;
 
-export type SealedSender = Pick<ClientConnection, "client" | "send" | "turnedAway"> & { readonly closed: boolean };
+export type SealedSender = Pick<ClientConnection, "client" | "send" | "turnedAway"> & {
+  readonly closed: boolean;
+  readonly administers: boolean;
+};
 
 interface Time {
   nowMs(): number;
@@ -70,10 +74,11 @@ export class SealedQueue {
 
   /** `own` loses a tie, so that a newcomer does not displace a request of a client that has no more than it. */
   #shed(own: Waiting[]): void {
+    const weightOf = (list: Waiting[]): number => list.length - (list[0]?.sender.administers ? 0.5 : 0);
     let [count, longest] = [0, own];
     for (const list of this.#waiting.values()) {
       count += list.length;
-      if (list.length > longest.length) longest = list;
+      if (weightOf(list) > weightOf(longest)) longest = list;
     }
     const shed = count > WAITING_MAX ? longest.pop() : undefined;
     if (!shed) return;

@@ -58,6 +58,26 @@ export const SEALED_REQUEST_BUGS: readonly Mutation[] = [
     find: "    this.#shed(own);\n",
     replace: "",
   }),
+  unit("clients-crowd-out-an-administrator", "2: an administrator's sealed request wins a tie", QUEUE_TEST, {
+    file: QUEUE,
+    find: "administers ? 0.5 : 0",
+    replace: "administers ? 0 : 0",
+  }),
+  unit("an-administrator-is-many-clients", "2: an administrator's signing key has one box key", REQUEST_TEST, {
+    file: "server/network/gateway/client-session.ts",
+    find: "clientOf.set(signer, client);",
+    replace: "",
+  }),
+  unit("sealed-by-the-own-clock", "2: a sealed request has the time that the gateway told", REQUEST_TEST, {
+    file: "client/admin/member-line.ts",
+    find: "timeIn(crypto, cluster, nonce) ?? clock.wallMs()",
+    replace: "clock.wallMs()",
+  }),
+  unit("sealed-for-the-far-future", "2: a client signs no time that is more than an hour ahead", REQUEST_TEST, {
+    file: "client/admin/member-line.ts",
+    find: "timeMs > clock.wallMs() + AHEAD_MS_MAX",
+    replace: "false",
+  }),
   unit("invitation-outlives-its-view", "7: the invitation of a proposal ends with its view", INVITATION_TEST, {
     file: INVITATIONS,
     find: "if ((view ?? digest) !== digest) this.#invited.delete(id);",

@@ -25,6 +25,7 @@ const TIME = {
 class Sender {
   readonly outcomes: string[] = [];
   closed = false;
+  administers = false;
   turnedAwayBytes = 0;
   readonly client: string;
   readonly #queue: SealedQueue;
@@ -100,6 +101,18 @@ test("a client has two requests in progress; when too many wait, the one with th
   const refused = many.filter(({ outcomes }) => outcomes.includes("busy"));
   expect(refused).toEqual(many.slice(-2));
   expect([refused[0]?.turnedAwayBytes, modest.outcomes]).toEqual([1, []]);
+});
+
+test("more clients than may wait do not crowd out an administrator", async () => {
+  const queue = new SealedQueue(async (message) => message, TIME);
+  for (let count = 0; count < 2 * WAITING_MAX; count++) new Sender(queue, `client ${count}`, true).ask();
+  await vi.advanceTimersByTimeAsync(0);
+  const [client, administrator] = [new Sender(queue, "late"), new Sender(queue, "administrator")];
+  administrator.administers = true;
+  for (const sender of [client, administrator]) sender.ask();
+  await vi.advanceTimersByTimeAsync((WAITING_MAX + 2) * (REQUEST_MS + 1));
+  queue.close();
+  expect([client.outcomes, administrator.outcomes]).toEqual([["busy"], ["answered"]]);
 });
 
 test("a waiting request keeps its bytes, and is dropped if its connection has closed", async () => {

@@ -2,7 +2,6 @@
 import { describe, expect, onTestFinished, test } from "vitest";
 import { MemberRequests } from "../../../../client/admin/member-requests.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
-import type { Transport } from "../../../../client/base/ports.ts";
 import { wsTransport } from "../../../../client/transports/transport-ws.ts";
 import { type Digest, EMPTY, hex, latin1, sameBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX, SEAL_BYTES_MAX, SEALED_BODY_BYTES_MAX } from "../../../../protocol/base/limits.ts";
@@ -29,7 +28,7 @@ const LIMITS = { timeoutMs: 30_000, bytesMax: FRAME_BYTES_MAX };
 const HEALTHY = { ok: true, checks: [] };
 
 /** /governance/echo answers with the body, /governance/bytes?n= with so many bytes, and /governance/never not at all. */
-function answering() {
+function answering(toldMs = () => Date.now()) {
   const seen = { signers: [] as string[], invitations: [] as string[], known: [client, administrator] };
   const options: Answering = {
     access: new AdminAccess({
@@ -38,6 +37,7 @@ function answering() {
       replica: 3,
       keys: () => replica,
       nowMs: () => Date.now(),
+      toldMs,
       access: "local",
       token: null,
       knows: ({ signKey }) => seen.known.some((known) => sameBytes(known.signKey, signKey)),
@@ -58,8 +58,9 @@ function answering() {
   return { seen, options };
 }
 
-async function started(more: Partial<GatewayOptions> & { released?: boolean } = {}) {
-  const { seen, options } = answering();
+async function started(more: Partial<GatewayOptions> & { released?: boolean; aheadMs?: number } = {}) {
+  const timeMs = (): number => Date.now() + (more.aheadMs ?? 0);
+  const { seen, options } = answering(timeMs);
   const faults: string[] = [];
   const gateway = await openGateway({
     crypto,
@@ -71,7 +72,7 @@ async function started(more: Partial<GatewayOptions> & { released?: boolean } = 
     events: {
       admit: (id) => id === clientIdOf(crypto, client),
       administers: (signKey) => sameBytes(signKey, administrator.signKey),
-      timeMs: () => Date.now(),
+      timeMs,
       onRequest: () => undefined,
       onClosed: () => undefined,
       onFault: ({ code }) => faults.push(code),
@@ -93,8 +94,8 @@ async function started(more: Partial<GatewayOptions> & { released?: boolean } = 
   return { gateway, member, seen, faults };
 }
 
-function requestsOf(identity: Identity, transport: Transport = wsTransport): MemberRequests {
-  const requests = new MemberRequests({ crypto, transport, clock: systemClock(), cluster, identity });
+function requestsOf(identity: Identity, clock = systemClock()): MemberRequests {
+  const requests = new MemberRequests({ crypto, transport: wsTransport, clock, cluster, identity });
   onTestFinished(() => requests.close());
   return requests;
 }
@@ -133,6 +134,27 @@ describe("who gets an answer", () => {
     expect(await requestsOf(stranger).ask(member, invitation)).toMatchObject({ cause: "refused" });
     expect(await requestsOf(administrator).ask(member, invitation)).toMatchObject({ status: 204 });
     expect(seen.invitations).toEqual(["come"]);
+  });
+
+  test("an administrator cannot pose as many clients by changing its box key", async () => {
+    const { member } = await started();
+    const { boxKey, boxSecret } = stranger;
+    const ask = (identity: Identity) => requestsOf(identity).ask(member, { path: "/status", ...LIMITS });
+    expect(await ask(administrator)).toMatchObject({ status: 200 });
+    expect(await ask({ ...administrator, boxKey, boxSecret })).toMatchObject({ cause: "refused" });
+    expect(await ask(administrator)).toMatchObject({ status: 200 });
+  });
+
+  test("the clocks of the client, the replica and the cluster may be minutes apart", async () => {
+    const { member } = await started({ aheadMs: 180_000 });
+    const behind = { ...systemClock(), wallMs: () => Date.now() - 180_000 };
+    expect(await requestsOf(client, behind).ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
+  });
+
+  test("a replica gets no request that is signed for a much later time", async () => {
+    const { member } = await started({ aheadMs: 2 * 3_600_000 });
+    const { problem } = await requestsOf(client).ask(member, { path: "/status", ...LIMITS });
+    expect(problem).toMatch(/more than an hour ahead/);
   });
 
   test("a caller at the client port is never local: a revoked client reads nothing on its open connection", async () => {
