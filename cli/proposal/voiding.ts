@@ -42,6 +42,6 @@ export async function warnOfVoiding(
   const context = await contextIfTold(invocation, options);
   if (context === null) return;
   const { warnings } = await reviewOfSteps(await stepsIn(context.chain.newest), context);
-  const voided = warnings.filter(({ code }) => code === "VOIDS" || code === "COMPLETES");
+  const voided = warnings.filter(({ code }) => ["VOIDS", "UNDONE_BY", "COMPLETES"].includes(code));
   for (const { text } of voided) invocation.io.stderr.write(`warning: ${text}\n`);
 }

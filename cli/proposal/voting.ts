@@ -3,6 +3,7 @@
  * of these steps checks the members' releases again before a level is raised.
  */
 
+import { closed } from "../../client/governance/finish.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { isOpen } from "../../client/governance/progress.ts";
 import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
@@ -77,22 +78,18 @@ export async function approved(invocation: Invocation, id: string, options: Prop
   await governed(invocation, identity, async (governance) => {
     const voting = { invocation, governance, identity, options };
     const found = await governance.get(id);
-    // The SDK tells why a proposal is closed.
-    if (!isOpen(found)) return await printStanding(invocation, await governance.approve(found.id));
-    const shown = reviewText(found.review);
-    io.stderr.write(shown);
+    if (found.state === "done") return await printStanding(invocation, found);
+    if (!isOpen(found)) throw closed(found);
+    io.stderr.write(reviewText(found.review));
     requireApprovable(found.review, options);
-    const confirm = async (review: Review): Promise<void> => {
-      if (reviewText(review) !== shown) io.stderr.write(reviewText(review));
-      await requireReleases(voting, review);
-      if (options.yes) return;
-      if (!io.stdin.isTTY) {
-        const command = ownCommand(invocation, `proposal approve ${review.id} --yes`);
-        throw usageError(`there is no terminal on which to ask you; to approve, run: ${command}`);
-      }
-      await ask(io, "approve this? An approval cannot be taken back.");
-    };
-    const info = await governance.approve(found.id, { force: options.force, confirm, finish: false });
+    await requireReleases(voting, found.review);
+    if (!options.yes && !io.stdin.isTTY) {
+      const command = ownCommand(invocation, `proposal approve ${found.id} --yes`);
+      throw usageError(`there is no terminal on which to ask you; to approve, run: ${command}`);
+    }
+    // Not in `confirm`, which the SDK skips if the first key has approved already.
+    if (!options.yes) await ask(io, "approve this? An approval cannot be taken back.");
+    const info = await governance.approve(found.id, { force: options.force, finish: false });
     await concluded(voting, await approvedBy(others, voting, info));
   });
 }

@@ -112,7 +112,7 @@ test("two of three administrators raise the level, name the parties and change t
   let id = "";
   for (const proposal of twins(chain.newest.cluster)) {
     id = hex(proposalId(nodeCrypto, chain.newest.cluster, proposal));
-    const file = { id, proposal, chain, names: new Map(), ballots: [], approvers: [], rejecters: [] };
+    const file = { id, proposal, chain, names: new Map(), ballots: [], approvers: [] };
     writeFileSync(at("p.json"), proposalFileText(withApproval(nodeCrypto, file, liar)));
     await good(kv("proposal", "import", at("p.json")));
   }
@@ -120,6 +120,8 @@ test("two of three administrators raise the level, name the parties and change t
     run([...global, "proposal", "approve", word, ...keysOf("bob")], { terminal: true, stdin });
   expect(await atTerminal(id.slice(0, 4), "y\n")).toMatchObject({ code: 2, err: expect.not.stringContaining("[y/N]") });
   await refused(atTerminal(id, "n\n"), "nothing was changed");
+  // The first key has approved already, and the second is not used without a question.
+  await refused(as("carol+bob", "proposal", "approve", id), "no terminal");
   expect((await json("bob", "proposal", "reject", id)).approvals).toHaveLength(1);
   expect((await good(atTerminal(id, "y\n"))).out).toContain("is done");
 
