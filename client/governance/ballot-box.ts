@@ -2,7 +2,7 @@
  * Posts ballots to the members and reads them back (protocol section 11).
  *
  * Guarantees:
- * 1. `post` and `read` each need n - f members. So a correct member that confirmed a ballot is among those that are read.
+ * 1. `post` and `read` each need a quorum. So a correct member that confirmed a ballot is among those that are read.
  * 2. A member counts for `read` only after it has delivered what it listed. It is not asked again after a false ballot.
  * 3. A faulty member costs a bounded wait, and no more than the administrators' quotas in bytes. A ballot that several
  *    members list is fetched once, unless the first is slow.
@@ -42,7 +42,7 @@ import { aborted, onAbort, pause } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import type { WaitOptions } from "../session/session.ts";
 
-/** How long the other members are waited for, once n - f have answered. */
+/** How long the other members are waited for, once a quorum has answered. */
 const GRACE_MS = 250;
 /** After this time, a ballot that one member has not delivered is asked of another. */
 const HEDGE_MS = 1_000;
@@ -99,12 +99,15 @@ export class BallotBox {
     this.#options = options;
   }
 
-  /** @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, ABORTED */
-  async post(ballots: readonly Ballot[], wait: WaitOptions): Promise<void> {
+  /**
+   * Ballots that are `carried` for others may exceed their quotas, or one administrator could fail the post for all.
+   * @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, ABORTED
+   */
+  async post(ballots: readonly Ballot[], wait: WaitOptions, { carried = false } = {}): Promise<void> {
     const outcome = "the ballot is not confirmed, but it counts if any replica has it; look again, or repeat this";
     await this.#fromEnough(outcome, wait, async (member) => {
       for (const page of pagesOf(ballots)) {
-        const failure = await this.#postTo(member, page, wait.timeoutMs);
+        const failure = await this.#postTo(member, page, wait.timeoutMs, carried);
         if (failure) return failure;
       }
       return null;
@@ -245,13 +248,15 @@ export class BallotBox {
     }
   }
 
-  async #postTo(member: Member, page: readonly Ballot[], timeoutMs: number): Promise<Failure | null> {
+  async #postTo(member: Member, page: readonly Ballot[], timeoutMs: number, carried = false): Promise<Failure | null> {
     const body = await this.#ask(member, { path: POST_PATH, body: encodeBallots(page), timeoutMs, bytesMax: 1024 });
     if ("kind" in body) return body;
     const receipts = decodeReceipts(body);
     if (isRejection(receipts) || receipts.length !== page.length)
       return { text: "answers something else", kind: "lasting" };
-    const unkept = receipts.find((receipt) => receipt !== "kept" && receipt !== "approved");
+    const unkept = receipts
+      .filter((receipt) => !(carried && (receipt === "quota" || receipt === "busy")))
+      .find((receipt) => receipt !== "kept" && receipt !== "approved");
     // A member that is behind does not know a new administrator yet.
     const kind = unkept === "busy" || unkept === "stranger" ? "passing" : "lasting";
     return unkept === undefined ? null : { text: UNKEPT[unkept], kind };
@@ -265,12 +270,11 @@ export class BallotBox {
     }
     const { status, body } = answer;
     if (status === 200) return body;
-    if (status === 403)
-      return { text: "refuses this key, or its clock differs by more than a minute", kind: "forbidden" };
+    if (status === 403) return { text: "refuses this key", kind: "forbidden" };
     return { text: `answers with status ${status}`, kind: status === 503 ? "passing" : "lasting" };
   }
 
-  /** Runs `task` for every member until n - f have succeeded. Members close their ports for a moment in each new view. */
+  /** Runs `task` for every member until a quorum has succeeded. Members close their ports for a moment in each new view. */
   async #fromEnough(
     outcome: string,
     { timeoutMs, signal }: WaitOptions,
@@ -289,14 +293,14 @@ export class BallotBox {
         onAbort(graceOver.signal, forget);
         const run = async (member: Member): Promise<void> => {
           results.set(member.id, await task(member));
-          if (succeeded() === view.reachable) void pause(clock, GRACE_MS, graceOver.signal).then(resolve);
+          if (succeeded() === view.quorum) void pause(clock, GRACE_MS, graceOver.signal).then(resolve);
         };
         Promise.all(asked.map(run)).then(() => resolve(), reject);
       }).finally(() => graceOver.abort());
       if (signal?.aborted) throw aborted(signal);
-      if (succeeded() >= view.reachable) return;
+      if (succeeded() >= view.quorum) return;
       const passing = view.members.filter(({ id }) => results.get(id)?.kind === "passing").length;
-      if (succeeded() + passing < view.reachable || clock.monotonicMs() >= endMs) throw tooFew(outcome, view, results);
+      if (succeeded() + passing < view.quorum || clock.monotonicMs() >= endMs) throw tooFew(outcome, view, results);
       await pause(clock, RETRY_MS, signal);
     }
   }
@@ -320,7 +324,7 @@ function tooFew(outcome: string, view: View, results: ReadonlyMap<number, Failur
     const failure = results.get(id);
     return failure ? [{ id, ...failure }] : [];
   });
-  const detail = { have: view.n - failures.length, need: view.reachable };
+  const detail = { have: view.n - failures.length, need: view.quorum };
   const said = failures.map(({ id, text }) => `replica ${id}: ${text}`).join(", ");
   if (failures.filter(({ kind }) => kind === "forbidden").length >= view.weakQuorum) {
     const todo = "use an administrator's key, or that of a client that may read everything";

@@ -30,14 +30,7 @@ import { BallotBox } from "./ballot-box.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import { isOpen } from "./progress.ts";
-import {
-  approvalStands,
-  casterIn,
-  hasApproved,
-  proposalFileOf,
-  proposalFileText,
-  readProposalFile,
-} from "./proposal-file.ts";
+import { approvalBy, casterIn, proposalFileOf, proposalFileText, readProposalFile } from "./proposal-file.ts";
 import type {
   ApproveOptions,
   FinishOptions,
@@ -203,8 +196,8 @@ export class Governance implements AsyncDisposable {
       const by = this.#caster();
       if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
       requireOpen(survey, tally);
-      if (hasApproved(tally.approvals, by))
-        return await this.#post(hex(tally.id), tally.approvals, { ...options, ...wait });
+      const own = approvalBy(tally.approvals, by);
+      if (own) return await this.#post(hex(tally.id), [own], { ...options, ...wait });
       return await this.#approve(survey, tally.proposal, { ...options, ...wait });
     });
   }
@@ -217,7 +210,11 @@ export class Governance implements AsyncDisposable {
     return this.#with(id, options, async (survey, tally, wait) => {
       const by = this.#caster();
       requireOpen(survey, tally);
-      if (hasApproved(tally.approvals, by)) throw approvalStands();
+      if (approvalBy(tally.approvals, by)) {
+        const message =
+          "you have approved this proposal, and an approval cannot be taken back; ask the others to reject it";
+        throw new QuorateError("REFUSED", message, { reason: "APPROVED" });
+      }
       const ballot = castRejection(this.#parts.crypto, { id: tally.id, notAfterMs: tally.proposal.notAfterMs }, by);
       return await this.#post(hex(tally.id), [ballot], { ...wait, finish: false });
     });
@@ -255,7 +252,7 @@ export class Governance implements AsyncDisposable {
       });
       if (proposal.notAfterMs < this.nowMs)
         throw closed({ state: "expired", reason: `it expired at ${timeText(proposal.notAfterMs)}` });
-      return await this.#post(id, ballots, { ...options, ...wait });
+      return await this.#post(id, ballots, { ...options, ...wait }, { carried: true });
     });
   }
 
@@ -306,10 +303,15 @@ export class Governance implements AsyncDisposable {
   }
 
   /** Reads the ballots again afterwards, so that of two who approve at the same time, at least one sees both. */
-  async #post(id: string, ballots: readonly Ballot[], options: PostOptions & WaitOptions): Promise<ProposalInfo> {
+  async #post(
+    id: string,
+    ballots: readonly Ballot[],
+    options: PostOptions & WaitOptions,
+    { carried = false } = {},
+  ): Promise<ProposalInfo> {
     const { timeoutMs, signal, finish = true } = options;
     try {
-      await this.#box.post(ballots, { timeoutMs, signal });
+      await this.#box.post(ballots, { timeoutMs, signal }, { carried });
       const survey = await Survey.take(this.#parts, { timeoutMs, signal });
       const tally = survey.find(id);
       const info = survey.infoOf(tally);

@@ -5,7 +5,7 @@
 
 import { hex } from "../../protocol/base/bytes.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { memberOf, type View } from "../../protocol/ordering/view.ts";
 
 /** What one party holds. */
 export interface PartyShare {
@@ -57,6 +57,19 @@ export function concentrations(before: NamedView, after: NamedView): string[] {
     }
     return found;
   });
+}
+
+/** With f = 0, one replica can begin a leader change that cannot end without it. A party that is removed may want that. */
+export function unguardedRemovals(before: View, later: readonly View[]): string[] {
+  const last = later.at(-1);
+  if (!last || before.f === 0) return [];
+  const ids = later.flatMap(({ f, members }) => (f === 0 ? members.map(({ id }) => id) : []));
+  return [...new Set(ids)]
+    .filter((id) => !memberOf(last, id))
+    .map(
+      (id) =>
+        `replica ${id} would still be a member when f is 0, and could stop the cluster for good if it is down or lies (replacing it is safe)`,
+    );
 }
 
 /** The keys of replicas and administrators that have no name afterwards, unless they were there without one before. */

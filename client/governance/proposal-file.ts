@@ -17,7 +17,6 @@ import {
   type Ballot,
   type Caster,
   castApproval,
-  castRejection,
   decodeBallot,
   encodeBallot,
   isGenuine,
@@ -56,7 +55,6 @@ export interface ProposalFile {
   /** At most one for each administrator of the newest view. */
   readonly ballots: readonly Ballot[];
   readonly approvers: readonly Uint8Array[];
-  readonly rejecters: readonly Uint8Array[];
   /** By key or client id, in hexadecimal. Nothing proves them. */
   readonly names: ReadonlyMap<string, string>;
 }
@@ -77,9 +75,8 @@ export function proposalFileOf(
 }
 
 function withBallots(file: Pick<ProposalFile, "id" | "proposal" | "chain" | "names">, ballots: Ballot[]): ProposalFile {
-  const voters = (vote: Ballot["vote"]): Uint8Array[] =>
-    ballots.filter((ballot) => ballot.vote === vote).map(({ administrator }) => administrator);
-  return { ...file, ballots, approvers: voters("approve"), rejecters: voters("reject") };
+  const approvers = ballots.filter(({ vote }) => vote === "approve").map(({ administrator }) => administrator);
+  return { ...file, ballots, approvers };
 }
 
 export function proposalFileText({ id, chain, ballots, names }: ProposalFile): string {
@@ -158,19 +155,9 @@ export interface Voting {
 /** Signs without any check of the proposal, so review it first. @throws QuorateError NOT_ADMINISTRATOR */
 export function withApproval(crypto: Crypto, file: ProposalFile, voting: Voting): ProposalFile {
   const by = casterIn(crypto, file.chain.newest, voting);
-  return hasApproved(file.ballots, by) ? file : withOwn(file, castApproval(crypto, file.proposal, by));
-}
-
-/** @throws QuorateError NOT_ADMINISTRATOR, REFUSED if this administrator has approved */
-export function withRejection(crypto: Crypto, file: ProposalFile, voting: Voting): ProposalFile {
-  const by = casterIn(crypto, file.chain.newest, voting);
-  if (hasApproved(file.ballots, by)) throw approvalStands();
-  const of = { id: (file.ballots[0] as Ballot).id, notAfterMs: file.proposal.notAfterMs };
-  return withOwn(file, castRejection(crypto, of, by));
-}
-
-function withOwn(file: ProposalFile, own: Ballot): ProposalFile {
-  return withBallots(file, [...file.ballots.filter((each) => !sameBytes(each.administrator, own.administrator)), own]);
+  if (approvalBy(file.ballots, by)) return file;
+  const others = file.ballots.filter(({ administrator }) => !sameBytes(administrator, by.administrator.signKey));
+  return withBallots(file, [...others, castApproval(crypto, file.proposal, by)]);
 }
 
 /** @throws QuorateError NOT_ADMINISTRATOR */
@@ -183,11 +170,6 @@ export function casterIn(crypto: Crypto, view: View, { administrator, nowMs }: V
   return { cluster: view.cluster, administrator: { signKey, sign: crypto.signer(signSeed) }, nowMs };
 }
 
-export function hasApproved(ballots: readonly Ballot[], { administrator }: Caster): boolean {
-  return ballots.some((ballot) => ballot.vote === "approve" && sameBytes(ballot.administrator, administrator.signKey));
-}
-
-export function approvalStands(): QuorateError {
-  const message = "you have approved this proposal, and an approval cannot be taken back; ask the others to reject it";
-  return new QuorateError("REFUSED", message, { reason: "APPROVED" });
+export function approvalBy(ballots: readonly Ballot[], { administrator }: Caster): Ballot | undefined {
+  return ballots.find((ballot) => ballot.vote === "approve" && sameBytes(ballot.administrator, administrator.signKey));
 }

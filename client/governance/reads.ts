@@ -2,7 +2,7 @@
  * Reads names, clients, the record and the standing (protocol section 11). Each page comes from a quorum of equal
  * answers, and has the time-out to itself. Pages are read one after the other, so a long list is no snapshot.
  */
-import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
+import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
@@ -31,7 +31,7 @@ import type { Session } from "../session/session.ts";
 import { type Asking, equalAnswer } from "./equal-answers.ts";
 
 const LOG_ENTRIES = 100;
-const DIGEST_BYTES = 32;
+const UNNUMBERED = new Set<Statement["type"]>(["reconfigure", "invite", "list"]);
 
 /**
  * What became of a statement.
@@ -114,13 +114,12 @@ export class GovernanceReads {
     }
   }
 
-  /** A RECONFIGURE is judged by the view links. An INVITE or LIST is always open, because it uses up no number. */
+  /** A RECONFIGURE, INVITE or LIST is always open, because it uses up no number. */
   async standing(statements: readonly Statement[] = [], options: CallOptions = {}): Promise<Standing> {
     const { crypto } = this.#options;
     const { cluster } = this.#chain.genesis;
-    const digests = statements.map((statement) => statementDigest(crypto, cluster, statement));
-    const asked = statements.map((statement, index) => ({
-      digest: bytesOf(digests[index] as Digest),
+    const asked = statements.map((statement) => ({
+      digest: bytesOf(statementDigest(crypto, cluster, statement)),
       number: statement.number,
       subject: bytesOf(subjectOf(crypto, statement)),
     }));
@@ -131,16 +130,9 @@ export class GovernanceReads {
       verdicts.push(...page.verdicts);
       newest = page;
     } while (asked.length > 0);
-    const changesView = statements.some(({ type }) => type === "reconfigure");
-    const changes = changesView ? viewChangesIn(crypto, this.#chain) : [];
-    const made = new Set(changes.map(({ statement }) => statementDigest(crypto, cluster, statement)));
-    const ended = new Set(changes.map(({ statement }) => expectedBy(statement)));
-    const outcomes = statements.map((statement, index): Outcome => {
-      if (statement.type === "invite" || statement.type === "list") return { state: "open" };
-      if (statement.type !== "reconfigure") return outcomeOf(verdicts[index] as Verdict);
-      if (made.has(digests[index] as Digest)) return { state: "executed" };
-      return { state: ended.has(expectedBy(statement)) ? "overtaken" : "open" };
-    });
+    const outcomes = statements.map(
+      ({ type }, index): Outcome => (UNNUMBERED.has(type) ? { state: "open" } : outcomeOf(verdicts[index] as Verdict)),
+    );
     return { level: newest.level, highest: newest.highest, statements: outcomes };
   }
 
@@ -188,11 +180,6 @@ function outcomeOf(verdict: Verdict): Outcome {
   return result.type === "refused"
     ? { state: "refused", code: result.code, message: result.message }
     : { state: "executed" };
-}
-
-/** The body of a RECONFIGURE begins with the digest of the view that it changes. */
-function expectedBy({ body }: Statement): string {
-  return hex(body.subarray(0, DIGEST_BYTES));
 }
 
 /** Oldest first. The chain has verified that each batch holds one RECONFIGURE. */

@@ -32,6 +32,7 @@ import {
   newlyUnnamed,
   type PartyShare,
   sharesOf,
+  unguardedRemovals,
   weakThreshold,
 } from "./parties.ts";
 import { planOf } from "./plan.ts";
@@ -119,7 +120,11 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...invitationRefusals(proposal),
       ...oldClientRefusals(proposal, context),
     ],
-    risks: [...atAnyStage("PARTY_POWER", concentrations), ...(canName ? unnamed : [])],
+    risks: [
+      ...unguardedRemovals(before.view, course.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
+      ...atAnyStage("PARTY_POWER", concentrations),
+      ...(canName ? unnamed : []),
+    ],
     warnings: [
       ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),

@@ -106,8 +106,8 @@ export class BallotStore {
     if (ballot.notAfterMs > nowMs() + PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX) return "ahead";
     if (!isGenuine(crypto, cluster, ballot)) return "forged";
     const held = await this.head(slotOf(ballot));
-    // A damaged file must not be confirmed.
-    if (held) await this.read(held);
+    // A damaged file must not be confirmed. A smaller ballot is another one, and has not paid for reading this.
+    if (held && held.sizeBytes <= ballot.sizeBytes) await this.read(held);
     const shelf = this.#shelfOf(ballot.administrator);
     // Judged twice, so that old ballots, which anybody can post again, take no place in the queue.
     const early = this.#withoutWrite(shelf, ballot);

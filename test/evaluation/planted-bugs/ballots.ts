@@ -43,10 +43,25 @@ export const BALLOT_BUGS: readonly Mutation[] = [
     'return "disk";',
     'return "kept";',
   ]),
-  bug("ballots-read-from-one-replica", "posting and reading need n - f members", "ballot-box", [
+  bug("ballots-read-from-one-replica", "posting and reading need a quorum", "ballot-box", [
     BOX,
     "const view = this.#options.view();",
-    "const view = { ...this.#options.view(), reachable: 1 };",
+    "const view = { ...this.#options.view(), quorum: 1 };",
+  ]),
+  bug("ballots-need-every-member-at-f-0", "ballots need no more members than ordering does", "finish", [
+    BOX,
+    "const view = this.#options.view();",
+    "const view = { ...this.#options.view(), quorum: this.#options.view().reachable };",
+  ]),
+  bug("a-liars-ballot-fails-an-import", "a ballot above its quota does not fail an import", "ballot-box", [
+    BOX,
+    "wait.timeoutMs, carried);",
+    "wait.timeoutMs);",
+  ]),
+  bug("a-small-ballot-makes-a-large-read", "a post reads no more than it carries", "ballot-store", [
+    STORE,
+    " && held.sizeBytes <= ballot.sizeBytes",
+    "",
   ]),
   bug("a-member-counts-without-delivering", "a member counts once it has delivered what it listed", "ballot-box", [
     BOX,

@@ -56,6 +56,12 @@ export const REVIEW_BUGS: readonly Mutation[] = [
     "course.later.length > 0 ? course.later : [course.view]",
     "[course.view]",
   ]),
+  bug(
+    "removal-at-f-0-unseen",
+    "a removal after f has fallen to 0 needs force",
+    [REVIEW, "unguardedRemovals(before.view, course.later)", "unguardedRemovals(before.view, [])"],
+    "test/unit/client/governance/steps.test.ts",
+  ),
   bug("risk-approved-without-force", "a second key of a party needs force", [REVIEW, "!risk || options.force", "true"]),
   bug(
     "short-id-approved-unseen",

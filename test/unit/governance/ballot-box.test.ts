@@ -34,7 +34,7 @@ const SLOW: Liar = (request, truth) => new Promise((resolve) => setTimeout(() =>
 const read = async (parties: Parties): Promise<string[]> => (await parties.client().box.read(WAIT)).map(slotOf);
 
 describe("f replicas", () => {
-  it("cannot hide a ballot that n - f confirmed, although one replica hides all ballots and answers first", async () => {
+  it("cannot hide a ballot that a quorum confirmed, although one replica hides all ballots and answers first", async () => {
     for (const liar of IDS) {
       const parties = new Parties({ level: 0 });
       const [missed, down, holder] = [(liar + 1) % 4, (liar + 2) % 4, (liar + 3) % 4] as const;
@@ -160,6 +160,18 @@ describe("one administrator", () => {
     const { id, notAfterMs } = parties.approval(1, proposal);
     await box.post([castBallot(crypto, { vote: "approve", id, notAfterMs, content }, parties.caster(1))], WAIT);
     expect(await parties.list()).toMatchObject([{ state: "pending", approvals: [{ key: hex(theirs.administrator) }] }]);
+  });
+
+  it("cannot spoil the import of a file by pushing its own ballot in that file out of its quota", async () => {
+    const parties = new Parties();
+    const proposal = parties.proposal();
+    const [pushedOut, offline] = [parties.approval(3, proposal), parties.approval(0, proposal)];
+    const { box } = parties.client();
+    const newer = Array.from({ length: BALLOTS_MAX }, () => parties.approval(3, parties.proposal(proposal.steps)));
+    await box.post(newer, WAIT);
+    await expect(box.post([pushedOut], WAIT)).rejects.toThrow("up to the quota");
+    await box.post([pushedOut, offline], WAIT, { carried: true });
+    expect(await parties.info(proposal)).toMatchObject({ approvals: [{ key: hex(offline.administrator) }] });
   });
 
   it("counts once, however many approvals it spreads over the replicas", async () => {

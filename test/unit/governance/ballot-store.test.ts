@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
 import {
@@ -46,6 +46,18 @@ function world(): { parties: Parties; store: BallotStore } {
 }
 
 describe("posting", () => {
+  it("reads no more from the disk than the request carried, because only that is paced", async () => {
+    const { parties, store } = world();
+    const large = filler(parties, 0, 500_000);
+    await store.post(large);
+    const read = vi.spyOn(parties.files(0), "read");
+    const { id, notAfterMs } = large;
+    const small = (vote: Ballot["vote"]) =>
+      castBallot(crypto, { vote, id, notAfterMs, content: EMPTY }, parties.caster(0));
+    expect([await store.post(small("reject")), await store.post(small("approve"))]).toEqual(["approved", "kept"]);
+    expect(read).not.toHaveBeenCalled();
+  });
+
   it("refuses a stranger's ballot, a forged one, and one that is valid too short or too long", async () => {
     const { parties, store } = world();
     const proposal = parties.proposal();

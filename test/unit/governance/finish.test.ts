@@ -11,7 +11,7 @@ import { clientIdOf, type Identity, newIdentity, publicKeysBytes } from "../../.
 import { type Proposal, statementsOf } from "../../../protocol/governance/proposal.ts";
 import { STATEMENT_TYPES, type Statement } from "../../../protocol/ordering/administration.ts";
 import { crypto } from "../protocol/view-fixture.ts";
-import { answering, DAY_MS, Parties, someGrant, WAIT } from "./parties.ts";
+import { answering, DAY_MS, DOWN, Parties, someGrant, WAIT } from "./parties.ts";
 
 const THREE = [0, 1, 2];
 const stepOf = (proposal: Proposal, index: number): Statement => statementsOf(proposal)[index] as Statement;
@@ -221,6 +221,17 @@ describe("finishing", () => {
     }
     expect((await parties.info(proposal)).state).toBe("done");
     expect(parties.ordered.map(({ type }) => type)).toEqual(sent);
+  });
+
+  it("needs only a quorum, so a removal goes on after f has fallen to 0, while the leaving replica is down", async () => {
+    const parties = new Parties();
+    const { next } = planOf(crypto, parties.view, { type: "setF", f: 0 });
+    const steps = [...parties.steps({ type: "setF", f: 0 }), ...parties.steps({ type: "remove", id: 3 }, next)];
+    const proposal = await parties.approved(parties.proposal(steps), THREE);
+    parties.liars.set(3, DOWN);
+    expect(parties.send(stepOf(proposal, 0), THREE)).toBe("executed");
+    await parties.finish(await parties.approved(proposal, [3]));
+    expect(parties.view.n).toBe(3);
   });
 
   it("goes on if an answer is lost, and fails if the step is", async () => {

@@ -8,14 +8,13 @@ import {
   proposalFileText,
   readProposalFile,
   withApproval,
-  withRejection,
 } from "../../../client/governance/proposal-file.ts";
 import { Survey } from "../../../client/governance/survey.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
-import { castBallot } from "../../../protocol/governance/ballot.ts";
+import { type Ballot, castBallot, castRejection } from "../../../protocol/governance/ballot.ts";
 import { writeProposal } from "../../../protocol/governance/proposal.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import { crypto } from "../protocol/view-fixture.ts";
@@ -48,13 +47,13 @@ beforeAll(async () => {
 
 describe("a proposal file", () => {
   it("is signed with the cluster file alone, also by an administrator of a later view", async () => {
-    const rejected = read(proposalFileText(withRejection(crypto, read(text), voting())));
-    expect(rejected).toMatchObject({ id: file.id, approvers: { length: 2 }, rejecters: { length: 1 } });
+    const rejection = castRejection(crypto, file.ballots[0] as Ballot, parties.caster(erin));
+    const rejected = read(proposalFileText({ ...file, ballots: [...file.ballots, rejection] }));
+    expect(rejected).toMatchObject({ id: file.id, approvers: { length: 2 }, ballots: { length: 3 } });
     expect([...rejected.names.values()]).toEqual(["erin"]);
     const approved = read(proposalFileText(withApproval(crypto, rejected, voting())));
-    expect(approved).toMatchObject({ approvers: { length: 3 }, rejecters: [] });
+    expect(approved).toMatchObject({ approvers: { length: 3 }, ballots: { length: 3 } });
     expect(withApproval(crypto, approved, voting())).toBe(approved);
-    expect(() => withRejection(crypto, approved, voting())).toThrow("cannot be taken back");
     expect(() => withApproval(crypto, approved, voting(parties.administrator(3)))).toThrow(
       "not an administrator's in view 1",
     );

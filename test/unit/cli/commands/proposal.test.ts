@@ -51,7 +51,7 @@ function exported(change: ProposedChange = { type: "limitClients", maxClients: 9
     ...fields,
   };
   const id = hex(proposalId(crypto, view.cluster, proposal));
-  const empty = { id, proposal, chain: ViewChain.of(view), names, ballots: [], approvers: [], rejecters: [] };
+  const empty = { id, proposal, chain: ViewChain.of(view), names, ballots: [], approvers: [] };
   return proposalFileText(withApproval(crypto, empty, { administrator: alice, nowMs }));
 }
 

@@ -9,7 +9,7 @@ import { NAMES_PAGE_MAX } from "../../../../protocol/governance/reads.ts";
 import { RECORD_LIMITS } from "../../../../protocol/governance/record.ts";
 import type { Change } from "../../../../protocol/membership/reconfiguration.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
-import { decodeSignedStatement, type Statement } from "../../../../protocol/ordering/administration.ts";
+import type { Statement } from "../../../../protocol/ordering/administration.ts";
 import { decodeBatch } from "../../../../protocol/ordering/batch.ts";
 import type { Member } from "../../../../protocol/ordering/view.ts";
 import { readHandlers } from "../../../../server/governance/reads.ts";
@@ -51,14 +51,13 @@ class Cluster {
     for (const replica of this.replicas) replica.order(...statements);
   }
 
-  reconfigure(change: Change): Statement {
+  reconfigure(change: Change): void {
     const instance = (this.replicas[0] as Governed).executor.applied.instance + 1;
     const view = this.chain.newest;
     const bytes = this.world.batchBytes(view, change, { instance, timestampMs: NOW, statement: { notAfterMs: NOW } });
     const batch = decodeBatch(crypto, bytes);
     for (const { executor } of this.replicas) executor.execute(batch, GENESIS);
     this.chain = this.chain.extended(crypto, this.world.link(view, bytes, { instance })) as ViewChain;
-    return decodeSignedStatement(batch.requests[0]?.commands[0] as Uint8Array);
   }
 
   reads(keys = this.administrator): GovernanceReads {
@@ -203,13 +202,6 @@ describe("the standing", () => {
       highest: 30,
       statements: [{ code: "INVALID_ARGUMENT" }],
     });
-  });
-
-  test("judges changes of the view by the newest view, which the client follows first", async () => {
-    const cluster = new Cluster();
-    const rival = () => decodeSignedStatement(cluster.world.command(cluster.chain.newest, { type: "setF", f: 0 }));
-    const asked = [rival(), cluster.reconfigure(MOVE), rival()];
-    expect(await states(cluster, asked)).toEqual(["overtaken", "executed", "open"]);
   });
 });
 

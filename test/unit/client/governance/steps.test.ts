@@ -48,6 +48,7 @@ describe("a change of parties", () => {
       refusals: [],
       risks: expect.arrayContaining([expect.objectContaining({ code: "PARTY_POWER" })]),
     });
+    expect(review.risks[0]).toMatchObject({ code: "UNGUARDED_REMOVAL", text: expect.stringMatching(/^replica 3 /) });
   });
 
   it("lets a party replace itself, and refuses a name in use, an unknown party and a changed file", () => {
