@@ -75,7 +75,8 @@ export function foundCommand(io: Io): Command {
         json:
           '{"directory","cluster","fingerprint","clusterId","written":"founded"|"unchanged"|"replaced","replica",' +
           '"parties":[{"replica","name","host","clientPort","peerPort","keys":{"replica","admin","client"}}],"settings","warnings"}, ' +
-          'with --from-snapshot also "snapshot" (as kv snapshot verify prints it) and "keptClients":[{"id","name","read","write","expiresMs"}]',
+          'with --from-snapshot also "snapshot" (as kv snapshot verify prints it), "keptClients":[{"id","name","read","write","expiresMs"}],' +
+          '"keptNames":[{"key","name"}]',
         examples: [
           "kv party found --dir q bob.party.json carol.party.json dave.party.json",
           "kv party found --dir q --fault-model malicious --clients all bob.party.json carol.party.json dave.party.json",

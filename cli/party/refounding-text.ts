@@ -1,11 +1,13 @@
 /** Tells the parties what their snapshot proves and what it does not, and which clients keep their rights. */
 import { clientRightsOf } from "../../client/admin/administration.ts";
+import { historyText, quotedBytes } from "../../client/base/text.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import type { Party } from "../../protocol/governance/party-file.ts";
+import { type Member, memberOf } from "../../protocol/ordering/view.ts";
 import { damagedViewsText, doubtAbout, sizeText, snapshotJson } from "../snapshot/text.ts";
-import { prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
+import { prefixJson, tableText, timeText } from "../terminal/text.ts";
 import type { Refounding } from "./refounding.ts";
 
 const INDENT = " ".repeat(13);
@@ -24,34 +26,49 @@ export function refoundingLines(refounding: Refounding): string[] {
   if (!keptClients || !inCharter.kept)
     return [...lines, `lost         ${lost}; without --keep also grants, names and limits`];
   const { history, clientsMustEncrypt } = inCharter.kept;
-  const limits = `a history of ${history.seconds} seconds, ${history.changes} changes and ${history.bytes} bytes`;
+  const names = otherNames(refounding).map(({ key, name }) => [key, name]);
+  const table = (what: string, text: string): string[] => [
+    `${INDENT}${what}; --drop-client ID leaves one out:`,
+    text.trimEnd(),
+  ];
   return [
     ...lines,
     `lost         ${lost}`,
-    `kept         at most ${refounding.inherited.maxClients} clients; ${limits}${clientsMustEncrypt ? "; clients must encrypt" : ""}`,
-    ...(keptClients.length === 0
-      ? []
-      : [`${INDENT}the rights of these clients; --drop-client ID leaves one out:`, keptTable(refounding).trimEnd()]),
+    `kept         at most ${refounding.inherited.maxClients} clients${clientsMustEncrypt ? "; clients must encrypt" : ""}`,
+    `${INDENT}${historyText(history)}`,
+    ...(keptClients.length === 0 ? [] : table("the rights of these clients", keptTable(refounding))),
+    ...(names.length === 0 ? [] : table("the names of these clients", tableText(["CLIENT", "NAME"], names))),
   ];
 }
 
-function proofLines({ summary: { standing, signedBy, chain } }: Refounding): string[] {
-  const signers = signedBy
-    .map(({ replica, name, signKey }) => `replica ${replica} ${shownName(name, signKey)}`)
-    .join(", ");
+/** Those of an open cluster, whose clients have no grants. */
+function otherNames({ inCharter, keptClients }: Refounding): readonly { key: string; name: string }[] {
+  const withRights = new Set(keptClients?.map(({ id }) => hex(id)));
+  return inCharter.kept?.names.filter(({ key }) => !withRights.has(key)) ?? [];
+}
+
+function proofLines({ summary: { standing, signedBy, chain, view } }: Refounding): string[] {
+  const signers = signedBy.map(({ replica, name, signKey }) => {
+    const { host } = memberOf(view, replica) as Member;
+    return `replica ${replica} at ${host}, key ${shownName(name, signKey)}`;
+  });
+  const listed = signers.map((signer) => `${INDENT}  ${signer}`);
   if (standing === "current") {
-    const keys = `with keys of view ${chain.newest.id}, the newest that is known here`;
     return [
       "proven       the old cluster had this data and these grants at that time",
-      `${INDENT}by ${signers}, ${keys}`,
+      `${INDENT}by keys of view ${chain.newest.id}, the newest that is known here:`,
+      ...listed,
     ];
   }
   if (standing === "former") {
     return [
-      `proven       ONLY BY KEYS THAT WERE REPLACED since: ${signers}; whoever kept them could have forged all of it`,
+      "proven       ONLY BY KEYS THAT WERE REPLACED since; whoever kept them could have forged all of it:",
+      ...listed,
     ];
   }
-  return [`proven       NO VALUE, GRANT OR NAME: only ${signers} has signed the file, and may have invented all of it`];
+  return [
+    `proven       NO VALUE, GRANT OR NAME: only ${signers[0]} has signed the file, and may have invented all of it`,
+  ];
 }
 
 function keptOf({ keptClients, contents, summary }: Refounding) {
@@ -63,9 +80,7 @@ function keptOf({ keptClients, contents, summary }: Refounding) {
 
 function keptTable(refounding: Refounding): string {
   const prefixes = (list: readonly Uint8Array[]): string =>
-    list
-      .map((prefix) => (prefix.length === 0 ? "everything" : `"${printable(prefix).replaceAll('"', '\\"')}"`))
-      .join(" ") || "-";
+    list.map((prefix) => (prefix.length === 0 ? "everything" : quotedBytes(prefix))).join(" ") || "-";
   return tableText(
     ["CLIENT", "NAME", "READ", "WRITE", "EXPIRES"],
     keptOf(refounding).map(({ id, name, read, write, expiresMs }) => [
@@ -80,7 +95,11 @@ export function refoundingJson(refounding: Refounding): object {
   const keptClients = keptOf(refounding).map(({ id, name, read, write, expiresMs }) => {
     return { id, name, read: read.map(prefixJson), write: write.map(prefixJson), expiresMs };
   });
-  return { snapshot: snapshotJson(file, summary, known), keptClients };
+  return {
+    snapshot: snapshotJson(file, summary, known),
+    keptClients,
+    keptNames: refounding.inCharter.kept?.names ?? [],
+  };
 }
 
 export function refoundingWarnings(refounding: Refounding, parties: readonly Party[]): string[] {
@@ -92,10 +111,22 @@ export function refoundingWarnings(refounding: Refounding, parties: readonly Par
   return [
     known?.damaged ? damagedViewsText(known) : null,
     doubtAbout(file, summary),
+    outdatedText(refounding),
     absent.size > 0
       ? `clients of ${[...absent].join(", ")} keep their rights, but no party has such a name; see --drop-client`
       : null,
   ].filter((warning) => warning !== null);
+}
+
+/** Whoever supplies the file can choose one from before a change that it dislikes. */
+function outdatedText({ file, summary: { view, chain } }: Refounding): string | null {
+  const { id, administratorThreshold } = chain.newest;
+  if (view.id === id) return null;
+  const threshold =
+    administratorThreshold === view.administratorThreshold
+      ? ""
+      : `, also the change of the threshold from ${view.administratorThreshold} to ${administratorThreshold}`;
+  return `${file} is of view ${view.id}, but the cluster went on to view ${id}: all that happened later is missing${threshold}`;
 }
 
 /** What comes before the fingerprints are compared, and what after. */

@@ -2,11 +2,12 @@
  * What a charter takes from a snapshot (protocol section 11, "Founding"). It depends only on the file and the options,
  * never on the clock or on the views that one party knows, so that all parties get the same bytes.
  */
-import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import { fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import type { Charter } from "../../protocol/governance/charter.ts";
 import type { Party } from "../../protocol/governance/party-file.ts";
 import { rotationOf } from "../../protocol/membership/cluster.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { encodeGrant, type ListedClient } from "../../protocol/ordering/grants.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Foundable } from "../snapshot/foundable.ts";
@@ -40,14 +41,15 @@ export function refoundingOf(
   if (!options.keep) return { ...old, file, inherited: always, inCharter: { snapshot }, keptClients: null };
   const { open, maxClients, history, clientsMustEncrypt } = old.contents.settings;
   const clients = options.clients ?? (open ? "open" : "own");
-  const keptClients = clientsToKeep(old, options.dropClient ?? []);
+  const dropped = droppedIds(old, options.dropClient ?? []);
+  const keptClients = clientsWithRights(old).filter(({ id }) => !dropped.has(latin1(id)));
   if (clients === "open" && keptClients.length > 0) {
     throw usageError("--clients open gives everybody all rights, so --keep cannot keep the grants; leave one out");
   }
   const kept = {
     clients: keptClients.filter(({ type }) => type === "founding").map(({ id }) => hex(id)),
     grants: keptClients.flatMap((client) => (client.type === "granted" ? [grantText(client)] : [])),
-    names: namesToKeep(old, keptClients),
+    names: namesToKeep(old, keptClients, dropped),
     history,
     clientsMustEncrypt,
   };
@@ -63,8 +65,7 @@ export function refoundingOf(
 
 /** A party file of the first founding may still lie in the folder, and its keys may be lost or stolen. */
 function refuseOldKeys({ summary: { chain } }: Foundable, parties: readonly Party[]): void {
-  const views = Array.from({ length: chain.newest.id + 1 }, (_, id) => chain.of(id) as View);
-  const oldKeys = new Set(views.flatMap(signingKeysOf));
+  const oldKeys = signingKeysIn(chain);
   const stale = parties.find(({ replica, admin }) =>
     [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey))),
   );
@@ -73,22 +74,30 @@ function refuseOldKeys({ summary: { chain } }: Foundable, parties: readonly Part
   throw usageError(`the party file of ${stale.name} has keys of the old cluster; ${todo}`);
 }
 
-function signingKeysOf({ members, administrators }: View): string[] {
-  return [...members.map(({ signKey }) => signKey), ...administrators].map(latin1);
+/** Of the members and administrators of all views. */
+function signingKeysIn(chain: ViewChain): Set<string> {
+  const views = Array.from({ length: chain.newest.id + 1 }, (_, id) => chain.of(id) as View);
+  const keys = views.flatMap(({ members, administrators }) => [
+    ...members.map(({ signKey }) => signKey),
+    ...administrators,
+  ]);
+  return new Set(keys.map(latin1));
 }
 
-/** Those with rights at the time of the snapshot. @throws CommandExit (usage) */
-function clientsToKeep({ summary, contents }: Foundable, dropped: readonly string[]): ListedClient[] {
-  const withRights = contents.clients.filter((client) => {
+/** In latin1. @throws CommandExit (usage) */
+function droppedIds({ contents }: Foundable, ids: readonly string[]): Set<string> {
+  const known = new Set([...contents.clients.map(({ id }) => hex(id)), ...[...contents.names.keys()].map(hex)]);
+  const unknown = ids.find((id) => !known.has(id));
+  if (unknown === undefined) return new Set(ids.map((id) => latin1(fromHex(id))));
+  throw usageError(`--drop-client ${unknown}: the snapshot has no such client; kv snapshot dump shows the whole ids`);
+}
+
+/** At the time of the snapshot. */
+function clientsWithRights({ summary, contents }: Foundable): ListedClient[] {
+  return contents.clients.filter((client) => {
     if (client.type !== "granted") return client.type === "founding";
     return client.expiresMs === 0 || client.expiresMs > summary.timestampMs;
   });
-  const listed = new Set(contents.clients.map(({ id }) => hex(id)));
-  const unknown = dropped.find((id) => !listed.has(id));
-  if (unknown !== undefined) {
-    throw usageError(`--drop-client ${unknown}: the snapshot has no such client; kv snapshot dump shows the whole ids`);
-  }
-  return withRights.filter(({ id }) => !dropped.includes(hex(id)));
 }
 
 function grantText({ keys, expiresMs, read, write }: Extract<ListedClient, { type: "granted" }>): string {
@@ -96,10 +105,11 @@ function grantText({ keys, expiresMs, read, write }: Extract<ListedClient, { typ
 }
 
 /** In an open cluster a client has no record, so all names stay but those of members and administrators. */
-function namesToKeep({ summary, contents }: Foundable, kept: readonly ListedClient[]): { key: string; name: string }[] {
-  const leaving = new Set(signingKeysOf(summary.view));
+function namesToKeep({ summary, contents }: Foundable, kept: readonly ListedClient[], dropped: ReadonlySet<string>) {
+  const leaving = signingKeysIn(summary.chain.upTo(summary.view.id));
   const staying = new Set(kept.map(({ id }) => latin1(id)));
   return [...contents.names]
-    .filter(([key]) => (contents.settings.open ? !leaving.has(key) : staying.has(key)))
+    .filter(([key]) => (contents.settings.open ? !leaving.has(key) && !dropped.has(key) : staying.has(key)))
+    .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, name]) => ({ key: hex(key), name }));
 }

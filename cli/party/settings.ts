@@ -72,7 +72,7 @@ export function settingsWarnings(n: number, { mode, f, threshold, clients }: Cha
   }
   if (threshold > n - f) {
     warnings.push(
-      `with the threshold ${threshold}, no change is possible once ${n - threshold + 1} of ${n} parties refuse or lose their key`,
+      `with the threshold ${threshold}, no change is possible once ${n - threshold + 1} of ${n} parties refuse or lose their key; name a lower --threshold`,
     );
   }
   if (clients === "open") warnings.push("the cluster is open: whoever reaches it may read and write everything");

@@ -47,6 +47,7 @@ import {
   snapshotInvalid,
 } from "./file.ts";
 import { provenBatches } from "./history-proof.ts";
+import { requirePossible } from "./possible.ts";
 import { ScratchState } from "./scratch-state.ts";
 import {
   hasPresentKey,
@@ -73,7 +74,7 @@ export interface SnapshotSigner extends RootHolder {
   readonly signKey: Uint8Array;
   /** The member has this key in the newest known view. */
   readonly present: boolean;
-  /** From the snapshot itself. */
+  /** From the snapshot itself, unless that is unproven. */
   readonly name: string | null;
 }
 
@@ -400,14 +401,17 @@ class Replay {
     return { standing: current ? "current" : "former", holders: signedBy };
   }
 
-  #judged(executor: Executor, { names }: SnapshotContents): SnapshotSummary {
+  #judged(executor: Executor, contents: SnapshotContents): SnapshotSummary {
     const { cluster, chain, united, clusterFile, header, sha256 } = this.#frame;
     const view = chain.newest;
     const { standing, holders } = this.#standing();
+    if (standing !== "current") requirePossible(this.#options.crypto, contents, executor.revision);
+    // The only signer of an unproven file could give itself the name of another party.
+    const names = standing === "unproven" ? null : contents.names;
     const signedBy = holders.map(({ replica, instance }) => {
       const { signKey } = memberOf(view, replica) as Member;
       const present = hasPresentKey(replica, { view, newest: united.newest });
-      return { replica, instance, signKey, present, name: names.get(latin1(signKey)) ?? null };
+      return { replica, instance, signKey, present, name: names?.get(latin1(signKey)) ?? null };
     });
     return {
       clusterFile,

@@ -5,11 +5,13 @@ const CHARTER = "protocol/governance/charter.ts";
 const PARTY_FILE = "protocol/governance/party-file.ts";
 const FOUNDABLE = "cli/snapshot/foundable.ts";
 const REFOUNDING = "cli/party/refounding.ts";
+const POSSIBLE = "server/snapshot/possible.ts";
 const STATE = "server/snapshot/charter-state.ts";
 const WRITE = "cli/party/write-founding.ts";
 const TESTS = {
   found: "test/unit/cli/party/found.test.ts",
   refound: "test/unit/cli/party/refound.test.ts",
+  salvage: "test/unit/cli/snapshot/salvage.test.ts",
   wake: "test/unit/consensus/ordering/wake-time.test.ts",
 };
 
@@ -103,6 +105,26 @@ export const FOUNDING_BUGS: readonly Mutation[] = [
     file: REFOUNDING,
     find: "  refuseOldKeys(old, parties);\n",
     replace: "",
+  }),
+  bug("refound", "kept-names-not-shown", "the founders see every name that --keep takes over", {
+    file: "cli/party/refounding-text.ts",
+    find: "names.length === 0",
+    replace: "keptClients.length === 0",
+  }),
+  bug("salvage", "grant-under-another-id", "a grant in a snapshot has the keys of its client", {
+    file: POSSIBLE,
+    find: "clientIdOf(crypto, publicKeysFrom(client.keys)) === latin1(client.id)",
+    replace: "client.keys.length > 0",
+  }),
+  bug("salvage", "planted-version-overflows", "no counter in a snapshot is about to overflow", {
+    file: POSSIBLE,
+    find: " && entry.version <= COUNTER_MAX",
+    replace: "",
+  }),
+  bug("salvage", "survivor-names-itself", "an unproven file does not name its signer", {
+    file: "server/snapshot/verify.ts",
+    find: 'standing === "unproven" ? null : contents.names',
+    replace: "contents.names",
   }),
   bug("refound", "restored-cluster-opens", "a restored cluster lists its clients if the named old one did", {
     file: "cli/snapshot/restored-settings.ts",

@@ -6,6 +6,7 @@ import { bytesOf, type Digest, hex } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
+import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { byRole, partyFileText, signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { readClusterFile } from "../../../../server/config.ts";
@@ -90,7 +91,7 @@ describe("kv party found --from-snapshot", () => {
 
   test("--keep takes over rights, names, limits and the threshold, and prints each client", async () => {
     const { out, err } = await refound("alice", "--keep");
-    expect(out).toContain(`${hex(app.id)}  erin/app  "a"         "b\\x1b"     never`);
+    expect(out).toContain(`${hex(app.id)}  erin/app  "a"         "b\\u{1b}"   never`);
     expect(out).toMatch(new RegExp(`${hex(founder)} +- +everything +everything +never`));
     expect(out).not.toContain(hex(expired.id));
     expect(err).toMatch(/clients of erin keep their rights.*threshold 1, each party can change the cluster alone/s);
@@ -140,11 +141,28 @@ describe("kv party found --from-snapshot", () => {
     rmSync(path);
     expect((await kv(["snapshot", "salvage", keys.of(3, "node.yaml"), path])).code).toBe(0);
     await expectRefused(4, /may have invented every value.* add --unproven/, "--keep");
-    expect((await refound("alice", "--unproven")).out).toMatch(/\nproven +NO VALUE, GRANT OR NAME: only replica 3 /);
+    expect((await refound("alice", "--unproven")).out).toMatch(
+      /\nproven +NO VALUE, GRANT OR NAME: only replica 3 at 127.0.0.1, key \w{8} has/,
+    );
     expect(readFileSync(parties.of("alice", "charter.json"), "utf8")).toContain('"unproven": true');
     expect((await parties.start("alice")).executor.revision).toBe(2 ** 32 + 2);
     truth.rotate(3).publishViews();
     await expectRefused(4, /a key that the cluster has replaced.* add --former-view/, "--unproven");
+  });
+
+  test("the names that an open cluster keeps are shown and can be dropped; former members keep none", async () => {
+    await oldCluster("--clients", "open");
+    const former = keys.cluster.view.members[3]?.signKey as Uint8Array;
+    await save(truth.administer("name", encodeNaming({ key: former, name: "dave" })).rotate(3));
+    const { out } = await refound("alice", "--keep");
+    expect(out).toMatch(new RegExp(`the names of these clients.*\nCLIENT +NAME\n${hex(app.id)}  erin/app\n\n`));
+    const dropped = await refound("alice", "--keep", "--drop-client", hex(app.id), "-o", "json");
+    expect(JSON.parse(dropped.out).keptNames).toEqual([]);
+  });
+
+  test("a file from before a known change of the view gets a warning", async () => {
+    truth.rotate(3).publishViews();
+    expect((await refound("alice")).err).toMatch(/is of view 0, but the cluster went on to view 1/);
   });
 
   test("a file of former keys, or damaged views, need --former-view", async () => {

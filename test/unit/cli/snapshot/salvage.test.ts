@@ -3,16 +3,23 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { decode, encode } from "../../../../protocol/base/codec.ts";
-import { keyFileText } from "../../../../protocol/crypto/identity.ts";
+import { Writer } from "../../../../protocol/base/layout.ts";
+import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { clientIdOf, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { rootOf } from "../../../../protocol/ordering/image.ts";
 import { imageHeaderSchema } from "../../../../protocol/ordering/messages.ts";
+import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { storedGrant } from "../../../../server/service/grants.ts";
+import { GRANT_SPACE, SERVICE_SPACE } from "../../../../server/service/state.ts";
 import {
   rootsSchema,
   SnapshotReader,
   type SnapshotRecord,
   SnapshotWriter,
   salvageSchema,
+  salvageStatement,
 } from "../../../../server/snapshot/file.ts";
 import type { InstanceRecord } from "../../../../storage/base/contract.ts";
 import { kv, temporaryFolder } from "../streams.ts";
@@ -245,6 +252,49 @@ describe("a survivor that lies", () => {
     const withLog = [...records.slice(0, -1), { kind: "history", bytes: roots } as const, ...records.slice(-1)];
     await write(withLog);
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("but has a log or signed roots") });
+  });
+
+  /** Hands out a signed file with these entries. Its own `kv` would refuse to write it. */
+  async function invent(added: Iterable<readonly [string, Uint8Array]>): Promise<void> {
+    await History.of(keys, [...truth.entriesAt(5), ...added]).writeSnapshot(path, { roots: {} });
+    const [cluster, ...records] = (await recordsIn(path)) as [SnapshotRecord, SnapshotRecord];
+    const { view } = keys.cluster;
+    const root = rootOf(nodeCrypto, view, decode(imageHeaderSchema, records[0].bytes));
+    const [vote] = keys.votes(view, [3], salvageStatement(view, root));
+    await write([
+      cluster,
+      { kind: "salvage", bytes: encode(salvageSchema, vote as NonNullable<typeof vote>) },
+      ...records,
+    ]);
+  }
+
+  test("cannot show one client and give the rights to another", async () => {
+    const [own, trusted] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
+    const grant = storedGrant({ keys: publicKeysBytes(own), read: [""], write: [""], expiresMs: 0 });
+    await invent([[GRANT_SPACE + clientIdOf(nodeCrypto, own), grant]]);
+    expect((await verify()).code).toBe(4);
+    await invent([[GRANT_SPACE + clientIdOf(nodeCrypto, trusted), grant]]);
+    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("has the keys of another client") });
+  });
+
+  const stored = (createRevision: number, version: number, size = 1): Uint8Array =>
+    new Writer().u53(createRevision).u53(1).u53(version).raw(new Uint8Array(size)).finish();
+
+  test.each<[string, string, Uint8Array]>([
+    ["impossible revision or version", "a", stored(1, Number.MAX_SAFE_INTEGER)],
+    ["impossible revision or version", "a", stored(6, 1)],
+    ["impossible size", "a".repeat(KEY_BYTES_MAX + 1), stored(1, 1)],
+    ["impossible size", "a", stored(1, 1, VALUE_BYTES_MAX + 1)],
+    ["no cluster reaches the revision", "", new Writer().u53(2 ** 53 - 2 ** 33).finish()],
+  ])("cannot plant an entry that stops the new cluster or its clients: %s (%#)", async (why, key, value) => {
+    await invent([[SERVICE_SPACE + key, value]]);
+    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining(why) });
+  });
+
+  test("cannot sign under the name of another party", async () => {
+    const { signKey } = keys.identity(keys.cluster.view, 3);
+    await invent(foundingEntries(nodeCrypto, { level: HARDENING_LEVEL, names: [{ key: signKey, name: "alice" }] }));
+    expect(await verify()).toMatchObject({ code: 4, out: expect.not.stringContaining("alice") });
   });
 
   test("is named as a former member once its key is replaced, and cannot date its file after that", async () => {

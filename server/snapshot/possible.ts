@@ -1,0 +1,33 @@
+/**
+ * Refuses entries that no replica can have (docs/internals/snapshot-format.md, "Standing"). Whoever invents a state
+ * could otherwise show the founders one client and give the rights to another, or plant a counter that overflows at the
+ * next write and stops every replica of the new cluster.
+ */
+import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import type { SnapshotContents } from "./contents.ts";
+import { snapshotInvalid } from "./file.ts";
+
+/** No cluster counts so far, and it leaves half of all numbers. */
+const COUNTER_MAX = 2 ** 52;
+const SHOWN_KEY_BYTES = 32;
+
+/** `revision` is the store's. Reads every value. @throws QuorateError SNAPSHOT_INVALID */
+export function requirePossible(crypto: Crypto, contents: SnapshotContents, revision: number): void {
+  const forged = (why: string): Error => snapshotInvalid(`it is forged: ${why}; use another snapshot`);
+  if (revision > COUNTER_MAX) throw forged(`no cluster reaches the revision ${revision}`);
+  for (const client of contents.clients) {
+    if (client.type !== "granted" || clientIdOf(crypto, publicKeysFrom(client.keys)) === latin1(client.id)) continue;
+    throw forged(`the grant of client ${hex(client.id)} has the keys of another client`);
+  }
+  for (const [key, entry] of contents.keys()) {
+    const isCounted = entry.createRevision <= revision && entry.version <= COUNTER_MAX;
+    if (isCounted && key.length <= KEY_BYTES_MAX && entry.value().length <= VALUE_BYTES_MAX) continue;
+    const what = isCounted ? "size" : "revision or version";
+    throw forged(
+      `the key that begins with the bytes ${hex(bytesOf(key.slice(0, SHOWN_KEY_BYTES)))} has an impossible ${what}`,
+    );
+  }
+}
