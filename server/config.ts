@@ -15,7 +15,7 @@ import { systemCause } from "../files/system-cause.ts";
 import { sameBytes } from "../protocol/base/bytes.ts";
 import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/errors.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/base/limits.ts";
-import { clusterFileFrom, fileText, jsonFileText } from "../protocol/config/file-text.ts";
+import { clusterFileFrom, fileText, jsonFileText, refuseKeyAsPath } from "../protocol/config/file-text.ts";
 import { typingFault } from "../protocol/config/host-name.ts";
 import { quoted, settingFault } from "../protocol/config/json-text.ts";
 import { parseJoinFile } from "../protocol/config/member-file.ts";
@@ -258,6 +258,7 @@ export function readSettings(
     const [source, text] = flag?.[1] === undefined ? [setting.variable, env[setting.variable]] : flag;
     if (text === undefined) continue;
     if (text === "" && source === setting.variable) throw emptyVariable(source);
+    refuseKeyAsPath(text, source);
     sources.set(setting.name, source);
     fields = withSetting(fields, setting.name, setting.schema === path ? resolve(text) : valueFrom(text, setting));
   }

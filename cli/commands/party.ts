@@ -7,7 +7,7 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
-import { knownView } from "../cluster/session.ts";
+import { knownAddresses } from "../cluster/session.ts";
 import {
   chooseCluster,
   DEFAULT_DIRECTORY,
@@ -60,7 +60,7 @@ function partyInitCommand(io: Io): Command {
     new Option(flags, `with --join: ${text}`).argParser(integerIn({ min: 0, max: 65_535 }));
   return new Command("init")
     .description("create the keys of a party, and the public file that it sends to the others")
-    .argument("<name>", "name of the party: up to 32 characters from a-z, 0-9 and -")
+    .argument("<name>", "name of the party: up to 32 characters from a-z, 0-9 and -, but no - first")
     .requiredOption("--host <host>", "where the other parties and all clients reach this party's replica", parseHost)
     .option("--dir <dir>", "directory to create", DEFAULT_DIRECTORY)
     .addOption(
@@ -105,7 +105,8 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
   if (options.join) {
     const choice = chooseCluster(globals);
     await followViews(globals, io, choice);
-    joins = { clusterFile: choice.file, id: placeIn(await knownView(choice), { id: options.id, address, replaces }) };
+    const known = await knownAddresses(choice);
+    joins = { clusterFile: choice.file, known, id: placeIn(known.chain.newest, { id: options.id, address, replaces }) };
   } else if (options.id !== undefined || replaces !== undefined) {
     throw usageError("--id and --replaces can be used only with --join");
   }

@@ -4,6 +4,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { addressesBeside, viewsBeside } from "../../client/files/view-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
@@ -20,8 +21,10 @@ import {
   signPartyFile,
   verifiedParty,
 } from "../../protocol/governance/party-file.ts";
+import { encodeAddressFile, type KnownAddresses } from "../../protocol/membership/address-list.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { type Address, isAddress } from "../../protocol/membership/reconfiguration.ts";
+import { encodeChain } from "../../protocol/membership/view-chain.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { writeDirectory } from "../local/new-directory.ts";
 import { writeJoiningFiles } from "../local/write-member.ts";
@@ -29,18 +32,24 @@ import { writeJoiningFiles } from "../local/write-member.ts";
 /** Other parties need only the ports for clients and replicas. */
 export const PARTY_LISTEN = { adminHost: "127.0.0.1" } as const;
 
+const ANY_HOST = /^[0.:]+$/;
+
 export interface NewPartyFolder {
   readonly directory: string;
   readonly name: string;
   readonly address: Address;
   /** Null for a party that will found a cluster. */
-  readonly joins: { readonly clusterFile: ClusterFile; readonly id: ReplicaId } | null;
+  readonly joins: { readonly clusterFile: ClusterFile; readonly known: KnownAddresses; readonly id: ReplicaId } | null;
 }
 
 /** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
 export async function writeParty({ directory, name, address, joins }: NewPartyFolder): Promise<Party> {
   if (!isPartyName(name)) throw new QuorateError("INVALID_ARGUMENT", `the name of a party ${PARTY_NAME_RULE}`);
   if (!isAddress(address)) throw new QuorateError("INVALID_ARGUMENT", `"${address.host}" is no host name or address`);
+  if (ANY_HOST.test(address.host)) {
+    const todo = "name the host at which the others reach you, and set listen.host in node.yaml later";
+    throw new QuorateError("INVALID_ARGUMENT", `nobody can connect to ${address.host}; ${todo}`);
+  }
   const identities = byRole(() => newIdentity(nodeCrypto));
   const place = joins ? { join: { clusterId: joins.clusterFile.clusterId, replica: joins.id } } : {};
   const file = signPartyFile(nodeCrypto, { name, level: LEVEL_NEWEST, address, ...place }, identities);
@@ -53,6 +62,13 @@ export async function writeParty({ directory, name, address, joins }: NewPartyFo
     if (!joins) return;
     const member = partyMember(party, joins.id);
     await writeJoiningFiles(staging, { clusterFile: joins.clusterFile, member, listen: PARTY_LISTEN });
+    writeKnown(join(staging, "cluster.json"), joins.known);
   });
   return party;
+}
+
+/** The party's `kv` needs them if the first members have gone or moved, and to tell former keys in a snapshot. */
+function writeKnown(clusterPath: string, { chain, list }: KnownAddresses): void {
+  if (chain.newest.id > 0) writeFileSync(viewsBeside(clusterPath), encodeChain(chain), { mode: 0o644 });
+  if (list) writeFileSync(addressesBeside(clusterPath), encodeAddressFile(chain, list), { mode: 0o644 });
 }

@@ -5,6 +5,7 @@
 import { CommanderError } from "commander";
 import { ASK_OUTCOME } from "../../client/base/errors.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { hasSecretKey } from "../../protocol/config/file-text.ts";
 import { rightWord } from "./habits.ts";
 import { terminalText } from "./text.ts";
 
@@ -128,7 +129,10 @@ function usageEnding(error: CommanderError, verb: string | null): Ending {
   return { exitCode: EXIT.USAGE, line: prefixed(`${message}; ${todo}`) };
 }
 
+/** Messages quote arguments, and end up in logs. */
 function prefixed(message: string): string {
+  if (hasSecretKey(message))
+    return "kv: an argument or variable is a secret key itself; give the path of its file instead";
   const line = terminalText(message.replace(/\s*\n\s*/g, " ")).trim();
   return line === "" ? "" : `kv: ${line}`;
 }

@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { refuseReadable } from "../../files/key-file-access.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { clusterFileFrom } from "../../protocol/config/file-text.ts";
+import { clusterFileFrom, refuseKeyAsPath } from "../../protocol/config/file-text.ts";
 import { keysFrom } from "../../protocol/config/node-keys.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
@@ -25,6 +25,7 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS (others may read it), KEY_FILE_INVALID */
 export async function readIdentityFile(path: string): Promise<Identity> {
+  refuseKeyAsPath(path, "the name of the key file");
   let bytes: Uint8Array;
   try {
     refuseReadable(path);

@@ -33,8 +33,6 @@ import { administers, Tallies, type Tally } from "./tally.ts";
 export const PROPOSAL_FILE_BYTES_MAX = 24 * 1024 * 1024;
 const LINE = /.{1,64}/g;
 const TYPE = /"type"\s*:\s*"proposal"/;
-/** The type stands at the beginning of the file. */
-const TYPE_WITHIN_BYTES = 1024;
 
 const lines = z.array(z.string());
 const schema = z.strictObject({
@@ -95,7 +93,7 @@ export function proposalFileText({ id, chain, ballots, names }: ProposalFile): s
 
 /** Whether the file claims to be one. It may still be damaged. */
 export function isProposalFile(bytes: Uint8Array): boolean {
-  return TYPE.test(fileText(bytes.subarray(0, TYPE_WITHIN_BYTES)));
+  return TYPE.test(fileText(bytes));
 }
 
 /**

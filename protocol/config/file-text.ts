@@ -119,3 +119,14 @@ export function keyFileFrom(bytes: Uint8Array, name: string): { role: Role; iden
     );
   return parseKeyFile(jsonFileText(bytes, invalid), name);
 }
+
+/** Whether the text is that of a key file, or of a private key in PEM. */
+export function hasSecretKey(text: string): boolean {
+  return /"signSeed"\s*:|PRIVATE KEY-----/.test(text);
+}
+
+/** Messages quote paths, and end up in logs. `source` names the argument. @throws QuorateError KEY_FILE_UNREADABLE */
+export function refuseKeyAsPath(path: string, source: string): void {
+  if (!hasSecretKey(path)) return;
+  throw new QuorateError("KEY_FILE_UNREADABLE", `${source} is a secret key itself; give the path of its file instead`);
+}

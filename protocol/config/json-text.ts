@@ -3,6 +3,7 @@ import type { z } from "zod";
 
 const SHOWN_CHARACTERS = 40;
 const WORD = /[\w.+-]+/y;
+const QUOTED_IN_LINE = /"[^"\n]*"/y;
 const SPACE = /[ \t\n\r]*/y;
 const EXPECTED = {
   value: "a value belongs here",
@@ -64,6 +65,9 @@ function fault(text: string, at: number, expected: keyof typeof EXPECTED): strin
   if (text.trim() === "") return "it is empty";
   const line = text.slice(0, at).split("\n").length;
   const found = text[at];
+  if (found === '"' && after(QUOTED_IN_LINE, text, at) === at) {
+    return `line ${line}: the quotes do not end on this line; was the file cut or rewrapped?`;
+  }
   const not = found === undefined ? " and the text ends" : /[\w"]/.test(found) ? "" : `, not ${quoted(found)}`;
   return `line ${line}: ${EXPECTED[expected]}${not}`;
 }

@@ -3,7 +3,7 @@ import { QuorateError } from "../base/errors.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { PARTY_FILE_BYTES_MAX, type Party, partyFileSchema, verifiedParty } from "../governance/party-file.ts";
 import { firstIssue } from "../membership/cluster.ts";
-import { jsonFileText } from "./file-text.ts";
+import { hasSecretKey, jsonFileText } from "./file-text.ts";
 import { hostFault } from "./host-name.ts";
 import { jsonFaults, quoted, settingFault } from "./json-text.ts";
 
@@ -18,6 +18,7 @@ export function partyFrom(crypto: Crypto, bytes: Uint8Array, name: string): Part
   // A person would read the first value, and this program the second.
   const { repeated } = jsonFaults(text);
   if (repeated !== null) throw invalid(`has ${quoted(repeated)} twice`);
+  if (hasSecretKey(text)) throw invalid("is a secret key file: if it was sent, its party needs new keys");
   const parsed = partyFileSchema.safeParse(JSON.parse(text), { error: settingFault });
   if (!parsed.success) throw invalid(`is no party file (${firstIssue(parsed.error)})`);
   const party = verifiedParty(crypto, parsed.data, name);

@@ -20,7 +20,7 @@ import { isName, partyOf } from "./names.ts";
 export const PARTY_FILE_SUFFIX = ".party.json";
 /** A party file has about 1,200 bytes, or twice as many in UTF-16. */
 export const PARTY_FILE_BYTES_MAX = 16 * 1024;
-export const PARTY_NAME_RULE = "must be 1 to 32 characters from a-z, 0-9 and -";
+export const PARTY_NAME_RULE = "must be 1 to 32 characters from a-z, 0-9 and -, and not begin with -";
 export const ROLES: readonly Role[] = ["replica", "admin", "client"];
 
 const LEVEL_MAX = 65_535;
@@ -57,8 +57,9 @@ export interface Party {
 
 export type NewParty = Pick<PartyFile, "name" | "level" | "address" | "join">;
 
+/** The name and the file are arguments of commands, so they must not look like options. */
 export function isPartyName(text: string): boolean {
-  return isName(text) && partyOf(text) === text;
+  return isName(text) && partyOf(text) === text && !text.startsWith("-");
 }
 
 export function signPartyFile(crypto: Crypto, party: NewParty, identities: Record<Role, Identity>): PartyFile {

@@ -5,8 +5,10 @@ import { join, relative } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { writeCluster } from "../../../cli/local/write-cluster.ts";
 import { writeNextKeys } from "../../../cli/local/write-member.ts";
+import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { describesReplica } from "../../../protocol/config/setting-variables.ts";
 import { loadServerConfig, readSettings, SETTINGS } from "../../../server/config.ts";
+import { kv } from "../cli/streams.ts";
 
 const top = mkdtempSync(join(tmpdir(), "quorate-variables-"));
 const folder = join(top, "cluster");
@@ -118,6 +120,17 @@ describe("variables", () => {
   test("that name a missing certificate are named", () => {
     const env = { QUORATE_TLS_CERT_FILE: file, QUORATE_TLS_KEY_FILE: join(top, "none") };
     expect(() => loadServerConfig(file, { env })).toThrow(/^QUORATE_TLS_KEY_FILE: .*none does not exist/);
+  });
+
+  test("with a key in place of its path are refused without quoting it, also by kv and the SDK", async () => {
+    const key = readFileSync(own.QUORATE_KEY_FILE, "utf8");
+    const why = "is a secret key itself; give the path of its file instead";
+    for (const env of [{ QUORATE_KEY_FILE: key }, { QUORATE_TLS_KEY_FILE: "-----BEGIN EC PRIVATE KEY-----\nMHcC" }]) {
+      expect(() => loadServerConfig(file, { env })).toThrow(new RegExp(`^${Object.keys(env)} ${why}$`));
+    }
+    const ran = await kv(["id", "--cluster", own.QUORATE_CLUSTER, "--identity", key]);
+    expect(ran.err).toBe(`kv: an argument or variable ${why}\n`);
+    await expect(readIdentityFile(key)).rejects.toThrow(new RegExp(`^the name of the key file ${why}$`));
   });
 
   test("that are missing are named, with the misspelt one", () => {

@@ -137,6 +137,11 @@ describe("kv sign for an exported proposal", () => {
   test.each<[string, (text: string) => string | Buffer]>([
     ["CRLF", (text) => text.replaceAll("\n", "\r\n")],
     ["CR", (text) => text.replaceAll("\n", "\r")],
+    [
+      "its fields in another order",
+      (text) =>
+        JSON.stringify(Object.fromEntries(Object.entries(JSON.parse(text)).reverse())).replace("{", "{".padEnd(2_000)),
+    ],
     ["a BOM", (text) => `\ufeff${text}`],
     ["UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
   ])("takes a file with %s", async (_, saved) => {
@@ -147,6 +152,7 @@ describe("kv sign for an exported proposal", () => {
   test.each<[string, (text: string) => string, string]>([
     ["cut", (text) => text.slice(0, 500), "is not JSON"],
     ["cut to its first bytes", (text) => text.slice(0, 9), "is not JSON"],
+    ["rewrapped", (text) => text.replace(/^.{60}/gm, "$&\n"), "was the file cut or rewrapped?"],
     ["empty", () => "", "is not JSON"],
     ["quoted by a mail program", (text) => text.replace(/^/gm, "> "), "is not JSON"],
     [

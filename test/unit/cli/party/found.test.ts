@@ -17,6 +17,7 @@ import {
 } from "../../../../protocol/governance/party-file.ts";
 import { clusterOf } from "../../../../protocol/membership/cluster.ts";
 import { loadServerConfig, readClusterFile } from "../../../../server/config.ts";
+import { History, Keys } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";
 import { NAMES, Parties } from "./parties.ts";
 
@@ -248,7 +249,8 @@ describe("refused party files", () => {
     ["binary", () => Buffer.from(fromHex("504b0304ff80")), /is not text/],
     ["with a field twice", (original) => original.replace('"name"', '"name": "eve", "name"'), /has "name" twice/],
     ["with another field", (original) => original.replace('"name"', '"\\u001b": 1, "name"'), /no setting "\\u001b"/],
-    ["a key file", () => text("bob", "admin.key"), /is no party file \(name: is missing\)/],
+    ["a key file", () => text("bob", "admin.key"), /is a secret key file: if it was sent, its party needs new keys/],
+    ["another file", () => '{"format": 1}', /is no party file \(name: is missing\)/],
   ])("%s", async (_, change, why) => {
     writeFileSync(parties.file("bob"), change(text("bob", "bob.party.json")));
     await expectRefused(why);
@@ -337,19 +339,35 @@ describe("kv party init", () => {
     for (const name of ["Alice", "a/b", "../a", "", "a".repeat(33)]) {
       expect((await parties.init(name, { dir: "new", host: "h" })).err).toMatch(/1 to 32 characters/);
     }
+    const dashed = await kv(["party", "init", "--host", "h", "--dir", parties.folder.in("new"), "--", "--yes"]);
+    expect(dashed.err).toMatch(/not begin with -/);
+    for (const host of ["0.0.0.0", "::"]) {
+      expect((await parties.init("erin", { host })).err).toMatch(/nobody can connect to/);
+    }
     expect((await parties.init("alice")).err).toMatch(/exists already/);
     expect((await parties.init("erin", {}, "--id", "4")).err).toMatch(/only with --join/);
   });
 
-  test("--join gives a replica that can start, the fingerprint, and a file for this cluster and id only", async () => {
-    await parties.foundWith("alice");
-    const clusterPath = parties.of("alice", "cluster.json");
+  function joinErin(clusterPath: string) {
     const open: Transport["open"] = (_, events) => {
       setImmediate(() => events.onClosed({ code: 1006, reason: "unreachable" }));
       return { send: () => {}, queuedBytes: 0, close: () => {} };
     };
     const args = ["party", "init", "erin", "--host", "erin.example", "--dir", parties.folder.in("erin"), "--join"];
-    const { out } = await kv([...args, "--cluster", clusterPath], { network: { transport: { open }, fetch } });
+    return kv([...args, "--cluster", clusterPath], { network: { transport: { open }, fetch } });
+  }
+
+  test("--join puts the known views into the party's folder", async () => {
+    const keys = await Keys.create(parties.folder.in("old"));
+    History.of(keys).rotate(0).publishViews();
+    await joinErin(keys.clusterPath);
+    expect(readFileSync(parties.of("erin", "cluster.json.views"))).toEqual(readFileSync(`${keys.clusterPath}.views`));
+  });
+
+  test("--join gives a replica that can start, the fingerprint, and a file for this cluster and id only", async () => {
+    await parties.foundWith("alice");
+    const clusterPath = parties.of("alice", "cluster.json");
+    const { out } = await joinErin(clusterPath);
     expect(out).toContain(await parties.fingerprint("alice"));
     const { member, cluster, listen } = loadServerConfig(parties.of("erin", "node.yaml"), { env: {} });
     expect([member.id, listen.adminHost, isChartered(cluster)]).toEqual([4, "127.0.0.1", true]);

@@ -88,7 +88,7 @@ describe("what is no JSON", () => {
     ['{"a": [1 2]}', "line 1: a comma belongs here, or the end of what was begun"],
     ['{"a": [1}', 'line 1: a comma belongs here, or the end of what was begun, not "}"'],
     ['{"a": 1} x', "line 1: nothing more belongs here"],
-    ['{"a": "secret}', "line 1: a value belongs here"],
+    ['{"a": "secret}', "line 1: the quotes do not end on this line; was the file cut or rewrapped?"],
     ['{"a": {\n', 'line 2: a name in "…" belongs here and the text ends'],
   ])("%j: %s", (wrong, why) => {
     expect(() => JSON.parse(wrong)).toThrow();
