@@ -56,7 +56,7 @@ export function nameOption(whose: string): Option {
 export function forceOption(): Option {
   return new Option(
     "--force",
-    "accept that a party gets two administrators' keys or more than f replicas, or that such a key has no name",
+    "accept that a party gets two administrators' keys or more than f replicas, that such a key has no name, or a removal at f = 0",
   );
 }
 

@@ -153,8 +153,8 @@ describe("who gets an answer", () => {
 
   test("a replica gets no request that is signed for a much later time", async () => {
     const { member } = await started({ aheadMs: 2 * 3_600_000 });
-    const { problem } = await requestsOf(client).ask(member, { path: "/status", ...LIMITS });
-    expect(problem).toMatch(/more than an hour ahead/);
+    const answer = await requestsOf(client).ask(member, { path: "/status", ...LIMITS });
+    expect(answer).toMatchObject({ problem: expect.stringContaining("more than an hour ahead") });
   });
 
   test("a caller at the client port is never local: a revoked client reads nothing on its open connection", async () => {
