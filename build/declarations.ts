@@ -75,6 +75,11 @@ function selfContained(file: ts.SourceFile, checker: ts.TypeChecker, installed: 
       const others = members.filter((member) => !mentions(member));
       return [factory.updateClassDeclaration(statement, modifiers, name, typeParameters, heritageClauses, others)];
     }
+    if (ts.isInterfaceDeclaration(statement) && !statement.heritageClauses?.some(mentions)) {
+      const { modifiers, name, typeParameters, heritageClauses, members } = statement;
+      const others = members.filter((member) => !mentions(member));
+      return [factory.updateInterfaceDeclaration(statement, modifiers, name, typeParameters, heritageClauses, others)];
+    }
     return [];
   });
   return factory.updateSourceFile(file, kept);

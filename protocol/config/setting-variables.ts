@@ -48,8 +48,8 @@ export function describesReplica(env: Environment): boolean {
 }
 
 /** What a variable's text means for its setting. The schema has yet to check it. */
-export function valueFrom(text: string, { schema }: Setting): string | number {
-  const { def } = (schema as z.core.$ZodTypes)._zod;
+export function valueFrom(text: string, setting: Setting): string | number {
+  const { def } = (setting.schema as z.core.$ZodTypes)._zod;
   const isNumber = def.type === "number" || (def.type === "literal" && typeof def.values[0] === "number");
   return isNumber && /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) : text;
 }

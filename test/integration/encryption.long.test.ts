@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { transformSync } from "esbuild";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { adminGet, askerOf } from "../../cli/cluster/admin-port.ts";
 import { fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { type Identity, parseKeyFile } from "../../protocol/crypto/identity.ts";
 import { temporaryFolder, until } from "./cluster.ts";
@@ -85,11 +86,16 @@ test("a recording of all traffic shows no key and no value, and all static keys 
   });
 
   const file = join(cluster.folder, "saved.qsnap");
+  const beforeSaving = bytesOf(({ kind }) => kind === "client");
   expect(await cluster.kv(["snapshot", "save", file], { timeoutMs: 120_000 })).toMatchObject({ code: 0 });
   // The file has the data as it is, so the recording would have it, too, if it were not encrypted.
   const saved = readFileSync(file);
   for (const word of WORDS) expect(saved.includes(word), word).toBe(true);
-  expect(bytesOf(({ kind }) => kind === "admin port")).toBeGreaterThan(STATE_BYTES_MIN);
+  expect(bytesOf(({ kind }) => kind === "client") - beforeSaving).toBeGreaterThan(STATE_BYTES_MIN);
+  // `kv` falls back to the admin port.
+  const asker = askerOf(cluster.file.clusterId, identityIn(join(cluster.directory, "client.key")));
+  const sealed = { asker, secret: true, timeoutMs: 60_000, bytesMax: 1 << 20 };
+  expect(await adminGet(cluster.member(0), "/status", sealed)).toMatchObject({ problem: null });
 
   const recorded = recordedIn(folder);
   expect(filesWith(folder, WORDS)).toEqual([]);
