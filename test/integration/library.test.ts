@@ -185,7 +185,7 @@ test("a replier hears of every execution, whoever replies, and keeps a reply fro
 test("a cluster that begins with a snapshot of the key-value store runs no other service", async () => {
   const { directory } = await started(() => ({}), []);
   const config = configOf(directory, 0);
-  const origin = { clusterId: "00".repeat(32), snapshot: "00".repeat(32), revisionOffset: 0 } as never;
+  const origin = { clusterId: "11".repeat(32), snapshot: "00".repeat(32), revisionOffset: 0 } as never;
   const founded = { ...config, cluster: { ...config.cluster, origin } };
   const start = Replica.start({ config: founded, service: (state) => new Counter(state), logger: SILENT });
   await expect(start).rejects.toMatchObject({ code: "CONFIG_INVALID" });
