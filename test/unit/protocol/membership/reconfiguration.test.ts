@@ -61,7 +61,7 @@ describe("the layout of a change (section 7)", () => {
     );
     fc.assert(
       fc.property(member, (value) => {
-        expect(plain(decodeInvitation(encodeInvitation(value)))).toEqual(plain(value));
+        expect(plain(decodeInvitation(encodeInvitation(value)))).toEqual(plain({ member: value, view: null }));
       }),
     );
   });
@@ -138,7 +138,7 @@ describe("addresses", () => {
 
   it("another one does not decode", () => {
     const keyed = { id: 4, signKey: new Uint8Array(32), boxKey: new Uint8Array(32) };
-    expect(decodeInvitation(encodeInvitation({ ...keyed, ...good }))).toMatchObject(good);
+    expect(decodeInvitation(encodeInvitation({ ...keyed, ...good })).member).toMatchObject(good);
     expect(() => decodeInvitation(encodeInvitation({ ...keyed, ...good, host: "a/b" }))).toThrow("MEMBER_ADDRESS");
     expect(() => decodeInvitation(encodeInvitation({ ...keyed, ...good, adminPort: 0 }))).toThrow("MEMBER_ADDRESS");
     expect(() => decodeInvitation(encodeInvitation({ ...keyed, ...good, id: 65_536 }))).toThrow("MEMBER_ID");
