@@ -29,6 +29,18 @@ interface Answer {
   readonly error?: { readonly message: string };
 }
 
+const PAGE_REPLACED = /navigated or closed|context was destroyed|Cannot find (default execution )?context/;
+
+/** The browser tells a page only later that its fragment has changed. Until then the page shows its old content. */
+function followed(action: string): string {
+  return `new Promise((resolve) => {
+    const before = location.hash;
+    ${action};
+    if (location.hash === before) resolve();
+    else addEventListener("hashchange", () => resolve(), { once: true });
+  })`;
+}
+
 export class Browser {
   /** Problems that the page reported: errors, and what its policy forbade. */
   readonly complaints: string[] = [];
@@ -90,9 +102,19 @@ export class Browser {
     return result.value;
   }
 
+  /** Like `ask`, but null while the page is being replaced by another. */
+  async #look<T>(expression: string): Promise<T | null> {
+    try {
+      return await this.ask<T>(expression);
+    } catch (error) {
+      if (PAGE_REPLACED.test((error as Error).message)) return null;
+      throw error;
+    }
+  }
+
   /** The text that the page shows. */
-  text(): Promise<string> {
-    return this.ask(`document.body?.innerText ?? ""`);
+  async text(): Promise<string> {
+    return (await this.#look<string>(`document.body?.innerText`)) ?? "";
   }
 
   /** Waits until the page shows a text like this. */
@@ -105,20 +127,38 @@ export class Browser {
     return await until(look, { timeoutMs, what: () => `${pattern} in:\n${last}\n${this.complaints.join("\n")}` });
   }
 
+  /** Changes the fragment of the address, and waits until the page has followed. */
+  async go(hash: string): Promise<void> {
+    await this.ask(followed(`location.hash = ${JSON.stringify(hash)}`));
+  }
+
   /** Presses the first button or link with this label. */
   async press(label: string): Promise<void> {
-    const find = `[...document.querySelectorAll("button, a")].find((each) =>
-      !each.disabled && each.offsetParent !== null && (each.getAttribute("aria-label") ?? each.innerText).trim() === ${JSON.stringify(label)})`;
-    await until(() => this.ask<boolean>(`!!${find}`).then((found) => found || null), { what: `the button "${label}"` });
-    await this.ask(`${find}.click()`);
+    const fits = `(each.getAttribute("aria-label") ?? each.innerText).trim() === ${JSON.stringify(label)}`;
+    await this.#use("button, a", { fits, action: "element.click()", what: `the button "${label}"` });
+  }
+
+  async click(selector: string): Promise<void> {
+    await this.#use(selector, { fits: "true", action: "element.click()", what: selector });
   }
 
   /** Types a text into a field, in the place of its old text. */
   async type(selector: string, text: string): Promise<void> {
-    const field = `document.querySelector(${JSON.stringify(selector)})`;
-    await until(() => this.ask<boolean>(`!!${field}`).then((found) => found || null), { what: selector });
-    await this.ask(`${field}.focus(), ${field}.select()`);
-    await this.call("Input.insertText", { text });
+    const action = `element.focus(); element.select(); document.execCommand("insertText", false, ${JSON.stringify(text)})`;
+    await this.#use(selector, { fits: "!each.readOnly", action, what: selector });
+  }
+
+  /** Waits for an element that a user could use. Finding and using it are one step, so the page cannot change between. */
+  async #use(selector: string, { fits, action, what }: { fits: string; action: string; what: string }): Promise<void> {
+    const step = `(async () => {
+      const element = [...document.querySelectorAll(${JSON.stringify(selector)})].find(
+        (each) => !each.disabled && each.offsetParent !== null && ${fits},
+      );
+      if (!element) return null;
+      await ${followed(action)};
+      return true;
+    })()`;
+    await until(() => this.#look<true>(step), { what });
   }
 
   async picture(): Promise<Buffer> {

@@ -82,7 +82,7 @@ test("names, round trips, grants, proposals and the record of four parties", { t
   const { id } = JSON.parse(await as("bob", ...grant, "--propose", "-o", "json"));
   await as("dave", "proposal", "reject", id);
   await browser.shows(/One proposal waits[\s\S]*1 of 3 approvals[\s\S]*approved by bob \(\w{8}\)\s+rejected by dave/);
-  await browser.ask(`document.querySelector(".proposals a").click()`);
+  await browser.click(".proposals a");
   const page = await browser.shows(/alice \(\w{8}\)\s+no answer[\s\S]*Step 2: /);
   const escaped = HTML.replaceAll('"', '\\"');
   expect(page).toContain(`The proposer says: "${escaped}\\u{a}approved by alice\\u{202e}"`);

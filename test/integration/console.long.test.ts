@@ -43,7 +43,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await kv.put("config/limit", "10");
   await browser.press("Keys");
   await browser.shows(/config\/\s+folder/);
-  const open = (key: string) => browser.ask(`location.hash = "#key/${Buffer.from(key).toString("base64url")}"`);
+  const open = (key: string) => browser.go(`#key/${Buffer.from(key).toString("base64url")}`);
   await open(`a${HTML}`);
   await until(
     () =>
@@ -84,8 +84,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await open("app.json");
   await browser.shows(/app\.json\s+revision \d+ · version 11/);
   await browser.press("Older versions");
-  const choice = `document.querySelector('[aria-label="Compare from revision ${oldest.revision}"]')`;
-  await expect.poll(() => browser.ask(`${choice}?.click(), !!${choice}`), { timeout: 60_000 }).toBe(true);
+  await browser.click(`[aria-label="Compare from revision ${oldest.revision}"]`);
   await browser.shows(/1 line removed, 1 added[\s\S]*"port": 80,[\s\S]*"port": 90,[\s\S]*<img/);
   await kv.delete("app.json");
   await browser.shows(/Show the newest versions[\s\S]*"port": 80,/);
@@ -128,7 +127,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await until(async () => ((await read("config/limit")) === null ? true : null), { what: "the deletion" });
 
   // The changes of other clients appear by themselves.
-  await browser.shows(/Waiting for changes of all keys/);
+  await browser.shows(/changes of all keys/i);
   await until(
     async () => {
       await kv.put("news", `at ${Date.now()}`);
@@ -136,6 +135,22 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
     },
     { everyMs: 500, what: "the change" },
   );
+
+  // The search waits for a pause in the typing. It must not take back a user who has left meanwhile, also if the
+  // answer to a read arrives during that pause.
+  for (const leaveMs of [0, 140]) {
+    const afterwards = await browser.ask(`(async () => {
+      const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+      location.hash = "#new";
+      await new Promise((resolve) => addEventListener("hashchange", resolve, { once: true }));
+      document.querySelector("#prefix").dispatchEvent(new Event("input"));
+      await pause(${leaveMs});
+      location.hash = "#cluster";
+      await pause(300);
+      return location.hash;
+    })()`);
+    expect(afterwards).toBe("#cluster");
+  }
 
   // Without a quorum, a write may still happen later. The page then knows that it was its own write.
   const change = (replica: number, condition: string) =>

@@ -70,6 +70,7 @@ export class EntryView {
   #name0 = "";
   #wasRead = false;
   #deleting = false;
+  #reading = Promise.resolve();
 
   /** With a null `key`, the view creates a new one. */
   constructor(kv: Kv<Uint8Array>, key: Uint8Array | null, context: Context) {
@@ -137,8 +138,14 @@ export class EntryView {
     set(this.#said, "hidden", text === "");
   }
 
+  /** One read at a time, so that a late answer never replaces a newer one. */
+  #read({ replace } = { replace: false }): Promise<void> {
+    this.#reading = this.#reading.then(() => this.#readNow(replace));
+    return this.#reading;
+  }
+
   /** An edited value is overwritten only with `replace`. */
-  async #read({ replace } = { replace: false }): Promise<void> {
+  async #readNow(replace: boolean): Promise<void> {
     const key = this.#key;
     if (!key) return;
     try {

@@ -37,7 +37,9 @@ export class KeysView {
   #wanted = STEP;
   /** The address of the list that is on the screen. */
   #listed = "";
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #refreshTimer: ReturnType<typeof setTimeout> | undefined;
+  /** Set while the list has not yet followed the text in the field. */
+  #typingTimer: ReturnType<typeof setTimeout> | undefined;
   /** Numbers the reads, so that the results of older ones are ignored. */
   #reading = 0;
   #open: { readonly address: string; readonly view: EntryView | ChangesView } | null = null;
@@ -45,8 +47,10 @@ export class KeysView {
   constructor(kv: Kv<Uint8Array>) {
     this.#kv = kv;
     this.#field.addEventListener("input", () => {
-      clearTimeout(this.#timer);
-      this.#timer = setTimeout(() => this.#typed(), TYPING_MS);
+      const { hash } = location;
+      clearTimeout(this.#typingTimer);
+      // The address changes before the page hears of it. A user who has followed a link meanwhile stays there.
+      this.#typingTimer = setTimeout(() => location.hash === hash && this.#typed(), TYPING_MS);
     });
     this.element = make(
       "div",
@@ -69,6 +73,7 @@ export class KeysView {
   }
 
   show(place: KeysPlace): void {
+    this.#takeTyped();
     set(this.element, "class", place.type === "keys" ? "browser" : "browser detail");
     if (place.type === "keys") {
       this.#prefix = place.prefix;
@@ -85,7 +90,8 @@ export class KeysView {
   }
 
   hide(): void {
-    clearTimeout(this.#timer);
+    this.#takeTyped();
+    clearTimeout(this.#refreshTimer);
     this.#reading++;
     this.#leave();
   }
@@ -113,8 +119,17 @@ export class KeysView {
     return this.#drafts.size > 0;
   }
 
+  #takeTyped(): void {
+    if (this.#typingTimer === undefined) return;
+    clearTimeout(this.#typingTimer);
+    this.#typingTimer = undefined;
+    this.#prefix = new TextEncoder().encode(this.#field.value);
+    this.#wanted = STEP;
+  }
+
   #typed(): void {
-    const place = { type: "keys", prefix: new TextEncoder().encode(this.#field.value) } as const;
+    this.#takeTyped();
+    const place = { type: "keys", prefix: this.#prefix } as const;
     history.replaceState(null, "", addressOf(place));
     this.show(place);
   }
@@ -135,10 +150,11 @@ export class KeysView {
     const view: EntryView = new EntryView(this.#kv, place.type === "key" ? place.key : null, {
       prefix: this.#field.value,
       list,
-      changed: () => this.#read(this.#wanted),
+      changed: () => this.#open && this.#read(this.#wanted),
       typed: () => this.#noteDraft(addressOf(place), view),
       created: (key) => {
-        if (this.#open?.view === view) location.hash = addressOf({ type: "key", key });
+        if (this.#open?.view === view && location.hash === addressOf(place))
+          location.hash = addressOf({ type: "key", key });
       },
     });
     return view;
@@ -152,7 +168,7 @@ export class KeysView {
   }
 
   #read(wanted: number): void {
-    clearTimeout(this.#timer);
+    clearTimeout(this.#refreshTimer);
     this.#wanted = wanted;
     const reading = ++this.#reading;
     const isCurrent = (): boolean => reading === this.#reading;
@@ -162,7 +178,7 @@ export class KeysView {
         (error: Error) => isCurrent() && this.#tell(error.message),
       )
       .finally(() => {
-        if (isCurrent()) this.#timer = setTimeout(() => this.#again(), REFRESH_MS);
+        if (isCurrent()) this.#refreshTimer = setTimeout(() => this.#again(), REFRESH_MS);
       });
   }
 
@@ -185,7 +201,7 @@ export class KeysView {
 
   #again(): void {
     if (this.#wanted <= REFRESHED_MAX && !document.hidden) this.#read(this.#wanted);
-    else this.#timer = setTimeout(() => this.#again(), REFRESH_MS);
+    else this.#refreshTimer = setTimeout(() => this.#again(), REFRESH_MS);
   }
 
   #show({ items, more }: { readonly items: readonly Item[]; readonly more: boolean }): void {
