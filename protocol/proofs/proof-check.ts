@@ -1,0 +1,130 @@
+/**
+ * Checks a proof against a signed root (protocol section 12). It relies on one fact about a signed tree: its leaves are
+ * in key order. For one page of a range it accepts exactly one proof, the one that `writeProof` makes. It does not
+ * import the tree, so that readers need not load it.
+ */
+import { type Digest, latin1 } from "../base/bytes.ts";
+import { Malformed } from "../base/errors.ts";
+import { KEY_BYTES_MAX } from "../base/limits.ts";
+import type { KeyRange } from "../store/key-ranges.ts";
+import {
+  DEPTH_MAX,
+  emptyRoot,
+  HASH_BYTES,
+  type Hasher,
+  ITEM,
+  type LeafRecord,
+  leafHash,
+  nodeHash,
+  PAGE_ENTRIES_MAX,
+  RECORD_BYTES,
+  readRecord,
+} from "./tree-hashes.ts";
+
+export interface ProvenEntry extends LeafRecord {
+  readonly key: string;
+  /** Shares the memory of the proof. */
+  readonly value: Uint8Array;
+}
+
+export interface ProvenPage {
+  /** All entries of the range below `next`, ascending. */
+  readonly entries: readonly ProvenEntry[];
+  /** The key with which the next page begins, or null if the range has no more keys. */
+  readonly next: string | null;
+}
+
+/** Leaves that follow each other in the tree. */
+export interface ShownLeaves {
+  /** A neighbour has no value. */
+  readonly leaves: readonly (LeafRecord & { readonly key: string; readonly value: Uint8Array | null })[];
+  /** Whether the tree has more keys before the first leaf, and after the last one. */
+  readonly hidesBefore: boolean;
+  readonly hidesAfter: boolean;
+}
+
+function check(condition: unknown, cause: string): asserts condition {
+  if (!condition) throw new Malformed(cause);
+}
+
+/**
+ * Returns the leaves that the proof shows, if it leads to the root. Only `checkProof` says whether they are all keys of
+ * a range.
+ *
+ * @throws Malformed with the cause in words
+ */
+export function readProof(hasher: Hasher, proof: Uint8Array, root: Digest): ShownLeaves {
+  let at = 0;
+  const take = (length: number): Uint8Array => {
+    check(length <= proof.length - at, "the proof is cut off");
+    at += length;
+    return proof.subarray(at - length, at);
+  };
+  const number = (length: number): number => take(length).reduce((sum, byte) => sum * 256 + byte, 0);
+  const subtrees: { hash: Digest; hidden: boolean }[] = [];
+  const leaves: ShownLeaves["leaves"][number][] = [];
+  let before = 0;
+  let after = 0;
+  while (at < proof.length) {
+    const item = number(1);
+    if (item === ITEM.join) {
+      const right = subtrees.pop();
+      const left = subtrees.pop();
+      check(left && right, "the proof joins subtrees that it does not have");
+      check(!left.hidden || !right.hidden, "the proof joins two hashes");
+      subtrees.push({ hash: nodeHash(hasher, left.hash, right.hash), hidden: false });
+    } else if (item === ITEM.hash) {
+      subtrees.push({ hash: latin1(take(HASH_BYTES)), hidden: true });
+      if (leaves.length === 0) before++;
+      else after++;
+      check(Math.max(before, after) <= DEPTH_MAX, "the proof is deeper than any tree");
+    } else {
+      check(item === ITEM.neighbour || item === ITEM.entry, "the proof has an unknown item");
+      check(after === 0, "the proof hides keys between two leaves");
+      check(leaves.length < PAGE_ENTRIES_MAX + 2, "the proof has too many leaves");
+      const key = latin1(take(number(2)));
+      check(key.length > 0 && key.length <= KEY_BYTES_MAX, "a key of the proof is empty or too long");
+      const record = readRecord(take(RECORD_BYTES));
+      check(record, "a number of the proof is too large");
+      const value = item === ITEM.entry ? take(number(4)) : null;
+      check(value === null || hasher.sha256(value) === record.valueHash, "a value does not match its hash");
+      subtrees.push({ hash: leafHash(hasher, key, record), hidden: false });
+      leaves.push({ key, value, ...record });
+    }
+  }
+  check(subtrees.length <= 1, "the proof has more than one root");
+  check((subtrees[0]?.hash ?? emptyRoot(hasher)) === root, "the proof does not lead to the signed root");
+  return { leaves, hidesBefore: before > 0, hidesAfter: after > 0 };
+}
+
+/**
+ * Returns the first page of the range. The range must come from the reader, never from the answer, and must lie inside
+ * the range of the head that names the root.
+ *
+ * @throws Malformed with the cause in words
+ */
+export function checkProof(hasher: Hasher, proof: Uint8Array, root: Digest, { from, to }: KeyRange): ProvenPage {
+  const { leaves, hidesBefore, hidesAfter } = readProof(hasher, proof, root);
+  const first = leaves[0];
+  if (hidesBefore) check(first && first.key <= from, "the proof may hide keys at the beginning of the range");
+  const lower = first && first.key < from ? first : undefined;
+  const rest = leaves.slice(lower ? 1 : 0);
+  const upper = rest.at(-1)?.value === null ? rest.pop() : undefined;
+  const entries = rest.map(({ value, ...leaf }): ProvenEntry => {
+    check(value, "the proof lacks a value");
+    return { value, ...leaf };
+  });
+  const isBelowEnd = (key: string): boolean => to === null || key < to;
+  const last = entries.at(-1);
+  const fillsRange = last !== undefined && !isBelowEnd(`${last.key}\0`);
+  if (hidesAfter) check(upper || fillsRange, "the proof may hide keys at the end of the range");
+  const next = upper && isBelowEnd(upper.key) ? upper.key : null;
+  if (next !== null) check(last, "the page has no entry, although the range has more keys");
+  const needless =
+    (lower && (lower.value !== null || (leaves[1] && leaves[1].key <= from))) ||
+    (last && !isBelowEnd(last.key)) ||
+    (upper && fillsRange) ||
+    entries.length > PAGE_ENTRIES_MAX;
+  check(!needless, "the proof shows more than was asked for");
+  return { entries, next };
+}
