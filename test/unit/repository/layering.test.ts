@@ -101,7 +101,7 @@ const subFolders: Record<string, readonly string[]> = {
     "transports",
     "base",
   ],
-  protocol: ["config", "governance", "gateway", "membership", "ordering", "store", "crypto", "base"],
+  protocol: ["proofs", "config", "governance", "gateway", "membership", "ordering", "store", "crypto", "base"],
   "server/consensus": ["leader-change", "forwarding", "ordering", "suspicion", "queue", "state"],
   "server/network": ["links", "gateway", "admin", "base"],
   storage: ["directory", "state", "journal", "leveldb", "base"],
