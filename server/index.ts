@@ -31,6 +31,7 @@ export { bytesOf, type Digest, hex, latin1, textOf, utf8 } from "../protocol/bas
 export { type ErrorCode, Malformed, QuorateError } from "../protocol/base/errors.ts";
 export type { ReplyStatus } from "../protocol/gateway/client-frames.ts";
 export { EVERY_KEY, type KeyRange, rangeOfKey } from "../protocol/store/key-ranges.ts";
+export type { Stamp } from "../protocol/store/stamp.ts";
 export { loadServerConfig, type ServerConfig } from "./config.ts";
 export type { PeerStatus, ReplicaStatus } from "./health/status.ts";
 export { Replica, type ReplicaOptions, serve } from "./library.ts";
@@ -51,4 +52,4 @@ export type {
 } from "./service/contract.ts";
 export { KvService, kvService } from "./service/kv-service.ts";
 export { type SnapshottedService, snapshotted } from "./service/snapshotted.ts";
-export type { StoredChange, StoreHistory, Version } from "./service/store/contract.ts";
+export type { ChangeListener, StoredChange, StoreHistory, Version } from "./service/store/contract.ts";

@@ -398,7 +398,7 @@ assert(
     RANGE_DELETED_BYTES_MAX +
     WATCH_CHANGES_MAX * 64 +
     TXN_PARTS_MAX * 32 +
-    REVISION_CHANGES_MAX * 16 <
+    REVISION_CHANGES_MAX * 18 <
     FRAME_BYTES_MAX,
   "the changes of one transaction fit a frame, with the changes before them in the same answer",
 );

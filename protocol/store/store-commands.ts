@@ -41,13 +41,26 @@ export type Comparison = Infer<typeof comparison>;
 /** Encoded commands for which `isOperation` holds. */
 const operations = list(bytes({ max: REQUEST_BYTES_MAX }), { max: TXN_LIST_MAX });
 
-export const storeCommandSchema = union({
-  ...COMMANDS,
+/** The reads that `stamped` may contain. */
+const READS = {
   getAt: [8, { key, revision: u53 }],
   rangeAt: [9, { from: key, to: nullable(key), revision: u53, limit: u32, reverse: bool, keysOnly: bool }],
-  count: [10, { from: key, to: nullable(key), revision: u53 }],
   /** The versions older than revision `below`, newest first; all of them if it is 0. */
   versions: [11, { key, below: u53, limit: u32, keysOnly: bool }],
+  /**
+   * Subscribes to the changes after revision `after`. It must be alone in an unordered request, which then gets many
+   * answers.
+   */
+  watch: [
+    22,
+    { after: u53, ranges: list(range, { max: WATCH_RANGES_MAX }), puts: bool, deletes: bool, keysOnly: bool },
+  ],
+} as const;
+
+export const storeCommandSchema = union({
+  ...COMMANDS,
+  ...READS,
+  count: [10, { from: key, to: nullable(key), revision: u53 }],
   /** A `value` or `lease` of null keeps the current one, and then the key must exist. */
   set: [12, { key, value: nullable(value), lease: nullable(leaseOf), ifRevision: condition }],
   /** At one revision, up to `RANGE_DELETED_KEYS_MAX` keys (`DELETED_KEYS_MAX` below level 4). */
@@ -64,44 +77,49 @@ export const storeCommandSchema = union({
   /** With `keys`, also the keys of the lease that sort after `after`. */
   lease: [20, { id: leaseId, keys: bool, after: nullable(key) }],
   leases: [21, { after: nullable(leaseId) }],
-  /**
-   * Subscribes to the changes after revision `after`. It must be alone in an unordered request, which then gets many
-   * answers.
-   */
-  watch: [
-    22,
-    { after: u53, ranges: list(range, { max: WATCH_RANGES_MAX }), puts: bool, deletes: bool, keysOnly: bool },
-  ],
   /** `sequence` is that of the request with the `watch`. */
   unwatch: [23, { sequence: u53 }],
   /** Like `revokeLease`, but only if the lease belongs to `owner`. From level 6 on. */
   revokeLeaseOf: [24, { id: leaseId, owner: bytes({ min: 32, max: 32 }) }],
   /** Raises the revision of the store to at least this one, which becomes the oldest that can be read. From level 6 on. */
   raiseRevision: [25, { revision: u53 }],
+  /** The store's revision and the agreed time. It must be ordered. From level 6 on. */
+  now: [26, {}],
+  /** The same read, with the stamp of each entry. From level 6 on. */
+  stamped: [27, { command: union(READS) }],
 });
 export type StoreCommand = Infer<typeof storeCommandSchema>;
 export type StoreCommandOf<T extends StoreCommand["type"]> = Extract<StoreCommand, { type: T }>;
 
-const entry = record({
+const ENTRY = {
   key,
   value: nullable(value),
   createRevision: u53,
   modRevision: u53,
   version: u53,
   lease: leaseOf,
-});
+};
+const entry = record(ENTRY);
 export type StoreEntry = Infer<typeof entry>;
 
 /** A deletion has `version` 0, no value and no lease. With `keysOnly`, no change has a value. */
-const change = record({
+const CHANGE = {
   key,
   revision: u53,
   value: nullable(value),
   createRevision: u53,
   version: u53,
   lease: leaseOf,
-});
+};
+const change = record(CHANGE);
 export type WireChange = Infer<typeof change>;
+
+/** See `WireStamp`. */
+const STAMP = { timeMs: u53, writer: bytes({ max: 32 }) };
+const stampedEntry = record({ ...ENTRY, ...STAMP });
+const stampedChange = record({ ...CHANGE, ...STAMP });
+export type StampedEntry = Infer<typeof stampedEntry>;
+export type StampedChange = Infer<typeof stampedChange>;
 
 const leaseState = record({ id: leaseId, owner: bytes({ min: 32, max: 32 }), seconds: u53, leftMs: u53 });
 export type LeaseState = Infer<typeof leaseState>;
@@ -130,9 +148,16 @@ export const storeResultSchema = union({
   leases: [22, { leases: list(leaseState, { max: RANGE_ENTRIES_MAX }), more: bool }],
   /** The changes with after < revision <= upTo, in order. A revision is never split between answers. */
   changes: [23, { after: u53, upTo: u53, changes: list(change, { max: REVISION_CHANGES_MAX }) }],
+  now: [24, { revision: u53, timeMs: u53 }],
+  /** The answers to `stamped`. */
+  stampedEntryAt: [25, { revision: u53, entry: nullable(stampedEntry) }],
+  stampedPageAt: [26, { revision: u53, next: nullable(key), entries: list(stampedEntry, { max: RANGE_ENTRIES_MAX }) }],
+  stampedVersions: [27, { revision: u53, more: bool, versions: list(stampedChange, { max: RANGE_ENTRIES_MAX }) }],
+  /** The changes of a revision have equal stamps, and only the first carries it: so the largest revision fits a frame. */
+  stampedChanges: [28, { after: u53, upTo: u53, changes: list(stampedChange, { max: REVISION_CHANGES_MAX }) }],
 });
-/** The largest result is an answer to a watch, with seven items for each change: a list and six fields. */
-const RESULT_ITEMS_MAX = 8 * REVISION_CHANGES_MAX;
+/** The largest result is an answer to a watch, with up to nine items for each change: a list and eight fields. */
+const RESULT_ITEMS_MAX = 10 * REVISION_CHANGES_MAX;
 /** A result of the key-value service, as replicas send it: one of `Result`, or one that level 2 adds. `type` says which one it is. */
 export type StoreResult = Infer<typeof storeResultSchema>;
 export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, { type: T }>;
@@ -170,6 +195,8 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   unwatch: STORE_LEVEL,
   revokeLeaseOf: HARDENING_LEVEL,
   raiseRevision: HARDENING_LEVEL,
+  now: HARDENING_LEVEL,
+  stamped: HARDENING_LEVEL,
 };
 
 /**

@@ -49,7 +49,10 @@ export interface IntakeParts {
   readonly crypto: Crypto;
   readonly cluster: Cluster;
   readonly self: ReplicaId;
-  readonly executor: Pick<Executor, "applied" | "lookup" | "query" | "queryCost" | "takes" | "history" | "rightsOf">;
+  readonly executor: Pick<
+    Executor,
+    "applied" | "lookup" | "query" | "queryCost" | "takes" | "history" | "rightsOf" | "level"
+  >;
   /** Until this instance is executed the state may be wrong, and no answer is taken from it. */
   readonly settledFrom: number;
   readonly hooks: Pick<RequestHooks, "leaves" | "refusal">;

@@ -55,7 +55,7 @@ import {
   SERVICE_SPACE,
   ServiceSpace,
 } from "./state.ts";
-import type { StoreHistory } from "./store/contract.ts";
+import type { ChangeListener, StoreHistory } from "./store/contract.ts";
 
 const MIB = 1024 * 1024;
 /**
@@ -197,6 +197,12 @@ export class Executor {
     ]);
     this.#applied = options.applied;
     this.#takenInstance = options.applied.instance;
+  }
+
+  /** Before any entry is loaded. False if the service does not tell of its changes. */
+  listen(listener: ChangeListener): boolean {
+    this.#service.listen?.(listener);
+    return this.#service.listen !== undefined;
   }
 
   /**

@@ -3,6 +3,7 @@ import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { STORE_LEVEL } from "../../protocol/base/levels.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
+import { STORE_WRITER } from "../../protocol/store/stamp.ts";
 import {
   decodeStoreCommand,
   encodeStoreResult,
@@ -20,7 +21,7 @@ import type {
   ServiceState,
 } from "./contract.ts";
 import { accessOf, type Outcome, type Parts, rowOf } from "./store/commands.ts";
-import type { StoreHistory, Version } from "./store/contract.ts";
+import type { ChangeListener, StoreHistory, Version } from "./store/contract.ts";
 import { KeyCommands } from "./store/key-commands.ts";
 import { KvStore } from "./store/kv-store.ts";
 import { LeasedStore } from "./store/leased-store.ts";
@@ -133,6 +134,10 @@ export class KvService implements Service {
     if (Leases.owns(name)) this.#leases.load(name, value);
   }
 
+  listen(listener: ChangeListener): void {
+    this.#store.listener = listener;
+  }
+
   retain(retention: Retention): void {
     this.#store.retain(retention);
   }
@@ -156,11 +161,13 @@ export class KvService implements Service {
     this.#batch = { instance, timestampMs };
     if (this.#level() < STORE_LEVEL) return;
     this.#indexLeases();
+    this.#store.beginBatch(timestampMs);
     this.#meter.beginBatch();
     this.#leases.beginBatch(batch);
   }
 
   endBatch(): void {
+    this.#store.stampWith(this.#batch.timestampMs, STORE_WRITER);
     // Leases first, because their end deletes keys.
     if (this.#level() >= STORE_LEVEL) this.#leases.endBatch();
     this.#store.endBatch(this.#batch);
@@ -170,6 +177,7 @@ export class KvService implements Service {
     const command = this.#decode(bytes);
     this.#meter.beginCommand();
     if (command === null) return MALFORMED;
+    this.#store.stampWith(context.timestampMs, context.client);
     return encoded(rowOf(command).execute(this.#parts, command, context));
   }
 

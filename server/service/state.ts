@@ -21,6 +21,8 @@ export const RECORD_SPACE = "a";
 export const NAME_SPACE = "n";
 /** Single values, such as the floor of the client table, the view and the level. */
 export const META_SPACE = "m";
+/** The one entry in that name space that belongs to the key-value service (store/stamps.ts). */
+export const SINCE_ENTRY = "msince";
 
 const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -105,7 +107,7 @@ export function numberName(value: number): string {
 }
 
 export function isStoreEntry(name: string): boolean {
-  return name !== "" && STORE_SPACES.includes(name.charAt(0));
+  return (name !== "" && STORE_SPACES.includes(name.charAt(0))) || name === SINCE_ENTRY;
 }
 
 export class ServiceSpace implements ServiceState {

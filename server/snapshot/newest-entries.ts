@@ -1,15 +1,16 @@
 /**
  * The entries with which a cluster founded from a snapshot begins: the newest versions of all keys, in key order and in
- * the format of the levels below 2. It gets no history, no leases and no keys with a lease (docs/internals/store.md,
+ * the format of the levels below 2, with their stamps. It gets no history, no leases and no keys with a lease (docs/internals/store.md,
  * "History"). It gets the level and, from level 6 on, the number of lease ids that were counted below that level, so
  * that nobody can choose them.
  */
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
 import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { STAMP_BYTES } from "../../protocol/store/stamp.ts";
 import { isStoreEntry, numberName, SERVICE_SPACE } from "../service/state.ts";
 import { CountedEntries } from "../service/store/counted-entries.ts";
-import { SUMMARY_SPACE, writeSummary } from "../service/store/entries.ts";
+import { BASE_HEADER_BYTES, SUMMARY_SPACE, writeBase, writeSummary } from "../service/store/entries.ts";
 import { KvStore } from "../service/store/kv-store.ts";
 import { LeaseTable } from "../service/store/lease-table.ts";
 import { Leases } from "../service/store/leases.ts";
@@ -45,9 +46,10 @@ export async function* newestEntries(
   for (const [key, version] of store.scan({ from: "", to: null, reverse: false })) {
     if (version.lease !== "") continue;
     const value = version.value();
-    const writer = new Writer(24 + value.length).u53(version.createRevision).u53(version.modRevision);
+    const stamp = newLevel >= HARDENING_LEVEL ? version.stamp?.() : null;
+    const writer = new Writer(BASE_HEADER_BYTES + (stamp ? STAMP_BYTES : 0) + value.length);
     counted.include(SERVICE_SPACE + key);
-    yield [SERVICE_SPACE + key, writer.u53(version.version).raw(value).finish()];
+    yield [SERVICE_SPACE + key, writeBase(writer, version, value, stamp).finish()];
   }
   const levelValue = get(LEVEL_ENTRY);
   if (levelValue) yield [LEVEL_ENTRY, levelValue];

@@ -14,13 +14,17 @@ export interface Filter {
   readonly puts: boolean;
   readonly deletes: boolean;
   readonly keysOnly: boolean;
+  readonly stamps: boolean;
 }
 
-export function filterOf(crypto: Crypto, command: StoreCommandOf<"watch">): Filter {
-  const { puts, deletes, keysOnly } = command;
+export type WatchCommand = StoreCommandOf<"watch"> & { readonly stamps?: boolean };
+
+export function filterOf(crypto: Crypto, command: WatchCommand): Filter {
+  const { puts, deletes, keysOnly, stamps = false } = command;
   const ranges = command.ranges.map(({ from, to }) => ({ from: latin1(from), to: to && latin1(to) }));
-  const name = crypto.sha256(encodeStoreCommand({ ...command, after: 0 }));
-  return { name, ranges: joined(ranges), puts, deletes, keysOnly };
+  const watch = { ...command, after: 0 };
+  const name = crypto.sha256(encodeStoreCommand(stamps ? { type: "stamped", command: watch } : watch));
+  return { name, ranges: joined(ranges), puts, deletes, keysOnly, stamps };
 }
 
 /** The same keys in as few ranges as possible, sorted. */

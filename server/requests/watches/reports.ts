@@ -14,7 +14,13 @@ import { DELETED_KEYS_MAX, EARLIER_LIMITS, RANGE_BYTES_MAX, WATCH_CHANGES_MAX } 
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { encodeResults } from "../../../protocol/store/commands.ts";
 import { hasLargeValue } from "../../../protocol/store/large-values.ts";
-import { encodeStoreResult, type WireChange } from "../../../protocol/store/store-commands.ts";
+import { NO_STAMP, STAMP_BYTES, wireStamp } from "../../../protocol/store/stamp.ts";
+import {
+  encodeStoreResult,
+  type StampedChange,
+  type StoreResult,
+  type WireChange,
+} from "../../../protocol/store/store-commands.ts";
 import type { StoredChange, StoreHistory } from "../../service/store/contract.ts";
 import { type Filter, wants } from "./filter.ts";
 
@@ -39,15 +45,17 @@ export class Report {
   /** Clients of the released packages cannot decode one of the values. */
   readonly hasLargeValue: boolean;
   readonly #crypto: Crypto;
+  readonly #stamps: boolean;
   /** Dropped once they are encoded, because objects take several times the memory. */
   #changes: readonly WireChange[];
   #answer: { readonly result: Uint8Array; readonly resultDigest: Digest } | null = null;
 
   constructor(
     crypto: Crypto,
-    { after, upTo, changes }: { after: number; upTo: number; changes: readonly WireChange[] },
+    { after, upTo, changes, stamps }: { after: number; upTo: number; changes: readonly WireChange[]; stamps: boolean },
   ) {
     this.#crypto = crypto;
+    this.#stamps = stamps;
     this.after = after;
     this.upTo = upTo;
     this.size = changes.length;
@@ -59,7 +67,11 @@ export class Report {
   get answer(): { readonly result: Uint8Array; readonly resultDigest: Digest } {
     if (this.#answer === null) {
       const { after, upTo } = this;
-      const result = encodeResults([encodeStoreResult({ type: "changes", after, upTo, changes: [...this.#changes] })]);
+      const changes = [...this.#changes];
+      const report: StoreResult = this.#stamps
+        ? { type: "stampedChanges", after, upTo, changes: changes as StampedChange[] }
+        : { type: "changes", after, upTo, changes };
+      const result = encodeResults([encodeStoreResult(report)]);
       this.#changes = [];
       this.#answer = { result, resultDigest: this.#crypto.sha256(result) };
     }
@@ -99,7 +111,7 @@ export class Reports {
     const kept = this.#kept.get(name);
     if (kept) return kept;
     const { upTo, changes, bytes } = this.#read(history, filter, clean);
-    const report = new Report(this.#crypto, { after: told, upTo, changes });
+    const report = new Report(this.#crypto, { after: told, upTo, changes, stamps: filter.stamps });
     if (this.#keptBytes + bytes > KEPT_BYTES_MAX) this.#forget();
     this.#kept.set(name, report);
     this.#keptBytes += bytes;
@@ -126,7 +138,9 @@ export class Reports {
       const wire = wireOf(change, filter.keysOnly);
       // The value counts even with `keysOnly`, because the store has to read it.
       bytes += wire.key.length + (change.version?.value().length ?? 0);
-      changes.push(wire);
+      const carriesStamp = filter.stamps && changes.length === earlier;
+      if (carriesStamp) bytes += STAMP_BYTES;
+      changes.push(filter.stamps ? Object.assign(wire, carriesStamp ? wireStamp(change.stamp?.()) : NO_STAMP) : wire);
       if (changes.length <= WATCH_CHANGES_MAX || earlier === 0) continue;
       return { upTo: revision - 1, changes: changes.slice(0, earlier), bytes };
     }

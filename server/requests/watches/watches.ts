@@ -23,6 +23,7 @@ import { UNREADABLE_VALUE } from "../../../protocol/store/large-values.ts";
 import {
   decodeStoreCommand,
   encodeStoreResult,
+  levelOfCommand,
   type StoreCommandOf,
   type StoreResult,
   storeCommandSchema,
@@ -34,7 +35,7 @@ import { permits } from "../../service/grants.ts";
 import type { StoreHistory } from "../../service/store/contract.ts";
 import type { ReadPauses } from "../read-pauses.ts";
 import type { Asked, Replies } from "../replies.ts";
-import { type Filter, filterOf } from "./filter.ts";
+import { type Filter, filterOf, type WatchCommand } from "./filter.ts";
 import { type OwnedRange, RangeIndex } from "./range-index.ts";
 import { type Cursor, Reports } from "./reports.ts";
 import { sizeOf, WatchLimit } from "./watch-limit.ts";
@@ -78,7 +79,7 @@ const UNWATCHED: StoreResult = { type: "noop", payload: new Uint8Array() };
 
 export interface WatchParts {
   readonly crypto: Crypto;
-  readonly executor: Pick<Executor, "history" | "rightsOf" | "applied">;
+  readonly executor: Pick<Executor, "history" | "rightsOf" | "applied" | "level">;
   readonly clock: Pick<Clock, "nowUs">;
 }
 
@@ -166,7 +167,7 @@ export class Watches {
 
   /** Begins or ends a watch. Null for any other request, or if the service keeps no history. */
   receive(connection: ClientConnection, request: Request, envelope: Envelope): "taken" | "BUSY" | "NOT_READY" | null {
-    const command = watchCommandIn(request);
+    const command = watchCommandIn(request, this.#parts.executor.level);
     const history = command && this.#parts.executor.history;
     if (!command || !history) return null;
     const { replier } = envelope;
@@ -194,10 +195,7 @@ export class Watches {
     return "taken";
   }
 
-  #add(
-    feed: Feed,
-    options: { request: Request; replier: number; command: StoreCommandOf<"watch">; size: number },
-  ): Watch {
+  #add(feed: Feed, options: { request: Request; replier: number; command: WatchCommand; size: number }): Watch {
     const { request, replier, command, size } = options;
     const { client, session, sequence, kind, digest } = request;
     const filter = filterOf(this.#parts.crypto, command);
@@ -432,13 +430,19 @@ export class Watches {
   }
 }
 
-const { watch: WATCH, unwatch: UNWATCH } = storeCommandSchema.tags;
+const { watch: WATCH, unwatch: UNWATCH, stamped: STAMPED } = storeCommandSchema.tags;
 
-/** Null unless the request begins or ends a watch, which for most requests one byte shows. */
-function watchCommandIn({ commands }: Request): StoreCommandOf<"watch" | "unwatch"> | null {
+/** Null unless the request begins or ends a watch, which for most requests the first bytes show. */
+function watchCommandIn({ commands }: Request, level: number): WatchCommand | StoreCommandOf<"unwatch"> | null {
   const [bytes] = commands;
-  if (!bytes || commands.length !== 1 || (bytes[1] !== WATCH && bytes[1] !== UNWATCH)) return null;
+  if (!bytes || commands.length !== 1) return null;
+  // In CBOR, a number above 23 has a second byte.
+  if (bytes[1] !== WATCH && bytes[1] !== UNWATCH && !(bytes[1] === 24 && bytes[2] === STAMPED)) return null;
   const command = decoded(() => decodeStoreCommand(bytes));
   if (isRejection(command)) return null;
+  if (command.type === "stamped") {
+    const exists = levelOfCommand(command) <= level;
+    return exists && command.command.type === "watch" ? { ...command.command, stamps: true } : null;
+  }
   return command.type === "watch" || command.type === "unwatch" ? command : null;
 }

@@ -8,7 +8,7 @@ import { NO_COMMAND } from "../../../protocol/store/commands.ts";
 import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { Access, ExecutionContext, Resource } from "../contract.ts";
-import type { KeyCommand, KeyCommands } from "./key-commands.ts";
+import { type KeyCommand, type KeyCommands, unlessEarly } from "./key-commands.ts";
 import type { KvStore } from "./kv-store.ts";
 import type { Leases } from "./leases.ts";
 import type { PlainCommands } from "./plain-commands.ts";
@@ -161,6 +161,20 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
 
   watch: { access: ({ ranges }) => ({ reads: ranges.map(rangeOf), writes: [] }), ...WATCHING },
   unwatch: { access: noKeys, ...WATCHING },
+
+  now: {
+    access: noKeys,
+    execute: ({ store }, _, { timestampMs }) => ({ type: "now", revision: store.revision, timeMs: timestampMs }),
+  },
+  stamped: {
+    access: ({ command }, level) => accessOf(command, level),
+    execute: ({ keys, meter }, { command }, context) => {
+      if (command.type === "watch") return NO_COMMAND;
+      return context.replyFull ? REPLY_FULL : keys.stamped(command, meter.inBatch(context.client));
+    },
+    query: ({ keys, meter }, { command }) =>
+      command.type === "watch" ? NO_COMMAND : unlessEarly(keys.stamped(command, meter.alone())),
+  },
 
   level: { access: noKeys, ...smallQuery(({ level }) => ({ type: "level", level: level() })) },
   noop: { access: noKeys, ...largeQuery(noop) },

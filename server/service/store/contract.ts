@@ -6,6 +6,7 @@
  * 2. While revision R is kept, a read at R always gives the same result.
  */
 import type { Retention } from "../../../protocol/ordering/settings.ts";
+import type { Stamp } from "../../../protocol/store/stamp.ts";
 
 /** One version of a key. */
 export interface Version {
@@ -22,6 +23,8 @@ export interface Version {
   readonly isOlder?: boolean;
   /** The caller must not change the bytes. */
   value(): Uint8Array;
+  /** Null for a version from below level 6. It costs a read of the whole entry, like `value`. */
+  stamp?(): Stamp | null;
 }
 
 /** The keys with from <= key < to. `to` null: no upper end. */
@@ -59,6 +62,18 @@ export interface StoredChange {
   readonly key: string;
   readonly revision: number;
   readonly version: Version | null;
+  /** Also of a deletion. See `Version.stamp`. */
+  stamp?(): Stamp | null;
+}
+
+/**
+ * Is told of the changes of some keys, in order: of the stored ones while they are loaded, and then of each new one as it
+ * is made. So the last change of each key is its state. It must not call the store.
+ */
+export interface ChangeListener {
+  wants(key: string): boolean;
+  /** `change` and its value are valid only during the call. Neither value nor stamp costs a read. */
+  changed(change: StoredChange): void;
 }
 
 /** How much history the store keeps, and how much it may keep. */
@@ -70,12 +85,22 @@ export interface KeptHistory {
   readonly most: Retention;
 }
 
+export interface HistoryState extends Retention {
+  readonly revision: number;
+  readonly oldest: number;
+}
+
 /** The changes of the store that are still kept. */
 export interface StoreHistory {
   readonly revision: number;
   readonly compacted: number;
   /** Only for reports to operators. A service may leave it out. */
   readonly kept?: KeptHistory | undefined;
+  /**
+   * The agreed time of a revision. Null if it is not reached, is from below level 6, or if its changes were removed. Once a
+   * batch was executed at level 6, the newest revision always has a time.
+   */
+  timeOf?(revision: number): number | null;
   /** The changes above the revision `after`, oldest first. `after` must not be below `compacted`. */
   changes(after: number): Iterable<StoredChange>;
   /** The kept changes of a key below the revision `below`, newest first. Of several at one revision, only the last. */

@@ -3,7 +3,7 @@
  * 2^32). Both go into the *summary*, one more entry, by which a start notices an entry that is missing or has
  * reappeared.
  *
- * Invariant: a name is added only if it does not exist, and removed only if it exists.
+ * Invariant: a name is added only if it does not exist, and replaced or removed only if it exists.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
@@ -37,6 +37,10 @@ export class CountedEntries {
 
   add(name: string, value: Uint8Array): void {
     this.include(name);
+    this.#named.set(name, value);
+  }
+
+  replace(name: string, value: Uint8Array): void {
     this.#named.set(name, value);
   }
 

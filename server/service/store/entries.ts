@@ -1,13 +1,14 @@
 /**
- * The entries that the store writes from level 2 on (docs/internals/formats.md, "Entries of the store"). Each value has
- * one encoding, and no name is written twice.
+ * The entries of the store (docs/internals/formats.md, "Entries of the store"). Each value has one encoding. From level
+ * 2 on, none of these names is written twice.
  */
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, type Writer } from "../../../protocol/base/layout.ts";
 import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { STAMP_BYTES, STORE_WRITER, type Stamp, stampOf } from "../../../protocol/store/stamp.ts";
 import { numberName } from "../state.ts";
 
-/** Entries from below level 2, by key. */
+/** Entries from below level 2, and those of a first state, by key. */
 export const KEY_SPACE = "k";
 export const CHANGE_SPACE = "l";
 export const LEASE_SPACE = "o";
@@ -19,7 +20,13 @@ export const SUMMARY_SPACE = "v";
 const NUMBER_BYTES = 8;
 const DELETED = 1;
 const LEASED = 2;
+const STAMPED = 4;
 const LEASE_BYTES = 8;
+const TIME_MS_MAX = 2 ** 48 - 1;
+/** Before the value in an entry `k`: createRevision, modRevision and version. */
+export const BASE_HEADER_BYTES = 24;
+/** In the first byte of an entry `k`, which is otherwise 0. */
+const BASE_STAMPED = 1;
 
 /** The number after the name space. @throws Malformed */
 export function numberIn(name: string): number {
@@ -64,22 +71,59 @@ export interface ChangeContent extends ChangeHeader {
   readonly value: Uint8Array;
 }
 
-export function writeDeletion(writer: Writer, key: string): Writer {
-  return writeNumber(writer.u8(DELETED), key.length).rawLatin1(key);
+/** What a version has in its entry, of either kind. */
+export interface Content extends Omit<ChangeContent, "key"> {
+  /** The entry. Its stamp, if `isStamped`, ends where the value begins. */
+  readonly entry: Uint8Array;
+  readonly isStamped: boolean;
 }
 
-export function writeChange(writer: Writer, revision: number, header: ChangeHeader, value: Uint8Array): Writer {
+export function writeStamp(writer: Writer, timeMs: number, client: string): Writer {
+  const time = Math.min(timeMs, TIME_MS_MAX);
+  const high = Math.floor(time / 0x1_0000_0000);
+  return writer
+    .u8(high >>> 8)
+    .u8(high & 0xff)
+    .u32(time >>> 0)
+    .rawLatin1(client);
+}
+
+export function readStamp({ entry, isStamped, value }: Content): Stamp | null {
+  if (!isStamped) return null;
+  const reader = new Reader(entry.subarray(entry.length - value.length - STAMP_BYTES));
+  const timeMs = (reader.u8() * 0x100 + reader.u8()) * 0x1_0000_0000 + reader.u32();
+  return stampOf(timeMs, reader.rawLatin1(STORE_WRITER.length));
+}
+
+/** `stamp` is null below level 6. */
+export function writeDeletion(writer: Writer, key: string, stamp: Uint8Array | null = null): Writer {
+  writeNumber(writer.u8(stamp ? DELETED | STAMPED : DELETED), key.length).rawLatin1(key);
+  return stamp ? writer.raw(stamp) : writer;
+}
+
+export function writeChange(
+  writer: Writer,
+  revision: number,
+  header: ChangeHeader,
+  value: Uint8Array,
+  stamp: Uint8Array | null = null,
+): Writer {
   const { key, createRevision, version, lease } = header;
-  writeNumber(writer.u8(lease === "" ? 0 : LEASED), key.length).rawLatin1(key);
-  writeNumber(writeNumber(writer, revision - createRevision), version);
-  return writer.rawLatin1(lease).raw(value);
+  writeNumber(writer.u8((lease === "" ? 0 : LEASED) | (stamp ? STAMPED : 0)), key.length).rawLatin1(key);
+  writeNumber(writeNumber(writer, revision - createRevision), version).rawLatin1(lease);
+  return (stamp ? writer.raw(stamp) : writer).raw(value);
+}
+
+export function isStampedChange(entry: Uint8Array): boolean {
+  return ((entry[0] ?? 0) & STAMPED) !== 0;
 }
 
 /** The value is a view of `entry`. @throws Malformed */
-export function readChange(entry: Uint8Array, revision: number): ChangeContent {
+export function readChange(entry: Uint8Array, revision: number): ChangeContent & Content {
   const reader = new Reader(entry);
   const { key, createRevision, version, lease } = readHeader(reader, revision);
-  return { key, createRevision, version, lease, value: reader.raw(reader.left) };
+  const value = reader.raw(reader.left);
+  return { key, createRevision, version, lease, value, entry, isStamped: isStampedChange(entry) };
 }
 
 /** All that a start needs. @throws Malformed */
@@ -88,11 +132,14 @@ export function readChangeHeader(entry: Uint8Array, revision: number): ChangeHea
 }
 
 function readHeader(reader: Reader, revision: number): ChangeHeader {
-  const flags = reader.u8();
+  const first = reader.u8();
+  const flags = first & ~STAMPED;
+  const stampBytes = first === flags ? 0 : STAMP_BYTES;
   const keyBytes = readNumber(reader);
   if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) throw new Malformed("STORED_CHANGE");
   const key = reader.rawLatin1(keyBytes);
   if (flags === DELETED) {
+    reader.skip(stampBytes);
     reader.end();
     return { key, createRevision: 0, version: 0, lease: "" };
   }
@@ -101,7 +148,55 @@ function readHeader(reader: Reader, revision: number): ChangeHeader {
   const version = readNumber(reader);
   if (createRevision < 1 || version === 0) throw new Malformed("STORED_CHANGE");
   const lease = flags === LEASED ? reader.rawLatin1(LEASE_BYTES) : "";
+  reader.skip(stampBytes);
   return { key, createRevision, version, lease };
+}
+
+export interface BaseHeader {
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+}
+
+/** An entry `k`. Only those of a first state have a stamp. */
+export function writeBase(writer: Writer, header: BaseHeader, value: Uint8Array, stamp: Stamp | null = null): Writer {
+  const { createRevision, modRevision, version } = header;
+  writer.u32(Math.floor(createRevision / 0x1_0000_0000) | (stamp ? BASE_STAMPED << 24 : 0)).u32(createRevision >>> 0);
+  writer.u53(modRevision).u53(version);
+  return (stamp ? writeStamp(writer, stamp.timeMs, stamp.writer ?? STORE_WRITER) : writer).raw(value);
+}
+
+export function isStampedBase(entry: Uint8Array): boolean {
+  return entry[0] === BASE_STAMPED;
+}
+
+/** @throws Malformed */
+export function readBaseHeader(entry: Uint8Array): BaseHeader {
+  const reader = new Reader(entry);
+  const isStamped = isStampedBase(entry);
+  const high = reader.u32() - (isStamped ? BASE_STAMPED << 24 : 0);
+  const createRevision = high === 0 ? reader.u32() : high * 0x1_0000_0000 + reader.u32();
+  if (createRevision > Number.MAX_SAFE_INTEGER) throw new Malformed("NUMBER_RANGE");
+  const header = { createRevision, modRevision: reader.u53(), version: reader.u53() };
+  if (isStamped) reader.skip(STAMP_BYTES);
+  return header;
+}
+
+/** Most reads want only the value, so the header is read on demand. */
+export function readBase(entry: Uint8Array): Content {
+  const isStamped = isStampedBase(entry);
+  return {
+    get createRevision() {
+      return readBaseHeader(entry).createRevision;
+    },
+    get version() {
+      return readBaseHeader(entry).version;
+    },
+    lease: "",
+    value: entry.subarray(BASE_HEADER_BYTES + (isStamped ? STAMP_BYTES : 0)),
+    entry,
+    isStamped,
+  };
 }
 
 /** Unsigned LEB128. */

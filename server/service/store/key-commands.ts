@@ -15,7 +15,7 @@ import type { Store, StoreHistory } from "./contract.ts";
 import { requireDistinctKeys } from "./distinct-keys.ts";
 import { isRead, type Operation, Operations, requireSound } from "./operations.ts";
 import { Overlay } from "./overlay.ts";
-import { Reads } from "./reads.ts";
+import { Reads, type StampedRead } from "./reads.ts";
 import { answered, REPLY_FULL, Refusal, refusable, requireKey } from "./refusal.ts";
 import { requireSingleWrites } from "./single-writes.ts";
 import { decodeTransaction, operationsOf, type Transaction } from "./steps.ts";
@@ -82,7 +82,14 @@ export class KeyCommands {
       const view = new Overlay(this.#store, this.#history);
       return this.#execute(sound, view, { work, level, leaseRefusal: () => null });
     });
-    return result?.type === "refused" && result.code === "FUTURE_REVISION" ? null : result;
+    return unlessEarly(result);
+  }
+
+  stamped(command: StampedRead, work: Work): StoreResult {
+    return answered(() => {
+      soundOf(command, this.#level());
+      return new Reads(new Overlay(this.#store, this.#history), work).stamped(command, this.#history);
+    });
   }
 
   /** Only keys are in memory, so a new value for an existing key needs none. */
@@ -101,6 +108,11 @@ export class KeyCommands {
     if (sound.type === "versions") return new Reads(view, options.work).versions(sound, this.#history);
     return new Operations(view, options).execute(sound);
   }
+}
+
+/** Null for a read of a revision that this replica has not reached. It must be ordered. */
+export function unlessEarly(result: StoreResult | null): StoreResult | null {
+  return result?.type === "refused" && result.code === "FUTURE_REVISION" ? null : result;
 }
 
 /** @throws Refusal */

@@ -14,33 +14,53 @@
  *
  * A `Version` or an iterator is valid until the next change of the store.
  */
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/settings.ts";
+import { STAMP_BYTES } from "../../../protocol/store/stamp.ts";
 import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
-import { numberName } from "../state.ts";
+import { numberName, SINCE_ENTRY } from "../state.ts";
 import { Ages } from "./ages.ts";
 import { ChangeLog } from "./change-log.ts";
-import type { KeptHistory, Scan, Store, StoredChange, StoreHistory, StoreWrite, Version } from "./contract.ts";
+import type {
+  ChangeListener,
+  HistoryState,
+  KeptHistory,
+  Scan,
+  Store,
+  StoredChange,
+  StoreHistory,
+  StoreWrite,
+  Version,
+} from "./contract.ts";
 import { CountedEntries } from "./counted-entries.ts";
 import {
   AGE_SPACE,
+  BASE_HEADER_BYTES,
   CHANGE_SPACE,
   type ChangeHeader,
   changeName,
+  isStampedBase,
+  isStampedChange,
   KEY_SPACE,
   numberIn,
   parseChangeName,
+  readBase,
+  readBaseHeader,
+  readChange,
   readChangeHeader,
   readSummary,
   SUMMARY_SPACE,
+  writeBase,
   writeChange,
   writeDeletion,
   writeSummary,
 } from "./entries.ts";
 import { KeyTable } from "./key-table.ts";
-import { Versions } from "./versions.ts";
+import { Stamps } from "./stamps.ts";
+import { changeIn, Versions } from "./versions.ts";
 
 /** Below level 2, this entry holds the revision of the store. A client's key is never empty. */
 const REVISION_KEY = "";
@@ -57,9 +77,7 @@ const REMOVED_AGE_MS_MIN = 30_000;
  */
 const YOUNG_CHANGES_MIN = 100_000;
 /** For a change's entry without its key and value. */
-const CHANGE_HEADER_BYTES_MAX = 64;
-/** Before the value, in an entry from below level 2. */
-const BASE_HEADER_BYTES = 24;
+const CHANGE_HEADER_BYTES_MAX = 64 + STAMP_BYTES;
 
 /** The approximate overhead of an entry on disk. */
 const ENTRY_DISK_BYTES = 32;
@@ -71,17 +89,14 @@ export interface KvStoreOptions {
   readonly written: (key: string) => void;
 }
 
-export interface HistoryState extends Retention {
-  readonly revision: number;
-  readonly oldest: number;
-}
-
 export class KvStore implements Store, StoreHistory {
+  listener: ChangeListener | null = null;
   readonly #state: ServiceState;
   readonly #level: () => number;
   readonly #written: (key: string) => void;
   readonly #entries: CountedEntries;
   readonly #ages: Ages;
+  readonly #stamps: Stamps;
   readonly #keys = new KeyTable();
   readonly #log = new ChangeLog();
   readonly #versions: Versions;
@@ -115,6 +130,7 @@ export class KvStore implements Store, StoreHistory {
     this.#written = written;
     this.#entries = new CountedEntries(state);
     this.#ages = new Ages(this.#entries);
+    this.#stamps = new Stamps(this.#entries);
     this.#versions = new Versions({ state, entries: this.#entries, keys: this.#keys, log: this.#log });
   }
 
@@ -170,16 +186,18 @@ export class KvStore implements Store, StoreHistory {
     for (let at = this.#log.firstAbove(after); at < end; at++) yield this.#versions.change(at);
   }
 
-  *changesOf(key: string, below: number): Generator<StoredChange> {
-    const slot = this.#keys.slot(key);
-    if (slot === undefined) return;
-    let at = this.#log.find(this.#keys.changes.get(slot), below - 1);
-    while (at !== 0 && this.#log.revision(at) > this.compacted) {
-      yield this.#versions.change(at);
-      at = this.#log.find(at, this.#log.revision(at) - 1);
-    }
-    const oldest = this.#versions.at(key, slot, this.compacted);
-    if (oldest && oldest.modRevision < below) yield { key, revision: oldest.modRevision, version: oldest };
+  changesOf(key: string, below: number): Iterable<StoredChange> {
+    return this.#versions.changesOf(key, { below, compacted: this.compacted });
+  }
+
+  timeOf(revision: number): number | null {
+    const { since } = this.#stamps;
+    return since?.revision === revision ? since.timeMs : this.#versions.timeOf(revision);
+  }
+
+  /** The stamp of the changes that follow. */
+  stampWith(timeMs: number, writer: Digest): void {
+    this.#stamps.use(timeMs, writer);
   }
 
   get kept(): KeptHistory {
@@ -224,6 +242,7 @@ export class KvStore implements Store, StoreHistory {
   raiseRevision(revision: number): number {
     this.#found();
     this.#dirty = true;
+    if (revision > this.#revision) this.#stamps.date({ revision, timeMs: this.#stamps.timeMs });
     this.#revision = Math.max(this.#revision, revision);
     this.#raise(revision);
     return this.#compacted;
@@ -268,6 +287,13 @@ export class KvStore implements Store, StoreHistory {
     },
   };
 
+  beginBatch(timeMs: number): void {
+    if (this.#stamps.since !== null || this.#level() < HARDENING_LEVEL) return;
+    this.#found();
+    this.#stamps.date({ revision: this.#revision, timeMs });
+    this.#dirty = true;
+  }
+
   /** Must come after all other changes of the batch. */
   endBatch({ instance, timestampMs }: { readonly instance: number; readonly timestampMs: number }): void {
     if (this.#versions.founded === null) return;
@@ -281,18 +307,21 @@ export class KvStore implements Store, StoreHistory {
   /** Loads an entry from below level 2. @throws Malformed */
   load(key: string, value: Uint8Array): void {
     if (this.#level() >= STORE_LEVEL) this.#entries.include(KEY_SPACE + key);
-    const reader = new Reader(value);
     if (key === REVISION_KEY) {
+      const reader = new Reader(value);
       this.#revision = reader.u53();
       reader.end();
       return;
     }
+    if (isStampedBase(value)) this.#requireStamps();
+    const { createRevision, modRevision, version } = readBaseHeader(value);
     const slot = this.#keys.add(key);
-    this.#keys.createRevisions.set(slot, reader.u53());
-    this.#keys.baseRevisions.set(slot, reader.u53());
-    this.#keys.versions.set(slot, reader.u53());
+    this.#keys.createRevisions.set(slot, createRevision);
+    this.#keys.baseRevisions.set(slot, modRevision);
+    this.#keys.versions.set(slot, version);
     this.#currentBytes += this.#setBase(slot, key.length + value.length);
     this.#size += 1;
+    if (this.listener?.wants(key)) this.listener.changed(changeIn(key, modRevision, readBase(value)));
   }
 
   /** Loads an entry of the name spaces that level 2 adds. @throws Malformed */
@@ -305,6 +334,10 @@ export class KvStore implements Store, StoreHistory {
     this.#entries.include(name);
     if (name.startsWith(CHANGE_SPACE)) this.#loadChange(name, value);
     else if (name.startsWith(AGE_SPACE)) this.#ages.load(name, value);
+    else if (name === SINCE_ENTRY) {
+      this.#requireStamps();
+      this.#stamps.load(value);
+    }
   }
 
   /**
@@ -316,15 +349,21 @@ export class KvStore implements Store, StoreHistory {
     throw new QuorateError("STORAGE_DAMAGED", "the stored state lacks the summary of the store", { store: "state" });
   }
 
+  #requireStamps(): void {
+    if (this.#level() < HARDENING_LEVEL) throw new Malformed("STORED_STAMP");
+  }
+
   /** @throws Malformed */
   #loadChange(name: string, value: Uint8Array): void {
     const { revision, index } = parseChangeName(name);
     if (revision < this.#revision || revision === this.#versions.founded) throw new Malformed("STORED_REVISION");
+    if (isStampedChange(value)) this.#requireStamps();
     const content = readChangeHeader(value, revision);
     const slot = this.#keys.slot(content.key) ?? this.#keys.add(content.key);
     if (content.version === 0 && this.#keys.versions.get(slot) === 0) throw new Malformed("STORED_DELETION");
     this.#record({ slot, revision, index, bytes: value.length }, content);
     this.#revision = revision;
+    this.#tell(content.key, revision, value);
   }
 
   /**
@@ -339,7 +378,7 @@ export class KvStore implements Store, StoreHistory {
     if (this.#level() >= HARDENING_LEVEL) this.#revision = Math.max(this.#revision, compacted);
     const founded = this.#versions.founded ?? 0;
     const isOrdered = founded <= removed && removed <= compacted && compacted <= wanted && wanted <= this.#revision;
-    if (!isOrdered) throw new Malformed("STORED_SUMMARY");
+    if (!isOrdered || (this.#stamps.since?.revision ?? 0) > this.#revision) throw new Malformed("STORED_SUMMARY");
     const log = this.#log;
     while (log.size > 0 && log.revision(log.start) <= removed) {
       const replaces = this.#keys.baseRevisions.get(log.slot(log.start)) !== 0;
@@ -374,6 +413,7 @@ export class KvStore implements Store, StoreHistory {
       keys.remove(known);
       this.#size -= 1;
       this.#state.delete(key);
+      if (this.listener?.wants(key)) this.listener.changed({ key, revision, version: null });
       return;
     }
     const slot = known ?? keys.add(key);
@@ -387,7 +427,9 @@ export class KvStore implements Store, StoreHistory {
     keys.baseRevisions.set(slot, revision);
     this.#currentBytes += this.#setBase(slot, key.length + BASE_HEADER_BYTES + value.length);
     const writer = this.#scratch.reset(BASE_HEADER_BYTES + value.length);
-    this.#state.set(key, writer.u53(createRevision).u53(revision).u53(version).raw(value).view());
+    const entry = writeBase(writer, { createRevision, modRevision: revision, version }, value).view();
+    this.#state.set(key, entry);
+    if (this.listener?.wants(key)) this.listener.changed(changeIn(key, revision, readBase(entry)));
   }
 
   /** Precedes each write from level 2 on. The first call counts the earlier entries for the summary. */
@@ -409,19 +451,25 @@ export class KvStore implements Store, StoreHistory {
     const slot = this.#keys.slot(key) ?? this.#keys.add(key);
     const version = this.#keys.versions.get(slot);
     const writer = this.#scratch.reset(key.length + (value?.length ?? 0) + CHANGE_HEADER_BYTES_MAX);
+    const stamp = this.#level() >= HARDENING_LEVEL ? this.#stamps.bytes : null;
     let header: ChangeHeader;
     if (value === null) {
       assert(version > 0, "a deletion names a key that exists");
       header = { key, createRevision: 0, version: 0, lease: "" };
-      writeDeletion(writer, key);
+      writeDeletion(writer, key, stamp);
     } else {
       const createRevision = version === 0 ? revision : this.#keys.createRevisions.get(slot);
       header = { key, createRevision, version: version + 1, lease };
-      writeChange(writer, revision, header, value);
+      writeChange(writer, revision, header, value, stamp);
     }
     this.#entries.add(changeName(revision, index), writer.view());
     this.#record({ slot, revision, index, bytes: writer.length }, header);
     this.#written(key);
+    this.#tell(key, revision, writer.view());
+  }
+
+  #tell(key: string, revision: number, entry: Uint8Array): void {
+    if (this.listener?.wants(key)) this.listener.changed(changeIn(key, revision, readChange(entry, revision)));
   }
 
   /** Records a change in memory as the newest one of its key. */
@@ -458,6 +506,8 @@ export class KvStore implements Store, StoreHistory {
       const revision = log.revision(log.start);
       const keptMs = this.#keptMs(revision);
       if (keptMs === null || (keptMs > 0 && revision > (keptMs === REMOVED_AGE_MS_MIN ? grown : old))) break;
+      const timeMs = revision === this.#revision ? this.timeOf(revision) : null;
+      if (timeMs !== null) this.#stamps.date({ revision, timeMs });
       while (log.size > 0 && log.revision(log.start) === revision) this.#removeReplaced();
       this.#removed = revision;
       this.#dirty = true;
@@ -537,13 +587,8 @@ export class KvStore implements Store, StoreHistory {
 
   #writeSummary(instance: number): void {
     const name = SUMMARY_SPACE + numberName(instance);
-    const summary = {
-      wanted: this.#wanted,
-      compacted: this.#compacted,
-      removed: this.#removed,
-      entries: this.#entries.count,
-      nameSum: this.#entries.sum,
-    };
+    const { count: entries, sum: nameSum } = this.#entries;
+    const summary = { wanted: this.#wanted, compacted: this.#compacted, removed: this.#removed, entries, nameSum };
     this.#entries.replaceSummary(this.#summary, name, writeSummary(new Writer(64), summary).view());
     this.#summary = name;
     this.#dirty = false;

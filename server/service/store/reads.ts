@@ -5,7 +5,14 @@
 import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
 import { COUNTED_KEYS_MAX, PAGE_KEYS_MAX, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
-import type { StoreCommandOf, StoreEntry, StoreResultOf, WireChange } from "../../../protocol/store/store-commands.ts";
+import { STAMP_BYTES, type WireStamp, wireStamp } from "../../../protocol/store/stamp.ts";
+import type {
+  StoreCommandOf,
+  StoreEntry,
+  StoreResult,
+  StoreResultOf,
+  WireChange,
+} from "../../../protocol/store/store-commands.ts";
 import type { Scan, StoredChange, StoreHistory, Version } from "./contract.ts";
 import type { Overlay } from "./overlay.ts";
 import { Refusal, refuse } from "./refusal.ts";
@@ -16,6 +23,8 @@ import type { Work } from "./work.ts";
  * `RANGE_BYTES_MAX`.
  */
 const OPENED_SHARE = 1 / 16;
+
+export type StampedRead = StoreCommandOf<"getAt" | "rangeAt" | "versions">;
 
 interface PageOptions {
   readonly at: number | undefined;
@@ -28,10 +37,28 @@ interface PageOptions {
 export class Reads {
   readonly #view: Overlay;
   readonly #work: Work;
+  /** During `stamped`: the stamps of the entries so far. */
+  #stamps: WireStamp[] | null = null;
 
   constructor(view: Overlay, work: Work) {
     this.#view = view;
     this.#work = work;
+  }
+
+  stamped(command: StampedRead, history: StoreHistory): StoreResult {
+    const stamps: WireStamp[] = [];
+    this.#stamps = stamps;
+    const withStamp = <T>(entry: T, at: number): T & WireStamp => ({ ...entry, ...(stamps[at] as WireStamp) });
+    if (command.type === "getAt") {
+      const { revision, entry } = this.getAt(command);
+      return { type: "stampedEntryAt", revision, entry: entry && withStamp(entry, 0) };
+    }
+    if (command.type === "rangeAt") {
+      const page = this.rangeAt(command);
+      return { ...page, type: "stampedPageAt", entries: page.entries.map(withStamp) };
+    }
+    const page = this.versions(command, history);
+    return { ...page, type: "stampedVersions", versions: page.versions.map(withStamp) };
   }
 
   get(command: StoreCommandOf<"get">): ResultOf<"found"> | ResultOf<"absent"> {
@@ -102,11 +129,12 @@ export class Reads {
     for (const change of history.changesOf(latin1(command.key), below === 0 ? revision + 1 : below)) {
       if (versions.length === limit) return page(true);
       const version = this.#change(change, keysOnly);
-      const opened = keysOnly && change.version ? this.#work.open(change.version) : 0;
-      bytes += version.key.length + (version.value?.length ?? 0) + opened * OPENED_SHARE;
+      const opened = keysOnly && change.version ? this.#open(change.version) : 0;
+      bytes += version.key.length + (version.value?.length ?? 0) + opened * OPENED_SHARE + this.#stampBytes;
       if (versions.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
       this.#work.returned();
       versions.push(version);
+      this.#stamps?.push(wireStamp(change.stamp?.()));
     }
     return page(false);
   }
@@ -125,7 +153,7 @@ export class Reads {
       if (version) {
         if (entries.length === entriesMax) return { entries, next };
         const value = keysOnly ? null : this.#work.read(version);
-        bytes += key.length + (value?.length ?? this.#work.open(version) * OPENED_SHARE);
+        bytes += key.length + (value?.length ?? this.#open(version) * OPENED_SHARE) + this.#stampBytes;
         if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return { entries, next };
         this.#work.returned();
         entries.push(this.#entry(key, version, value));
@@ -133,6 +161,15 @@ export class Reads {
       last = key;
     }
     return { entries, next: null };
+  }
+
+  get #stampBytes(): number {
+    return this.#stamps ? STAMP_BYTES : 0;
+  }
+
+  /** For keys only. A stamp is in the entry, so it costs a read of the newest version too. */
+  #open(version: Version): number {
+    return this.#stamps ? this.#work.read(version).length : this.#work.open(version);
   }
 
   /** Undefined stands for the newest state. @throws Refusal if the revision cannot be read */
@@ -152,6 +189,7 @@ export class Reads {
 
   #entry(key: string, version: Version, value: Uint8Array | null): StoreEntry {
     const { createRevision, modRevision, version: count, lease } = version;
+    this.#stamps?.push(wireStamp(version.stamp?.()));
     return { key: bytesOf(key), value, createRevision, modRevision, version: count, lease: bytesOf(lease) };
   }
 

@@ -1,20 +1,17 @@
 /**
  * Finds and reads the versions of keys. A version up to the revision `founded` is in the entry `k` + key, a later one
- * in the entry of its change (entries.ts). Of a key's newest version, all but the value is also in memory.
+ * in the entry of its change (entries.ts). Of a key's newest version, all but the value and the stamp is also in memory.
  */
 import { QuorateError } from "../../../protocol/base/errors.ts";
-import { Reader } from "../../../protocol/base/layout.ts";
+import type { Stamp } from "../../../protocol/store/stamp.ts";
 import type { ServiceState } from "../contract.ts";
 import type { ChangeLog } from "./change-log.ts";
 import type { StoredChange, Version } from "./contract.ts";
 import type { CountedEntries } from "./counted-entries.ts";
-import { type ChangeContent, changeName, KEY_SPACE, readChange } from "./entries.ts";
+import { type Content, changeName, KEY_SPACE, readBase, readChange, readStamp } from "./entries.ts";
 import type { KeyTable } from "./key-table.ts";
 
-const HEADER_BYTES = 24;
 const MOD_REVISION_AT = 8;
-
-type Content = Omit<ChangeContent, "key">;
 
 export class Versions {
   /** The last revision from below level 2. Null until the first write from level 2 on. */
@@ -46,8 +43,27 @@ export class Versions {
   change(at: number): StoredChange {
     const key = this.#keys.key(this.#log.slot(at));
     const revision = this.#log.revision(at);
-    const version = this.#log.deletes(at) ? null : this.#stored(key, revision, this.#log.index(at));
-    return { key, revision, version };
+    return changeOf(key, this.#stored(key, revision, this.#log.index(at)), this.#log.deletes(at));
+  }
+
+  /** See `StoreHistory.changesOf`. */
+  *changesOf(key: string, { below, compacted }: { below: number; compacted: number }): Generator<StoredChange> {
+    const slot = this.#keys.slot(key);
+    if (slot === undefined) return;
+    let at = this.#log.find(this.#keys.changes.get(slot), below - 1);
+    while (at !== 0 && this.#log.revision(at) > compacted) {
+      yield this.change(at);
+      at = this.#log.find(at, this.#log.revision(at) - 1);
+    }
+    const oldest = this.at(key, slot, compacted);
+    if (oldest && oldest.modRevision < below) yield changeOf(key, oldest);
+  }
+
+  /** Null unless the log has a stamped change of this revision. */
+  timeOf(revision: number): number | null {
+    const at = this.#log.firstAbove(revision - 1);
+    if (at === this.#log.end || this.#log.revision(at) !== revision) return null;
+    return this.change(at).stamp?.()?.timeMs ?? null;
   }
 
   /** The name of the entry that holds this version. */
@@ -71,6 +87,8 @@ export class Versions {
       version,
       lease,
       value: valueOfNewest,
+      stamp: stampOfNewest,
+      content: null,
       versions: this,
       key,
       slot,
@@ -79,10 +97,10 @@ export class Versions {
   }
 
   /** Of the key's newest version. */
-  valueOf(key: string, slot: number, modRevision: number): Uint8Array {
+  contentOf({ key, slot, modRevision }: NewestVersion): Content {
     const newest = this.#keys.changes.get(slot);
     const index = newest === 0 ? this.#keys.baseIndexes.get(slot) : this.#log.index(newest);
-    return this.#read(key, modRevision, index).value;
+    return this.#read(key, modRevision, index);
   }
 
   #stored(key: string, revision: number, index: number): Version {
@@ -99,16 +117,7 @@ export class Versions {
     const stored = this.#state.get(key);
     if (!stored) throw damaged("nothing", key, revision);
     if (modRevisionIn(stored) !== revision) throw damaged("an older value", key, revision);
-    return {
-      get createRevision() {
-        return new Reader(stored).u53();
-      },
-      get version() {
-        return new Reader(stored.subarray(MOD_REVISION_AT + 8)).u53();
-      },
-      lease: "",
-      value: stored.subarray(HEADER_BYTES),
-    };
+    return readBase(stored);
   }
 }
 
@@ -129,10 +138,38 @@ interface NewestVersion extends Version {
   readonly versions: Versions;
   readonly key: string;
   readonly slot: number;
+  /** Value and stamp share one read. */
+  content: Content | null;
 }
 
 function valueOfNewest(this: NewestVersion): Uint8Array {
-  return this.versions.valueOf(this.key, this.slot, this.modRevision);
+  this.content ??= this.versions.contentOf(this);
+  return this.content.value;
+}
+
+function stampOfNewest(this: NewestVersion): Stamp | null {
+  this.content ??= this.versions.contentOf(this);
+  return readStamp(this.content);
+}
+
+/** `stored` reads the change's own entry, which a deletion has too. */
+interface LoggedChange extends StoredChange {
+  readonly stored: Version;
+}
+
+function changeOf(key: string, stored: Version, deletes = false): StoredChange {
+  const version = deletes ? null : stored;
+  const change: LoggedChange = { key, revision: stored.modRevision, version, stamp: stampOfChange, stored };
+  return change;
+}
+
+function stampOfChange(this: LoggedChange): Stamp | null {
+  return this.stored.stamp?.() ?? null;
+}
+
+/** The change in an entry that is at hand. */
+export function changeIn(key: string, revision: number, content: Content): StoredChange {
+  return changeOf(key, new StoredVersion(revision, () => content), content.version === 0);
 }
 
 /** An older version. Its entry is read lazily, for any property but `modRevision`. */
@@ -161,6 +198,10 @@ class StoredVersion implements Version {
 
   value(): Uint8Array {
     return this.#stored.value;
+  }
+
+  stamp(): Stamp | null {
+    return readStamp(this.#stored);
   }
 
   get #stored(): Content {

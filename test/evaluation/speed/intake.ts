@@ -164,6 +164,7 @@ class Feed {
           queryCost: 0,
           takes: () => true,
           history: null,
+          level: 6,
           rightsOf: () => null,
         },
         settledFrom: 0,

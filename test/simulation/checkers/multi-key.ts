@@ -179,12 +179,16 @@ class LogIndex {
       case "absent":
         if (command.type === "delete") this.#checkAbsent(call, result.revision);
         return exactly(readPoint(result.revision));
+      case "stampedPageAt":
+      case "stampedEntryAt":
       case "pageAt":
       case "counted":
       case "entryAt":
         return "revision" in command && command.revision > 0
           ? from(readPoint(result.revision))
           : exactly(readPoint(result.revision));
+      case "now":
+      case "stampedVersions":
       case "versions":
       case "history":
         return exactly(readPoint(result.revision));
@@ -206,6 +210,7 @@ class LogIndex {
       case "refused":
       case "compacted":
         return (bound) => bound;
+      case "stampedChanges":
       case "changes":
         throw new Violation("replay", `${describe(call)}: only a watch is answered with changes`);
     }

@@ -141,6 +141,7 @@ class Bench {
           queryCost: 0,
           takes: () => true,
           history: null,
+          level: 6,
           rightsOf: () => null,
         },
         settledFrom: 0,

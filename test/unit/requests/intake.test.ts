@@ -51,6 +51,7 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
         queryCost: 0,
         takes: () => true,
         history: null,
+        level: 6,
         rightsOf: () => null,
       },
       settledFrom: 0,

@@ -58,6 +58,7 @@ class Replica {
         crypto,
         executor: {
           history: this.#history,
+          level: 6,
           rightsOf: () => ALL_RIGHTS,
           // Agreed time rises by 7 ms with each revision. So a period of `PERIOD_MS` (watches.ts) contains a few revisions.
           get applied() {

@@ -109,6 +109,7 @@ export class WatchedStore {
           get history() {
             return bench.hasHistory ? bench.history : null;
           },
+          level: 6,
           rightsOf: () => this.rights,
           get applied() {
             return { instance: 0, digest: cluster.genesis, timestampMs: bench.agreedMs };
