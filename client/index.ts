@@ -45,5 +45,6 @@ export type * from "./governance/proposal-info.ts";
 export type { LogOptions } from "./governance/reads.ts";
 export type { Finding, Review } from "./governance/review.ts";
 export type { JoiningParty, KeyName, ProposedChange } from "./governance/steps.ts";
+export { verifyReceipt } from "./proofs/verify-receipt-node.ts";
 
 export * from "./public.ts";

@@ -25,6 +25,15 @@ export { Txn } from "./kv/transaction.ts";
 export type { Updated } from "./kv/update.ts";
 export { Leadership, Lock, type LockOptions } from "./locking/lock.ts";
 export type { ConnectionOptions, ServiceConnectionOptions } from "./open.ts";
+export type { VerifyOptions } from "./proofs/trust.ts";
+export type {
+  ReceiptChange,
+  ReceiptDelete,
+  ReceiptEntry,
+  ReceiptPut,
+  ReceiptRange,
+  VerifiedReceipt,
+} from "./proofs/verified-receipt.ts";
 export type { ReplicaReply } from "./requests/call.ts";
 export { SessionNumbers } from "./requests/session-opening.ts";
 export {

@@ -71,6 +71,8 @@ export type ErrorCode =
   | "LEVEL_UNKNOWN"
   | "LEVEL_TOO_LOW"
   | "MEMORY_FULL"
+  // proofs
+  | "RECEIPT_INVALID"
   // snapshot files
   | "SNAPSHOT_INVALID";
 

@@ -88,6 +88,7 @@ function violations(text: string, file: string): string[] {
 const subFolders: Record<string, readonly string[]> = {
   client: [
     "kv",
+    "proofs",
     "locking",
     "leases",
     "commands",

@@ -1,0 +1,37 @@
+/** What a verifier trusts: the cluster file, and the views that it has saved. */
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
+import { decodeChain, ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { Trust } from "../../protocol/proofs/verify.ts";
+
+/** Options of `verifyReceipt()`. */
+export interface VerifyOptions {
+  /** The text of `cluster.json`, or its parsed content. Not its path. */
+  readonly cluster: string | ClusterFile;
+  /** The bytes of `cluster.json.views`. With them, keys that the cluster has given up cannot sign for a later time. */
+  readonly views?: Uint8Array | null | undefined;
+}
+
+/** @throws QuorateError CONFIG_INVALID */
+export function trustOf(crypto: Crypto, { cluster, views }: VerifyOptions): Trust {
+  const parsed = clusterFileSchema.safeParse(typeof cluster === "string" ? jsonOf(cluster) : cluster);
+  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `cluster: ${firstIssue(parsed.error)}`);
+  const { genesis, view } = clusterOf(crypto, parsed.data);
+  if (views === undefined || views === null) return { crypto, genesis, chain: ViewChain.of(view) };
+  // A damaged file is not ignored: without the later views, old keys would count again.
+  const chain = views instanceof Uint8Array ? decodeChain(crypto, view, views) : null;
+  if (chain === null || isRejection(chain)) {
+    throw new QuorateError("CONFIG_INVALID", "views: must be the unchanged bytes of this cluster's cluster.json.views");
+  }
+  return { crypto, genesis, chain };
+}
+
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text.trim());
+  } catch (cause) {
+    const message = "cluster: is not JSON; give the text of cluster.json or its parsed content, not its path";
+    throw new QuorateError("CONFIG_INVALID", message, {}, cause);
+  }
+}

@@ -1,0 +1,134 @@
+/** Verifies a receipt without a connection, and says what it proves. */
+import { bytesOf, type Digest, hex, latin1, textOf } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { encodeChain } from "../../protocol/membership/view-chain.ts";
+import { inRanges, type NoteEntry } from "../../protocol/proofs/note.ts";
+import { parseReceipt } from "../../protocol/proofs/receipt.ts";
+import { statementOf } from "../../protocol/proofs/statement.ts";
+import { openNote, type Trust } from "../../protocol/proofs/verify.ts";
+import { keyOf, textOfKey } from "../base/arguments.ts";
+
+/** What a put and a deletion in a receipt have in common. */
+export interface ReceiptChange {
+  /** The key as text. Bytes that are not UTF-8 become U+FFFD. */
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  /** The revision of the change. */
+  readonly modRevision: bigint;
+  /** The id of the client that made the change, as the replicas attest it. Null without a stamp, or if a lease ended. */
+  readonly writer: string | null;
+  /** The agreed time of the change, in milliseconds since 1970. Null without a stamp. */
+  readonly timeMs: number | null;
+}
+
+/** A version of a key in a receipt. */
+export interface ReceiptPut extends ReceiptChange {
+  readonly type: "put";
+  readonly createRevision: bigint;
+  readonly version: bigint;
+  /** The value as text. Null if it is not UTF-8, or if the receipt leaves it out. */
+  readonly value: string | null;
+  /** Null if the receipt leaves the value out. Anybody can remove a value from a receipt, but not its hash. */
+  readonly valueBytes: Uint8Array | null;
+  /** SHA-256 of the value, in hexadecimal digits. */
+  readonly valueHash: string;
+}
+
+/** The deletion of a key in a receipt of changes. */
+export interface ReceiptDelete extends ReceiptChange {
+  readonly type: "delete";
+}
+
+/** An entry of a receipt. */
+export type ReceiptEntry = ReceiptPut | ReceiptDelete;
+
+/** The keys from `from` up to, but not including, `to`. If `to` is null, the range has no end. */
+export interface ReceiptRange {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array | null;
+}
+
+/** What a receipt proves. Compare `ranges` and `timeMs` with what you asked for: the holder of a receipt chose them. */
+export interface VerifiedReceipt {
+  /** "keys": all keys of the ranges. "changes": all changes in them above `after`. "tree": a mirror's answer, read like "keys". */
+  readonly kind: "keys" | "changes" | "tree";
+  /** The genesis digest of the cluster, in hexadecimal digits. */
+  readonly cluster: string;
+  /** The store revision at `timeMs`. */
+  readonly revision: bigint;
+  /** An agreed time, in milliseconds since 1970. The revision has every change made before it, and none made after it. */
+  readonly timeMs: number;
+  /** Null unless the kind is "changes". */
+  readonly after: bigint | null;
+  /** The keys of which the receipt speaks. */
+  readonly ranges: readonly ReceiptRange[];
+  /** Keys in ascending order; changes by revision, and then by key. */
+  readonly entries: readonly ReceiptEntry[];
+  /** The view whose members signed. */
+  readonly view: number;
+  /** The ids of the replicas that signed: at least a quorum. */
+  readonly signers: readonly number[];
+  /** The newest view that `views` or the receipt shows. */
+  readonly newestView: number;
+  /** More than f signers have the same keys in that newest view. If false, the receipt rests on keys that were given up. */
+  readonly current: boolean;
+  /** All views up to `newestView`, for the option `views` of later calls. */
+  readonly views: Uint8Array;
+  /**
+   * The key at the revision, or null if it was absent. In a receipt of changes: its last change, or null if it had none.
+   * @throws QuorateError INVALID_ARGUMENT for a key outside `ranges`, of which the receipt says nothing
+   */
+  get(key: string | Uint8Array): ReceiptEntry | null;
+}
+
+/** @throws QuorateError RECEIPT_INVALID */
+export function verifiedReceipt(trust: Trust, text: string | Uint8Array): VerifiedReceipt {
+  const parts = parseReceipt(typeof text === "string" ? text : fileText(text));
+  const { note, signers, chain, current } = openNote(trust, parts);
+  const { ranges, entries: noted, values } = statementOf(trust.crypto, note, parts);
+  const entries = noted.map((entry) => receiptEntry(entry, values));
+  return {
+    kind: note.kind,
+    cluster: hex(note.genesis),
+    revision: BigInt(note.revision),
+    timeMs: note.timeMs,
+    after: note.kind === "changes" ? BigInt(note.after) : null,
+    ranges: ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) })),
+    entries,
+    view: note.view,
+    signers: signers.map(({ id }) => id),
+    newestView: chain.newest.id,
+    current,
+    views: encodeChain(chain),
+    get(key) {
+      const wanted = latin1(keyOf(key));
+      if (!inRanges(ranges, wanted)) {
+        throw new QuorateError("INVALID_ARGUMENT", "the receipt says nothing about this key: it is outside its ranges");
+      }
+      return entries[noted.findLastIndex((entry) => entry.key === wanted)] ?? null;
+    },
+  };
+}
+
+function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, Uint8Array>): ReceiptEntry {
+  const keyBytes = bytesOf(entry.key);
+  const change = {
+    key: textOfKey(keyBytes),
+    keyBytes,
+    modRevision: BigInt(entry.modRevision),
+    writer: entry.writer === null ? null : hex(entry.writer),
+    timeMs: entry.timeMs === 0 ? null : entry.timeMs,
+  };
+  if (entry.type === "delete") return { type: "delete", ...change };
+  const valueBytes = values.get(entry.valueHash) ?? null;
+  return {
+    type: "put",
+    ...change,
+    createRevision: BigInt(entry.createRevision),
+    version: BigInt(entry.version),
+    value: valueBytes === null ? null : textOf(valueBytes),
+    valueBytes,
+    valueHash: hex(entry.valueHash),
+  };
+}

@@ -1,0 +1,240 @@
+/**
+ * The text of a *note*: what replicas sign for a receipt or a head (docs/reference/receipts.md).
+ *
+ * Invariants:
+ * 1. A note has one spelling: `parseNote` accepts only what `noteText` writes.
+ * 2. The text is printable ASCII in lines, and no key can end its quotes, its field or its line.
+ * 3. The text begins with "q". All other signed bytes begin with the length of a tag, which is smaller.
+ */
+import { type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
+import { KEY_BYTES_MAX } from "../base/limits.ts";
+import type { KeyRange } from "../store/key-ranges.ts";
+import { refusal } from "./refusal.ts";
+
+export const NOTE_FIRST_LINE = "quorate/note/1";
+export const NOTE_BYTES_MAX = 256 * 1024;
+export const NOTE_ENTRIES_MAX = 1_000;
+export const NOTE_RANGES_MAX = 16;
+
+interface Change {
+  readonly key: string;
+  /** The revision of the change. */
+  readonly modRevision: number;
+  /** 0 if the change has no stamp. */
+  readonly timeMs: number;
+  /** Null if the change has no stamp, or the store made it. An id of zeros is written like null. */
+  readonly writer: Digest | null;
+}
+
+export interface NotedPut extends Change {
+  readonly type: "put";
+  readonly createRevision: number;
+  readonly version: number;
+  /** SHA-256 of the value. */
+  readonly valueHash: Digest;
+}
+
+export interface NotedDelete extends Change {
+  readonly type: "delete";
+}
+
+export type NoteEntry = NotedPut | NotedDelete;
+
+interface NoteHeader {
+  /** The genesis digest of the cluster. */
+  readonly genesis: Digest;
+  /** The view whose members sign. */
+  readonly view: number;
+  /** It has every change that was made before `timeMs`, and none that was made after it. */
+  readonly revision: number;
+  readonly timeMs: number;
+  /** Ascending, disjoint and not empty. A head has one. */
+  readonly ranges: readonly KeyRange[];
+}
+
+/** All keys of the ranges at the revision, ascending. */
+export interface KeysNote extends NoteHeader {
+  readonly kind: "keys";
+  readonly entries: readonly NotedPut[];
+}
+
+/** All changes in the ranges above `after`, up to the revision, in the order of `byRevisionAndKey`. */
+export interface ChangesNote extends NoteHeader {
+  readonly kind: "changes";
+  readonly after: number;
+  readonly entries: readonly NoteEntry[];
+}
+
+/** A *head*: the root of the tree over the keys of the range. */
+export interface TreeNote extends NoteHeader {
+  readonly kind: "tree";
+  readonly root: Digest;
+}
+
+export type Note = KeysNote | ChangesNote | TreeNote;
+export type NoteKind = Note["kind"];
+
+export function byRevisionAndKey(a: NoteEntry, b: NoteEntry): number {
+  return a.modRevision - b.modRevision || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
+}
+
+export function inRanges(ranges: readonly KeyRange[], key: string): boolean {
+  return ranges.some(({ from, to }) => key >= from && (to === null || key < to));
+}
+
+export function entriesOf(note: Note): readonly NoteEntry[] {
+  return note.kind === "tree" ? [] : note.entries;
+}
+
+/** Does not check the note: a signer compares the length with `NOTE_BYTES_MAX`. */
+export function noteText(note: Note): string {
+  const lines = [
+    NOTE_FIRST_LINE,
+    `cluster ${hex(note.genesis)}`,
+    `view ${note.view}`,
+    `revision ${note.revision}`,
+    `time ${note.timeMs}`,
+    note.kind === "changes" ? `changes ${note.after}` : note.kind,
+    ...note.ranges.map(({ from, to }) => `range ${quotedKey(from)} ${to === null ? "end" : quotedKey(to)}`),
+    ...(note.kind === "tree" ? [`root ${hex(note.root)}`] : note.entries.map(entryLine)),
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+const NOBODY = "\0".repeat(32);
+
+export function entryLine(entry: NoteEntry): string {
+  const writer = entry.writer === null || entry.writer === NOBODY ? "-" : hex(entry.writer);
+  const change = `${entry.type} ${quotedKey(entry.key)} ${entry.modRevision} ${entry.timeMs} ${writer}`;
+  return entry.type === "put" ? `${change} ${entry.createRevision} ${entry.version} ${hex(entry.valueHash)}` : change;
+}
+
+export function quotedKey(key: string): string {
+  return `"${key.replace(/[^!#$&-~]/g, (character) => `%${hex(character)}`)}"`;
+}
+
+const NUMBER = "(\\d{1,16})";
+const DIGEST = "([0-9a-f]{64})";
+const KEY = '"([!#-~]*)"';
+const CHANGE = `${KEY} ${NUMBER} ${NUMBER} (?:-|${DIGEST})`;
+const LINES = {
+  cluster: new RegExp(`^cluster ${DIGEST}$`),
+  view: new RegExp(`^view ${NUMBER}$`),
+  revision: new RegExp(`^revision ${NUMBER}$`),
+  time: new RegExp(`^time ${NUMBER}$`),
+  kind: new RegExp(`^(?:(keys|tree)|changes ${NUMBER})$`),
+  range: new RegExp(`^range ${KEY} (?:end|${KEY})$`),
+  root: new RegExp(`^root ${DIGEST}$`),
+  put: new RegExp(`^put ${CHANGE} ${NUMBER} ${NUMBER} ${DIGEST}$`),
+  delete: new RegExp(`^delete ${CHANGE}$`),
+};
+
+/** @throws QuorateError RECEIPT_INVALID */
+export function parseNote(text: string): Note {
+  if (text.length > NOTE_BYTES_MAX) throw refusal("TOO_LARGE", `the note has more than ${NOTE_BYTES_MAX} bytes`);
+  const lines = text.split("\n");
+  if (lines[0] !== NOTE_FIRST_LINE) throw refusal("FORM", `the note does not begin with ${NOTE_FIRST_LINE}`);
+  const note = noteOf(lines.slice(0, -1));
+  if (noteText(note) !== text) throw refusal("FORM", "the note is not spelled as replicas write it");
+  const fault = rangesFault(note.ranges) ?? contentFault(note);
+  if (fault !== null) throw refusal("FORM", `the note is malformed: ${fault}`);
+  return note;
+}
+
+function noteOf(lines: readonly string[]): Note {
+  let at = 1;
+  const next = (name: keyof typeof LINES): (string | undefined)[] => {
+    const fields = LINES[name].exec(lines[at++] ?? "");
+    if (fields === null) throw refusal("FORM", `line ${at} of the note is not a well-formed "${name}" line`);
+    return fields.slice(1);
+  };
+  const genesis = digestOf(next("cluster")[0]);
+  const view = numberOf(next("view")[0]);
+  const revision = numberOf(next("revision")[0]);
+  const timeMs = numberOf(next("time")[0]);
+  const [kind, after] = next("kind");
+  const ranges: KeyRange[] = [];
+  while (lines[at]?.startsWith("range ")) {
+    const [from, to] = next("range");
+    ranges.push({ from: keyOf(from), to: to === undefined ? null : keyOf(to) });
+  }
+  const header = { genesis, view, revision, timeMs, ranges };
+  if (kind === "tree") return { ...header, kind, root: digestOf(next("root")[0]) };
+  if (lines.length - at > NOTE_ENTRIES_MAX) {
+    throw refusal("TOO_LARGE", `the note has more than ${NOTE_ENTRIES_MAX} entries`);
+  }
+  const rest = lines.slice(at);
+  if (kind === "keys") return { ...header, kind, entries: rest.map(() => putOf(next("put"))) };
+  const entries = rest.map(
+    (line): NoteEntry =>
+      line.startsWith("delete ") ? { type: "delete", ...changeOf(next("delete")) } : putOf(next("put")),
+  );
+  return { ...header, kind: "changes", after: numberOf(after), entries };
+}
+
+function changeOf([key, modRevision, timeMs, writer]: (string | undefined)[]): Change {
+  return {
+    key: keyOf(key),
+    modRevision: numberOf(modRevision),
+    timeMs: numberOf(timeMs),
+    writer: writer === undefined ? null : digestOf(writer),
+  };
+}
+
+function putOf(fields: (string | undefined)[]): NotedPut {
+  const [createRevision, version, valueHash] = fields.slice(4);
+  return {
+    type: "put",
+    ...changeOf(fields),
+    createRevision: numberOf(createRevision),
+    version: numberOf(version),
+    valueHash: digestOf(valueHash),
+  };
+}
+
+function numberOf(digits = ""): number {
+  const number = Number(digits);
+  if (!Number.isSafeInteger(number)) throw refusal("FORM", `the number ${digits} in the note is too large`);
+  return number;
+}
+
+function digestOf(digits = ""): Digest {
+  return latin1(fromHex(digits));
+}
+
+function keyOf(escaped = ""): string {
+  return escaped.replace(/%([0-9a-f]{2})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
+}
+
+/** Why no note can have these ranges, or null. The range of a longest key ends one byte after it. */
+export function rangesFault(ranges: readonly KeyRange[]): string | null {
+  if (ranges.length < 1 || ranges.length > NOTE_RANGES_MAX) return `it needs 1 to ${NOTE_RANGES_MAX} ranges`;
+  let end: string | null = "";
+  for (const { from, to } of ranges) {
+    if (Math.max(from.length, to?.length ?? 0) > KEY_BYTES_MAX + 1) return "a bound of a range is too long";
+    if (to !== null && to <= from) return "a range is empty";
+    if (end === null || from < end) return "the ranges overlap or do not ascend";
+    end = to;
+  }
+  return null;
+}
+
+function contentFault(note: Note): string | null {
+  if (note.kind === "tree") return note.ranges.length === 1 ? null : "a head has one range";
+  const after = note.kind === "changes" ? note.after : 0;
+  if (after > note.revision) return "its changes begin above its revision";
+  let last: NoteEntry | null = null;
+  for (const entry of note.entries) {
+    const { key, modRevision } = entry;
+    if (key.length < 1 || key.length > KEY_BYTES_MAX) return "a key is empty or too long";
+    if (!inRanges(note.ranges, key)) return "a key is outside the ranges";
+    if (modRevision <= after || modRevision > note.revision) return "an entry is outside the revisions of the note";
+    if (entry.type === "put" && (entry.version < 1 || entry.createRevision > modRevision)) {
+      return "an entry has an impossible version or createRevision";
+    }
+    const ascends = last === null || (note.kind === "keys" ? last.key < key : byRevisionAndKey(last, entry) < 0);
+    if (!ascends) return "the entries repeat or do not ascend";
+    last = entry;
+  }
+  return null;
+}

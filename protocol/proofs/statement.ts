@@ -1,0 +1,63 @@
+/** What a receipt states once its note is accepted: the entries of the note, or those that a proof shows under a head. */
+import type { Digest } from "../base/bytes.ts";
+import { Malformed } from "../base/errors.ts";
+import type { Crypto } from "../crypto/contract.ts";
+import type { KeyRange } from "../store/key-ranges.ts";
+import { entriesOf, type Note, type NoteEntry, type TreeNote } from "./note.ts";
+import { readProof, type ShownLeaves } from "./proof-check.ts";
+import type { ReceiptParts } from "./receipt.ts";
+import { refusal } from "./refusal.ts";
+
+export interface Statement {
+  /** `entries` is complete for these ranges. A head without a proof has none. */
+  readonly ranges: readonly KeyRange[];
+  readonly entries: readonly NoteEntry[];
+  /** By their hashes. */
+  readonly values: ReadonlyMap<Digest, Uint8Array>;
+}
+
+/** @throws QuorateError RECEIPT_INVALID */
+export function statementOf(crypto: Crypto, note: Note, unsigned: Pick<ReceiptParts, "values" | "proof">): Statement {
+  const values = valuesOf(crypto, note, unsigned.values);
+  const { proof } = unsigned;
+  if (note.kind === "tree") return proof === null ? { ranges: [], entries: [], values } : shown(crypto, note, proof);
+  if (proof !== null) throw refusal("PROOF", "the receipt has a proof, but its note is no head");
+  return { ranges: note.ranges, entries: note.entries, values };
+}
+
+function valuesOf(crypto: Crypto, note: Note, values: readonly Uint8Array[]): Map<Digest, Uint8Array> {
+  const unused = new Set(entriesOf(note).flatMap((entry) => (entry.type === "put" ? [entry.valueHash] : [])));
+  const byHash = new Map<Digest, Uint8Array>();
+  for (const [index, value] of values.entries()) {
+    const hash = crypto.sha256(value);
+    if (!unused.delete(hash)) {
+      const fault = byHash.has(hash) ? "stands twice in the receipt" : "is not a value that the replicas signed";
+      throw refusal("VALUE", `value ${index + 1} ${fault}`);
+    }
+    byHash.set(hash, value);
+  }
+  return byHash;
+}
+
+/** A saved answer does not say what was asked, so its range is all that the proof covers: from its first leaf to its last. */
+function shown(crypto: Crypto, head: TreeNote, proof: Uint8Array): Statement {
+  const { leaves, hidesBefore, hidesAfter } = leavesOf(crypto, head, proof);
+  const whole = head.ranges[0] as KeyRange;
+  const [first, last] = [leaves[0], leaves.at(-1)];
+  if (hidesBefore && first === undefined) throw refusal("PROOF", "the proof shows no key");
+  const from = hidesBefore && first ? first.key : whole.from;
+  const to = hidesAfter && last ? `${last.key}\0` : whole.to;
+  return {
+    ranges: [{ from, to }],
+    entries: leaves.map(({ value, ...leaf }) => ({ type: "put", ...leaf })),
+    values: new Map(leaves.flatMap(({ value, valueHash }) => (value === null ? [] : [[valueHash, value] as const]))),
+  };
+}
+
+function leavesOf(crypto: Crypto, head: TreeNote, proof: Uint8Array): ShownLeaves {
+  try {
+    return readProof(crypto, proof, head.root);
+  } catch (error) {
+    throw error instanceof Malformed ? refusal("PROOF", error.message) : error;
+  }
+}
