@@ -13,7 +13,11 @@ const report = process.env.QUORATE_TEST_REPORT;
 export default defineConfig({
   plugins: [plainExports],
   resolve: {
-    alias: { "quorate/client": source("client/index.ts"), "quorate/server": source("server/index.ts") },
+    alias: {
+      "quorate/client": source("client/index.ts"),
+      "quorate/verify": source("client/verify.ts"),
+      "quorate/server": source("server/index.ts"),
+    },
   },
   test: {
     include: ["test/**/*.test.ts"],

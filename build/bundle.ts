@@ -124,6 +124,12 @@ const AS_PAGE: BuildOptions = {
   minify: true,
   plugins: [sources("import.meta.url")],
 };
+/** Pages load `quorate/verify` as it is, so it is minified, and says where its licences are. */
+const AS_VERIFIER: BuildOptions = {
+  ...IN_BROWSERS,
+  minify: true,
+  banner: { js: `/*! quorate/verify ${version}, Apache-2.0; other licences: dist/LICENSES.txt of the package */` },
+};
 const PAGE_FILES = ["index.html", "icon.svg"];
 /**
  * A program is one script, so that start-program.ts can cache its compiled code. The server of the etcd API is a script
@@ -176,7 +182,7 @@ function removeOthers(written: ReadonlySet<string>): void {
 
 writeDeclarations({
   root: ROOT,
-  entries: ["client/index.ts", "client/browser.ts", "server/index.ts"],
+  entries: ["client/index.ts", "client/browser.ts", "client/verify.ts", "server/index.ts"],
   installed: Object.keys(dependencies),
 });
 const built = await Promise.all([
@@ -193,6 +199,7 @@ const built = await Promise.all([
   bundle(["cli/bench/echo-server.ts", "cli/running/guard.ts"], { ...ON_NODE, splitting: false }),
   scripts(["cli/main.ts", "server/main.ts", "cli/etcd/api-server.ts"]),
   bundle(["client/browser.ts"], IN_BROWSERS),
+  bundle(["client/verify.ts"], AS_VERIFIER),
   bundle(["cli/ui/page/main.ts", "cli/ui/page/style.css"], AS_PAGE),
 ]);
 for (const file of PAGE_FILES) copyFileSync(join(ROOT, "cli/ui/page", file), join(DIST, "cli/ui/page", file));

@@ -20,6 +20,7 @@ import {
 import type { ServiceProxy } from "./session/service-proxy.ts";
 import { type Addresses, browserTransport } from "./transports/transport-browser.ts";
 
+export { connectMirror } from "./proofs/connect-mirror.ts";
 export { verifyReceipt } from "./proofs/verify-receipt.ts";
 export * from "./public.ts";
 

@@ -45,6 +45,7 @@ export type * from "./governance/proposal-info.ts";
 export type { LogOptions } from "./governance/reads.ts";
 export type { Finding, Review } from "./governance/review.ts";
 export type { JoiningParty, KeyName, ProposedChange } from "./governance/steps.ts";
+export { connectMirror } from "./proofs/connect-mirror-node.ts";
 export { verifyReceipt } from "./proofs/verify-receipt-node.ts";
 
 export * from "./public.ts";

@@ -25,6 +25,8 @@ export { Txn } from "./kv/transaction.ts";
 export type { Updated } from "./kv/update.ts";
 export { Leadership, Lock, type LockOptions } from "./locking/lock.ts";
 export type { ConnectionOptions, ServiceConnectionOptions } from "./open.ts";
+export type { Mirror } from "./proofs/mirror.ts";
+export type * from "./proofs/mirror-types.ts";
 export type { VerifyOptions } from "./proofs/trust.ts";
 export type {
   ReceiptChange,

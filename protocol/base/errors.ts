@@ -73,6 +73,9 @@ export type ErrorCode =
   | "MEMORY_FULL"
   // proofs
   | "RECEIPT_INVALID"
+  | "STALE"
+  | "NOT_MIRRORED"
+  | "MIRROR_UNAVAILABLE"
   // snapshot files
   | "SNAPSHOT_INVALID";
 

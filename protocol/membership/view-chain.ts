@@ -191,9 +191,9 @@ export function encodeChain(chain: ViewChain): Uint8Array {
   return writer.finish();
 }
 
-/** Verifies all view links. */
-export function decodeChain(crypto: Crypto, genesis: View, bytes: Uint8Array): ViewChain | Rejection {
-  const links = decoded(() => {
+/** The encoded links of an encoded chain, unverified. */
+export function linksOfChain(bytes: Uint8Array): Uint8Array[] | Rejection {
+  return decoded(() => {
     const reader = new Reader(bytes);
     if (reader.u32() !== CHAIN_MAGIC) throw new Malformed("CHAIN_MAGIC");
     const count = reader.u32();
@@ -202,6 +202,11 @@ export function decodeChain(crypto: Crypto, genesis: View, bytes: Uint8Array): V
     reader.end();
     return encoded;
   });
+}
+
+/** Verifies all view links. */
+export function decodeChain(crypto: Crypto, genesis: View, bytes: Uint8Array): ViewChain | Rejection {
+  const links = linksOfChain(bytes);
   return isRejection(links) ? links : followed(crypto, ViewChain.of(genesis), links);
 }
 

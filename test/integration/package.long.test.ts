@@ -128,7 +128,7 @@ test("every file that package.json exports is in the package", async () => {
   const { exports } = manifest();
   const targetsOf = (target: string | object): string[] =>
     typeof target === "string" ? [target] : Object.values(target).flatMap(targetsOf);
-  expect(Object.keys(exports)).toEqual(["./client", "./server", "./package.json"]);
+  expect(Object.keys(exports)).toEqual(["./client", "./verify", "./server", "./package.json"]);
   const paths = (await packed()).map((path) => `./${path}`);
   expect(paths).toEqual(expect.arrayContaining(targetsOf(exports)));
   expect(paths).toEqual(expect.arrayContaining(["./examples/counter/counter.ts", "./dist/LICENSES.txt"]));

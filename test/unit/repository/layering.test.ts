@@ -108,6 +108,7 @@ const subFolders: Record<string, readonly string[]> = {
   storage: ["directory", "state", "journal", "leveldb", "base"],
   cli: [
     "commands",
+    "mirror",
     "ui",
     "party",
     "proposal",
@@ -173,7 +174,7 @@ describe("layering", () => {
       .flatMap(([file, text]) => imports(text).map((specifier) => `${file} imports ${specifier}`));
     expect(used.length).toBeGreaterThan(3);
     expect(
-      used.filter((line) => !/ imports (?:quorate\/(?:client|server)|node:[a-z]+|\.\/[a-z-]+\.ts)$/.test(line)),
+      used.filter((line) => !/ imports (?:quorate\/(?:client|verify|server)|node:[a-z]+|\.\/[a-z-]+\.ts)$/.test(line)),
     ).toEqual([]);
   });
 

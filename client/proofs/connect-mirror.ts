@@ -1,0 +1,20 @@
+/** `connectMirror` with the portable cryptography, so the same code runs in Node and in browsers. */
+import { portableCrypto } from "../../protocol/crypto/portable.ts";
+import { Mirror } from "./mirror.ts";
+import type { MirrorOptions } from "./mirror-types.ts";
+import { trustOf } from "./trust.ts";
+
+/**
+ * Returns a reader for mirrors of one prefix (docs/operating/mirrors.md). It needs no identity and no connection to the cluster, sends
+ * nothing before the first read, and need not be closed.
+ * @example
+ * ```ts
+ * const mirror = await connectMirror({ cluster, urls: ["https://keys.example/"] });
+ * const entry = await mirror.get("pub/alice"); // null only if the key is proven to be absent
+ * ```
+ * @throws QuorateError INVALID_ARGUMENT, CONFIG_INVALID; RECEIPT_INVALID for a cluster in crash mode
+ */
+export async function connectMirror<T = string>(options: MirrorOptions<T>): Promise<Mirror<T>> {
+  const { cluster, views, ...rest } = options;
+  return new Mirror(trustOf(portableCrypto, { cluster, views }), rest);
+}

@@ -1,0 +1,61 @@
+/** Turns the arguments of a reader into the range that an answer must prove, and the request for it. */
+import { hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { PAGE_ENTRIES_MAX } from "../../protocol/proofs/tree-hashes.ts";
+import { type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
+import { boundOf, continuationKey, countOf, keyOf } from "../base/arguments.ts";
+import { quoted } from "../base/text.ts";
+import type { MirrorPageOptions } from "./mirror-types.ts";
+
+export interface MirrorRequest {
+  readonly range: KeyRange;
+  readonly limit: number;
+  /** Relative to the URL of a mirror. Equal questions have equal targets, so that caches can answer them. */
+  readonly target: string;
+}
+
+export function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", message);
+}
+
+/** An ignored option, such as a misspelt `minRevision`, would weaken a read silently. */
+export function refuseOthers(options: object): void {
+  const [name] = Object.keys(options);
+  if (name !== undefined) throw invalid(`a reader of mirrors has no option ${quoted(name)} here`);
+}
+
+/** With a slash at its end. In a web page it may be relative. */
+export function baseUrl(text: string): string {
+  try {
+    const page = (globalThis as { location?: { href: string } }).location?.href;
+    const { protocol, username, password, search, origin, pathname } = new URL(text, page);
+    if (/^https?:$/.test(protocol) && username + password + search === "")
+      return origin + pathname.replace(/\/?$/, "/");
+  } catch {}
+  throw invalid("the URL of a mirror begins with http:// or https://, and has no password and no query");
+}
+
+export function requestOf(options: Omit<MirrorPageOptions, "minRevision" | "signal">): MirrorRequest {
+  const { key, prefix, from, to, limit = 0, continuation, ...others } = options;
+  refuseOthers(others);
+  if ([key, prefix, from ?? to].filter((given) => given !== undefined).length > 1) {
+    throw invalid("give either key, or prefix, or from and to");
+  }
+  const most = Math.min(countOf(limit, "limit") || PAGE_ENTRIES_MAX, PAGE_ENTRIES_MAX);
+  if (key !== undefined) {
+    const only = latin1(keyOf(key));
+    return { range: rangeOfKey(only), limit: most, target: `get?key=${escaped(only)}` };
+  }
+  const start = latin1(boundOf(prefix ?? from ?? ""));
+  const end = prefix !== undefined ? prefixEnd(start) : to === undefined ? null : latin1(boundOf(to));
+  const next = continuation === undefined ? start : latin1(continuationKey(continuation).key);
+  if (next < start) throw invalid("the continuation belongs to another range");
+  const range = { from: next, to: end };
+  if (end !== null && end <= range.from) throw invalid("the range is empty: it must end above its first key");
+  const bounds = `from=${escaped(range.from)}${end === null ? "" : `&to=${escaped(end)}`}`;
+  return { range, limit: most, target: `range?${bounds}&limit=${most}` };
+}
+
+function escaped(key: string): string {
+  return key.replace(/[^\w./~-]/g, (byte) => `%${hex(byte).toUpperCase()}`);
+}

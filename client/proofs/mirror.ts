@@ -1,0 +1,206 @@
+/**
+ * Reads from mirrors, which it does not trust (protocol section 12, "Mirrors"). Any fault of a mirror leads to the next
+ * one. mirror-answers.ts decides what is accepted.
+ */
+import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
+import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { encodeChain, encodeLink } from "../../protocol/membership/view-chain.ts";
+import type { ProvenEntry } from "../../protocol/proofs/proof-check.ts";
+import { receiptText } from "../../protocol/proofs/receipt.ts";
+import { refuseCrashMode, type Trust } from "../../protocol/proofs/verify.ts";
+import { AT, countOf, numberOf, textOfKey } from "../base/arguments.ts";
+import { pause } from "../base/cancelling.ts";
+import { systemClock } from "../base/clock.ts";
+import type { Key } from "../base/kv-types.ts";
+import { StoredEntry } from "../commands/entries.ts";
+import { download, type Patience } from "./download.ts";
+import { type Accepted, MirrorAnswers, viewOf } from "./mirror-answers.ts";
+import { baseUrl, invalid, type MirrorRequest, refuseOthers, requestOf } from "./mirror-requests.ts";
+import type {
+  MirrorEntry,
+  MirrorFault,
+  MirrorOptions,
+  MirrorPage,
+  MirrorPageOptions,
+  MirrorRangeOptions,
+  MirrorReadOptions,
+} from "./mirror-types.ts";
+
+/** The pause before mirrors that are behind are asked again. */
+const AGAIN_MS = 200;
+/** If all mirrors fail, the error has the first of these codes that one of them caused. */
+const WORST_FIRST: readonly ErrorCode[] = ["RECEIPT_INVALID", "STALE", "NOT_MIRRORED", "MIRROR_UNAVAILABLE"];
+
+/**
+ * Reads from mirrors. Every answer is a true state of the store, at most `maxAgeMs` old, and never older than an earlier answer. A read that
+ * no mirror answers so throws RECEIPT_INVALID (a false answer), STALE, NOT_MIRRORED (keys outside the prefix) or MIRROR_UNAVAILABLE.
+ */
+export class Mirror<T = string> {
+  readonly #clock = systemClock();
+  readonly #answers: MirrorAnswers;
+  readonly #timeoutMs: number;
+  readonly #codec: Exclude<MirrorOptions<T>["codec"], undefined>;
+  readonly #onFault: MirrorOptions<T>["onFault"];
+  /** The one that answered last is the first. */
+  #urls: readonly string[];
+
+  /** @internal Use `connectMirror()`. */
+  constructor(trust: Trust, options: Omit<MirrorOptions<T>, "cluster" | "views">) {
+    const { urls, maxAgeMs = 60_000, minRevision = 0n, timeoutMs = 10_000, codec, onFault, ...others } = options;
+    refuseOthers(others);
+    refuseCrashMode(trust.chain.genesis);
+    if (!Array.isArray(urls) || urls.length === 0) throw invalid("urls is a list with the URL of at least one mirror");
+    if (![maxAgeMs, timeoutMs].every((ms) => typeof ms === "number" && ms > 0)) {
+      throw invalid("maxAgeMs and timeoutMs are numbers of milliseconds above 0");
+    }
+    this.#urls = [...new Set(urls.map(baseUrl))];
+    this.#answers = new MirrorAnswers(trust, { maxAgeMs, minRevision: numberOf(minRevision) });
+    this.#timeoutMs = timeoutMs;
+    this.#codec = codec ?? { decode: text as (bytes: Uint8Array) => T };
+    this.#onFault = onFault;
+  }
+
+  /** No later answer is older than this revision. Give it as `minRevision` to a later reader. */
+  get revision(): bigint {
+    return BigInt(this.#answers.revision);
+  }
+
+  /** The views that this reader has verified. Give them as `views` to a later reader. */
+  get views(): Uint8Array {
+    return encodeChain(this.#answers.chain);
+  }
+
+  /**
+   * Returns the entry, or null if the key is proven to be absent.
+   * @throws QuorateError RECEIPT_INVALID, STALE, NOT_MIRRORED, MIRROR_UNAVAILABLE, DECODE_FAILED, ABORTED
+   */
+  async get(key: Key, options: MirrorReadOptions = {}): Promise<MirrorEntry<T> | null> {
+    if (key === undefined) throw invalid("the key is missing");
+    return (await this.page({ ...options, key })).entries[0] ?? null;
+  }
+
+  /**
+   * Returns all entries of the range in ascending order. Each page is complete at its own revision, and a later page may have a newer one.
+   * @throws the errors of `get`
+   */
+  async *range(options: MirrorRangeOptions): AsyncGenerator<MirrorEntry<T>, void, undefined> {
+    const { limit = Number.POSITIVE_INFINITY, pageSize = 0, ...rest } = options;
+    const size = countOf(pageSize, "pageSize") || Number.POSITIVE_INFINITY;
+    let continuation: string | undefined;
+    for (let left = countOf(limit, "limit"); left > 0; ) {
+      const page = await this.page({ ...rest, limit: Math.min(left, size), continuation });
+      yield* page.entries;
+      if (page.continuation === null) return;
+      left -= page.entries.length;
+      continuation = page.continuation;
+    }
+  }
+
+  /**
+   * Returns one key or the first entries of a range, with the revision, the time and the signers of the head.
+   * @throws the errors of `get`
+   */
+  async page(options: MirrorPageOptions): Promise<MirrorPage<T>> {
+    const { minRevision = 0n, signal, ...keys } = options;
+    const request = requestOf(keys);
+    const { url, head, parts, entries, next } = await this.#askAll(request, numberOf(minRevision), signal);
+    const following = entries[request.limit]?.key ?? next;
+    return {
+      entries: entries.slice(0, request.limit).map((entry) => this.#entryOf(entry)),
+      continuation: following === null ? null : AT + hex(following),
+      revision: BigInt(head.note.revision),
+      timeMs: head.note.timeMs,
+      view: head.view.id,
+      signers: head.signers.map(({ id }) => id),
+      url,
+      get receipt() {
+        return receiptText({ ...parts, links: head.chain.upTo(head.view.id).linksFrom(0).map(encodeLink) });
+      },
+    };
+  }
+
+  async #askAll(request: MirrorRequest, minRevision: number, signal: AbortSignal | undefined) {
+    const clock = this.#clock;
+    const patience = { clock, timeoutMs: this.#timeoutMs, signal };
+    const faults = new Map<string, QuorateError>();
+    let waitsUntil: number | undefined;
+    for (let urls = this.#urls; ; await pause(clock, AGAIN_MS, signal)) {
+      for (const url of urls) {
+        const accepted = await this.#ask(url, { request, minRevision, patience, faults });
+        if (accepted === null) continue;
+        this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
+        faults.delete(url);
+        for (const fault of faultsOf(faults)) this.#onFault?.(fault);
+        return { url, ...accepted };
+      }
+      urls = urls.filter((url) => ["BEHIND", "OLD_VIEW"].includes(`${faults.get(url)?.detail.reason}`));
+      waitsUntil ??= clock.monotonicMs() + this.#timeoutMs;
+      if (urls.length === 0 || clock.monotonicMs() >= waitsUntil) throw failure(faults);
+    }
+  }
+
+  /**
+   * Null after a fault. A stale answer may be a cache's, so the question is asked again with `min`. A mirror lets no cache
+   * keep an answer that is below `min`.
+   */
+  async #ask(
+    url: string,
+    read: { request: MirrorRequest; minRevision: number; patience: Patience; faults: Map<string, QuorateError> },
+  ): Promise<Accepted | null> {
+    const { request, minRevision, patience, faults } = read;
+    for (;;) {
+      const stale = faults.get(url)?.detail.revision;
+      const min = stale === undefined ? "" : `&min=${Math.max(Number(stale) + 1, minRevision, this.#answers.revision)}`;
+      try {
+        const answer = await download(url + request.target + min, patience);
+        return await this.#accept(answer, { url, range: request.range, minRevision, patience });
+      } catch (error) {
+        if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
+        faults.set(url, error);
+        if (error.code !== "STALE" || min !== "") return null;
+      }
+    }
+  }
+
+  async #accept(
+    answer: Uint8Array,
+    asked: { url: string; range: MirrorRequest["range"]; minRevision: number; patience: Patience },
+  ): Promise<Accepted> {
+    try {
+      return this.#answers.accept(answer, asked);
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.detail.reason !== "UNKNOWN_VIEW") throw error;
+      this.#answers.learn(await download(`${asked.url}views?min=${viewOf(answer)}`, asked.patience));
+      return this.#answers.accept(answer, asked);
+    }
+  }
+
+  #entryOf({ key, value, createRevision, modRevision, version, writer, timeMs }: ProvenEntry): MirrorEntry<T> {
+    const keyBytes = new Uint8Array(bytesOf(key));
+    const revisions = {
+      createRevision: BigInt(createRevision),
+      modRevision: BigInt(modRevision),
+      version: BigInt(version),
+    };
+    const entry = new StoredEntry(textOfKey(keyBytes), keyBytes, this.#codec.decode(value), revisions);
+    return Object.assign(entry, { writer: writer === null ? null : hex(writer), timeMs: timeMs || null });
+  }
+}
+
+function text(bytes: Uint8Array): string {
+  const decoded = textOf(bytes);
+  if (decoded !== null) return decoded;
+  throw new QuorateError("DECODE_FAILED", "the value is not UTF-8 text; give connectMirror another codec");
+}
+
+function faultsOf(faults: ReadonlyMap<string, QuorateError>): MirrorFault[] {
+  return [...faults].map(([url, { code, message }]) => ({ url, code, message }));
+}
+
+function failure(errors: ReadonlyMap<string, QuorateError>): QuorateError {
+  const rank = ({ code }: QuorateError): number => WORST_FIRST.indexOf(code);
+  const worst = [...errors.values()].reduce((a, b) => (rank(b) < rank(a) ? b : a));
+  const faults = faultsOf(errors);
+  const message = faults.map(({ url, message }) => `mirror ${url}: ${message}`).join(". ");
+  return new QuorateError(worst.code, message, { ...worst.detail, faults }, worst);
+}
