@@ -12,6 +12,7 @@ export type * from "./base/kv-types.ts";
 export { Lease, type LeaseId } from "./base/lease.ts";
 export type { Channel, ChannelClosed, ChannelEvents, Clock, Scheduled, Transport } from "./base/ports.ts";
 export type { QuorumListener } from "./base/quorum-news.ts";
+export { WriterNames } from "./commands/stamps.ts";
 export type * from "./commands/txn-types.ts";
 export type * from "./commands/watch-types.ts";
 export type { ConnectionFault } from "./connections/connection.ts";

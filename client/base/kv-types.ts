@@ -81,8 +81,36 @@ export interface PastOptions extends ReadOptions {
   readonly revision?: bigint | undefined;
 }
 
+/** Options of a read that can tell who made each change, and when. */
+export interface StampOptions {
+  /** Add `writer` and `timeMs` to each entry or change. False by default. */
+  readonly stamps?: boolean | undefined;
+}
+
+/** Options of `Kv.get` and `Kv.getMany`. */
+export interface GetOptions extends PastOptions, StampOptions {}
+
+/** Who made a change, and when. Both fields are present only with the option `stamps`. The replicas attest them; the writer has signed nothing. */
+export interface Stamped {
+  /**
+   * The id of the client: 64 hexadecimal digits, which `WriterNames` turns into a name. Null for a change from below level 6, and if the
+   * cluster deleted the key because its lease had ended.
+   */
+  readonly writer?: string | null;
+  /** The agreed time of the change, in milliseconds since 1970. Null for a change from below level 6. */
+  readonly timeMs?: number | null;
+}
+
+/** The result of `Kv.now`: the store has every change made before `timeMs` at `revision`, and none made after it. */
+export interface Now {
+  /** The newest revision of the store. */
+  readonly revision: bigint;
+  /** The time on which the replicas have agreed, in milliseconds since 1970. */
+  readonly timeMs: number;
+}
+
 /** A key and its revisions. */
-export interface KeyEntry {
+export interface KeyEntry extends Stamped {
   /** The key as text. Bytes that are not UTF-8 are shown as U+FFFD; `keyBytes` is exact. */
   readonly key: string;
   /** The exact bytes of the key. */
@@ -139,13 +167,13 @@ export interface RangeOptions extends Bounds, PastOptions {
 }
 
 /** Options of `Kv.range`. */
-export interface ScanOptions extends RangeOptions {
+export interface ScanOptions extends RangeOptions, StampOptions {
   /** How many entries each request fetches. By default each request fetches a full page (256 KiB or 10,000 entries). */
   readonly pageSize?: number | undefined;
 }
 
 /** Options of `Kv.page`. */
-export interface PageOptions extends RangeOptions {
+export interface PageOptions extends RangeOptions, StampOptions {
   /**
    * The `continuation` of the previous page; all other options must stay the same. To see one state on all pages, give
    * the `revision` of the first page.
@@ -194,7 +222,7 @@ export interface RevokeOptions extends WriteOptions {
 export interface CountOptions extends Bounds, PastOptions {}
 
 /** Options of `Kv.history`. */
-export interface HistoryOptions extends ReadOptions {
+export interface HistoryOptions extends ReadOptions, StampOptions {
   /** The greatest number of versions. By default all versions that the store keeps. */
   readonly limit?: number | undefined;
   /** Return only versions that are older than this revision. By default the newest version comes first. */

@@ -2,10 +2,11 @@
 import { bytesField, hex } from "../../protocol/base/bytes.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { textOfKey } from "../base/arguments.ts";
-import type { Entry, KeyEntry } from "../base/kv-types.ts";
+import type { Entry, KeyEntry, StampOptions } from "../base/kv-types.ts";
 import type { LeaseId } from "../base/lease.ts";
-import { StoredEntry, StoredKey, withJson } from "./entries.ts";
+import { StoredEntry, StoredKey, stampJson, withJson } from "./entries.ts";
 import type { Scope } from "./scope.ts";
+import { withStamp } from "./stamps.ts";
 import type { Deletion, KeyPut, Put } from "./watch-types.ts";
 
 class StoredKeyPut extends StoredKey implements KeyPut {
@@ -41,6 +42,7 @@ class StoredPut<T> extends StoredEntry<T> implements Put<T> {
 }
 
 class StoredDeletion implements Deletion {
+  declare readonly writer?: string | null;
   readonly type = "delete";
   readonly key: string;
   readonly keyBytes: Uint8Array;
@@ -53,7 +55,7 @@ class StoredDeletion implements Deletion {
   }
 
   toJSON(): object {
-    return { type: this.type, ...bytesField("key", this.keyBytes), revision: `${this.revision}` };
+    return { type: this.type, ...bytesField("key", this.keyBytes), revision: `${this.revision}`, ...stampJson(this) };
   }
 }
 
@@ -61,9 +63,13 @@ class StoredDeletion implements Deletion {
 export function changeOf<T>(
   scope: Scope<T>,
   change: WireChange,
-  { keysOnly = false, more }: { readonly keysOnly?: boolean | undefined; readonly more?: object },
+  {
+    keysOnly = false,
+    stamps,
+    more,
+  }: StampOptions & { readonly keysOnly?: boolean | undefined; readonly more?: object },
 ): Put<T> | KeyPut | Deletion {
-  const told = toldOf(scope, change, keysOnly);
+  const told = withStamp(toldOf(scope, change, keysOnly), change, { stamps });
   if (!more) return told;
   const toJSON = told.toJSON.bind(told);
   return withJson(Object.assign(told, more), () => ({ ...toJSON(), ...more }));

@@ -1,6 +1,6 @@
 /** The entries that `get`, `page` and `range` return, and their JSON form. */
 import { bytesField } from "../../protocol/base/bytes.ts";
-import type { Entry, KeyEntry } from "../base/kv-types.ts";
+import type { Entry, KeyEntry, Stamped } from "../base/kv-types.ts";
 
 interface Revisions {
   readonly createRevision: bigint;
@@ -9,6 +9,7 @@ interface Revisions {
 }
 
 export class StoredKey implements KeyEntry {
+  declare readonly writer?: string | null;
   readonly key: string;
   readonly keyBytes: Uint8Array;
   readonly createRevision: bigint;
@@ -30,7 +31,7 @@ export class StoredKey implements KeyEntry {
   toJSON(): object {
     const { createRevision, modRevision, version } = this;
     const revisions = { createRevision: `${createRevision}`, modRevision: `${modRevision}` };
-    return { ...bytesField("key", this.keyBytes), ...revisions, version: Number(version) };
+    return { ...bytesField("key", this.keyBytes), ...revisions, version: Number(version), ...stampJson(this) };
   }
 }
 
@@ -46,6 +47,10 @@ export class StoredEntry<T> extends StoredKey implements Entry<T> {
     const { value } = this;
     return { ...super.toJSON(), ...(value instanceof Uint8Array ? bytesField("value", value) : { value }) };
   }
+}
+
+export function stampJson({ writer, timeMs }: Stamped): Stamped {
+  return writer === undefined ? {} : { writer, timeMs: timeMs ?? null };
 }
 
 export function withJson<T extends object>(value: T, toJSON: () => object): T {

@@ -1,13 +1,14 @@
-/** Reads the history of a key, several keys at one revision, the limits of the history, and the level. */
+/** Reads a key, its history, several keys at one revision, the limits of the history, and the level. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
-import type { Entry, HistoryOptions, HistoryState, Key, PastOptions, ReadOptions } from "../base/kv-types.ts";
+import type { Entry, GetOptions, HistoryOptions, HistoryState, Key, ReadOptions } from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
-import type { Scope } from "./scope.ts";
+import { foundOf, type Scope } from "./scope.ts";
+import { readStamped, withStamp } from "./stamps.ts";
 import type { Deletion, KeyPut, Put } from "./watch-types.ts";
 
 export async function* versionsOf<T>(
@@ -16,19 +17,20 @@ export async function* versionsOf<T>(
   key: Key,
   options: HistoryOptions,
 ): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined> {
-  const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false } = options;
+  const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false, stamps } = options;
   let left = countOf(limit, "limit");
   let below = before === undefined ? 0 : numberOf(before);
   // No version is older than revision 1, and in the command 0 would mean "from the newest".
   if (before !== undefined && below <= 1) return;
   while (left > 0) {
     const size = Math.min(left, RANGE_ENTRIES_MAX);
-    const page = await commands.read(
+    const page = await readStamped(
+      commands,
       options,
       () => ({ type: "versions", key: scope.key(key), below, limit: size, keysOnly }) as const,
       versionsIn,
     );
-    for (const change of page.versions) yield changeOf(scope, change, { keysOnly });
+    for (const change of page.versions) yield changeOf(scope, change, { keysOnly, stamps });
     left -= page.versions.length;
     if (!page.more) return;
     const oldest = page.versions.at(-1);
@@ -51,6 +53,24 @@ export function entryAtOf(result: StoreResult): StoreResultOf<"entryAt"> {
   return result;
 }
 
+export function getEntry<T>(
+  commands: Commands,
+  scope: Scope<T>,
+  key: Key,
+  options: GetOptions,
+): Promise<Entry<T> | null> {
+  const get = () => ({ type: "get", key: scope.key(key) }) as const;
+  if (options.revision === undefined && !options.stamps) {
+    return commands.read(options, get, (result, command) => foundOf(scope, key, command.key, result));
+  }
+  const getAt = () => getAtCommand(scope, key, readRevisionOf(options.revision));
+  return readStamped(commands, options, options.revision === undefined ? get : getAt, (result) => {
+    if (result.type === "entryAt") return result.entry && withStamp(scope.entry(result.entry), result.entry, options);
+    const entry = foundOf(scope, key, scope.key(key), result);
+    return entry && withStamp(entry, result, options);
+  });
+}
+
 /**
  * The reads share a request, so they normally see one revision. Otherwise the older ones are repeated at the newest.
  */
@@ -58,17 +78,17 @@ export async function getMany<T>(
   commands: Commands,
   scope: Scope<T>,
   keys: readonly Key[],
-  options: PastOptions,
+  options: GetOptions,
 ): Promise<(Entry<T> | null)[]> {
   const asked = readRevisionOf(options.revision);
   const readAt = (key: Key, revision: number) =>
-    commands.read(options, () => getAtCommand(scope, key, revision), entryAtOf);
+    readStamped(commands, options, () => getAtCommand(scope, key, revision), entryAtOf);
   const read = await Promise.all(keys.map((key) => readAt(key, asked)));
   const newest = read.reduce((highest, { revision }) => Math.max(highest, revision), 0);
   const same = await Promise.all(
     read.map((each, index) => (each.revision === newest ? each : readAt(keys[index] as Key, newest))),
   );
-  return same.map(({ entry }) => entry && scope.entry(entry));
+  return same.map(({ entry }) => entry && withStamp(scope.entry(entry), entry, options));
 }
 
 export async function levelOf(commands: Commands, options: ReadOptions): Promise<number> {

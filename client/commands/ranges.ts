@@ -23,6 +23,7 @@ import type {
 import { refusal, unexpected } from "../base/results.ts";
 import type { Commands } from "./commands.ts";
 import type { Scope } from "./scope.ts";
+import { readStamped, withStamp } from "./stamps.ts";
 
 type AnyPage<T> = Page<KeyEntry | Entry<T>>;
 
@@ -44,12 +45,14 @@ export function pageCommand(
 
 export function pageOf<T>(
   scope: Scope<T>,
-  { keysOnly, reverse }: Pick<PageOptions, "keysOnly" | "reverse">,
+  options: Pick<PageOptions, "keysOnly" | "reverse" | "stamps">,
   result: StoreResult,
 ): AnyPage<T> {
   if (result.type !== "page" && result.type !== "pageAt") throw refusal(result);
+  const { keysOnly, reverse } = options;
   const entries: (KeyEntry | Entry<T>)[] = [];
-  for (const entry of result.entries) entries.push(keysOnly ? scope.keyEntry(entry) : scope.entry(entry));
+  for (const entry of result.entries)
+    entries.push(withStamp(keysOnly ? scope.keyEntry(entry) : scope.entry(entry), entry, options));
   const continuation = result.type === "page" ? afterLast(scope, result) : from(scope, result, reverse === true);
   return { entries, revision: BigInt(result.revision), continuation };
 }
@@ -65,7 +68,8 @@ function from(scope: Scope<unknown>, { next }: StoreResultOf<"pageAt">, reverse:
 }
 
 export function readPage<T>(commands: Commands, scope: Scope<T>, options: PageOptions): Promise<AnyPage<T>> {
-  return commands.read(
+  return readStamped(
+    commands,
     options,
     () => pageCommand(scope, options),
     (result) => pageOf(scope, options, result),

@@ -1,10 +1,10 @@
 /** The public types for watches and for the history of a key. */
-import type { Bounds, Entry, Key, KeyEntry } from "../base/kv-types.ts";
+import type { Bounds, Entry, Key, KeyEntry, Stamped, StampOptions } from "../base/kv-types.ts";
 import type { LeaseId } from "../base/lease.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
 
 /** Options of `Kv.watch`. Without `key`, `prefix`, `from` and `to` all keys are watched. */
-export interface WatchOptions extends Bounds {
+export interface WatchOptions extends Bounds, StampOptions {
   /** Watch only this key. Use either `key`, or `prefix`, or `from` and `to`. */
   readonly key?: Key | undefined;
   /**
@@ -51,7 +51,7 @@ export interface Put<T> extends KeyPut {
 }
 
 /** A key was deleted. */
-export interface Deletion {
+export interface Deletion extends Stamped {
   readonly type: "delete";
   /** The key as text. Bytes that are not UTF-8 are shown as U+FFFD; `keyBytes` is exact. */
   readonly key: string;

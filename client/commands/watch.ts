@@ -1,6 +1,7 @@
 /** `Kv.watch`: reads the options, and converts proven changes for the caller (docs/internals/store.md, "Watches"). */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { conditionOf } from "../base/arguments.ts";
@@ -8,10 +9,13 @@ import { aborted, onAbort } from "../base/cancelling.ts";
 import { guarded } from "../base/quorum-news.ts";
 import { refusal, unexpected } from "../base/results.ts";
 import { compacted } from "../watch/ending.ts";
+import type { Proven } from "../watch/proof.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
 import { withJson } from "./entries.ts";
+import { levelOf } from "./history.ts";
 import type { Scope, WireEntry } from "./scope.ts";
+import { readStamped, withStamp } from "./stamps.ts";
 import type { Change, WatchOptions } from "./watch-types.ts";
 
 /** `previous` reads so many entries at once, because each may be large. */
@@ -27,9 +31,29 @@ export async function* watch<T, O extends WatchOptions>(
     throw new QuorateError("INVALID_ARGUMENT", "the watch would tell nothing: puts and deletes are false");
   const range = rangeOf(scope, options);
   const after = fromRevision === undefined ? await newest(commands, range, signal) : before(fromRevision);
-  const { feed, close } = commands.service.watch({ ranges: [range], puts, deletes, keysOnly }, after);
+  const hasStamps = async (timeoutMs?: number) =>
+    (await levelOf(commands, { ...LINEARIZABLE, timeoutMs, signal })) >= HARDENING_LEVEL;
+  let stamps = options.stamps ? await hasStamps() : false;
+  const open = (from: number) => commands.service.watch({ ranges: [range], puts, deletes, keysOnly, stamps }, from);
+  let { feed, close } = open(after);
+  let reached = after;
+  const next = async (): Promise<Proven> => {
+    const proven = await feed.next();
+    // If the level was raised during the watch, these changes may have stamps. So they are fetched again.
+    if (options.stamps && !stamps && proven.changes.length > 0 && (await hasStamps(Number.POSITIVE_INFINITY))) {
+      if (ending) throw ending.error;
+      stamps = true;
+      close();
+      ({ feed, close } = open(reached));
+      return next();
+    }
+    reached = proven.upTo;
+    return proven;
+  };
+  let ending: { readonly error: unknown } | null = null;
   // The reader may never ask again, so the watch ends at the replicas at once.
   const end = (error: unknown): void => {
+    ending = { error };
     feed.fail(error, { atOnce: true });
     close();
   };
@@ -40,11 +64,11 @@ export async function* watch<T, O extends WatchOptions>(
   try {
     if (progress) yield told(progressAt(after));
     for (;;) {
-      const { upTo, changes } = await feed.next();
+      const { upTo, changes } = await next();
       const deleted = deletedPuts(options.previous ? changes : []);
       for (let at = 0; at < changes.length; at += TOLD_AT_ONCE) {
         const some = changes.slice(at, at + TOLD_AT_ONCE);
-        const entries = options.previous ? await entriesBefore(commands, some, { deleted, signal }) : [];
+        const entries = options.previous ? await entriesBefore(commands, some, { deleted, stamps, signal }) : [];
         for (const [index, change] of some.entries()) {
           if (signal?.aborted) throw aborted(signal);
           const entry = entries[index];
@@ -132,15 +156,17 @@ function deletedPuts(changes: readonly WireChange[]): ReadonlyMap<WireChange, Wi
   return deleted;
 }
 
+type Reading = Pick<WatchOptions, "stamps" | "signal">;
+
 function entriesBefore(
   commands: Commands,
   changes: readonly WireChange[],
-  { deleted, signal }: { deleted: ReadonlyMap<WireChange, WireChange>; signal: AbortSignal | undefined },
+  { deleted, ...how }: Reading & { deleted: ReadonlyMap<WireChange, WireChange> },
 ): Promise<(WireEntry | null)[]> {
   return Promise.all(
     changes.map((change) => {
       const put = deleted.get(change);
-      return put ? { ...put, modRevision: put.revision } : entryBefore(commands, change, signal);
+      return put ? { ...put, modRevision: put.revision } : entryBefore(commands, change, how);
     }),
   );
 }
@@ -149,11 +175,12 @@ function entriesBefore(
 async function entryBefore(
   commands: Commands,
   { key, revision, version }: WireChange,
-  signal: AbortSignal | undefined,
+  { stamps, signal }: Reading,
 ): Promise<WireEntry | null> {
   if (version === 1) return null;
-  const entry = await commands.read(
-    { ...LINEARIZABLE, timeoutMs: Number.POSITIVE_INFINITY, signal },
+  const entry = await readStamped(
+    commands,
+    { ...LINEARIZABLE, timeoutMs: Number.POSITIVE_INFINITY, stamps, signal },
     () => ({ type: "getAt", key, revision: revision - 1 }) as const,
     (result) => {
       if (result.type === "compacted") throw compacted(result.oldest);
@@ -171,8 +198,13 @@ function progressAt(upTo: number): object {
 }
 
 /** `entry` is the one before the change: null if there was none, undefined if the caller did not ask. */
-function toldOf<T>(scope: Scope<T>, change: WireChange, { keysOnly }: WatchOptions, entry?: WireEntry | null): object {
-  if (entry === undefined) return changeOf(scope, change, { keysOnly });
-  const previous = entry && (keysOnly ? scope.keyEntry(entry) : scope.entry(entry));
-  return changeOf(scope, change, { keysOnly, more: { previous } });
+function toldOf<T>(
+  scope: Scope<T>,
+  change: WireChange,
+  { keysOnly, stamps }: WatchOptions,
+  entry?: WireEntry | null,
+): object {
+  if (entry === undefined) return changeOf(scope, change, { keysOnly, stamps });
+  const previous = entry && withStamp(keysOnly ? scope.keyEntry(entry) : scope.entry(entry), entry, { stamps });
+  return changeOf(scope, change, { keysOnly, stamps, more: { previous } });
 }

@@ -7,6 +7,7 @@ import type {
   CasOptions,
   CountOptions,
   DeleteOptions,
+  GetOptions,
   HistoryOptions,
   PageOptions,
   PastOptions,
@@ -24,15 +25,16 @@ export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
 const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
 const READ: Known<ReadOptions> = { ...CALL, consistency: true, ordered: true };
 const PAST: Known<PastOptions> = { ...READ, revision: true };
+const GET: Known<GetOptions> = { ...PAST, stamps: true };
 const WRITE: Known<WriteOptions> = { ...CALL, deadlineMs: true };
 const DELETE: Known<DeleteOptions> = { ...WRITE, ifRevision: true };
 const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, lease: true };
 const CAS: Known<CasOptions<unknown>> = { ...WRITE, expect: true, value: true };
 const COUNT: Known<CountOptions> = { ...PAST, prefix: true, from: true, to: true };
-const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true } as const;
+const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true, stamps: true } as const;
 const PAGE: Known<PageOptions> = { ...RANGE, continuation: true };
 const SCAN: Known<ScanOptions> = { ...RANGE, pageSize: true };
-const HISTORY: Known<HistoryOptions> = { ...READ, limit: true, before: true, keysOnly: true };
+const HISTORY: Known<HistoryOptions> = { ...READ, limit: true, before: true, keysOnly: true, stamps: true };
 const LOCK: Known<LockOptions> = { signal: true, lease: true, onQuorum: true };
 
 const WATCH: Known<WatchOptions> = {
@@ -44,6 +46,7 @@ const WATCH: Known<WatchOptions> = {
   puts: true,
   deletes: true,
   keysOnly: true,
+  stamps: true,
   previous: true,
   progress: true,
   onQuorum: true,
@@ -52,8 +55,8 @@ const WATCH: Known<WatchOptions> = {
 
 const OPTIONS = {
   put: PUT,
-  get: PAST,
-  getMany: PAST,
+  get: GET,
+  getMany: GET,
   delete: DELETE,
   deletePrefix: WRITE,
   cas: CAS,
@@ -74,6 +77,7 @@ const OPTIONS = {
   compact: WRITE,
   raiseRevision: WRITE,
   historyState: READ,
+  now: CALL,
   watch: WATCH,
 } as const;
 

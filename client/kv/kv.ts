@@ -3,7 +3,7 @@
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
-import { conditionOf, numberOf, readRevisionOf } from "../base/arguments.ts";
+import { conditionOf, numberOf } from "../base/arguments.ts";
 import { cancellable } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
 import type { Codec } from "../base/codecs.ts";
@@ -16,15 +16,16 @@ import type {
   DeletedRange,
   DeleteOptions,
   Entry,
+  GetOptions,
   HistoryOptions,
   HistoryState,
   Key,
   KeyEntry,
   LeaseState,
+  Now,
   Outcome,
   Page,
   PageOptions,
-  PastOptions,
   PutOptions,
   ReadOptions,
   RevokeOptions,
@@ -35,17 +36,9 @@ import type {
 } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
 import { deletedOf, swapOf, writtenOf } from "../base/results.ts";
-import {
-  entryAtOf,
-  getAtCommand,
-  getMany,
-  historyStateOf,
-  levelOf,
-  oldestOf,
-  versionsOf,
-} from "../commands/history.ts";
+import { getEntry, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "../commands/history.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
-import { foundOf } from "../commands/scope.ts";
+import { nowOf } from "../commands/stamps.ts";
 import { watch } from "../commands/watch.ts";
 import type { Change, Deletion, KeyPut, Put, WatchOptions } from "../commands/watch-types.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
@@ -153,19 +146,9 @@ export class Kv<T> implements AsyncDisposable {
    * const before = entry && (await kv.get("color", { revision: entry.modRevision - 1n }));
    * ```
    */
-  async get(key: Key, options: PastOptions = {}): Promise<Entry<T> | null> {
+  async get(key: Key, options: GetOptions = {}): Promise<Entry<T> | null> {
     checkCall("get", options);
-    const { commands, scope } = this.#parts;
-    if (options.revision !== undefined) {
-      const revision = readRevisionOf(options.revision);
-      const { entry } = await commands.read(options, () => getAtCommand(scope, key, revision), entryAtOf);
-      return entry && scope.entry(entry);
-    }
-    return commands.read(
-      options,
-      () => ({ type: "get", key: scope.key(key) }) as const,
-      (result, command) => foundOf(scope, key, command.key, result),
-    );
+    return getEntry(this.#parts.commands, this.#parts.scope, key, options);
   }
 
   /**
@@ -178,7 +161,7 @@ export class Kv<T> implements AsyncDisposable {
    */
   async getMany<const K extends readonly Key[]>(
     keys: K,
-    options: PastOptions = {},
+    options: GetOptions = {},
   ): Promise<{ -readonly [I in keyof K]: Entry<T> | null }> {
     checkCall("getMany", options);
     const { commands, scope } = this.#parts;
@@ -507,6 +490,19 @@ export class Kv<T> implements AsyncDisposable {
   historyState(options: ReadOptions = {}): Promise<HistoryState> {
     checkCall("historyState", options);
     return this.#parts.commands.read(options, () => ({ type: "history" }) as const, historyStateOf);
+  }
+
+  /**
+   * Returns the newest revision and the time on which the replicas agree. The call is ordered like a write, and needs level 6.
+   * @throws the errors of `page`, and LEVEL_TOO_LOW
+   * @example
+   * ```ts
+   * const { revision, timeMs } = await kv.now();
+   * ```
+   */
+  now(options: CallOptions = {}): Promise<Now> {
+    checkCall("now", options);
+    return this.#parts.commands.repeat(options, () => ({ type: "now" }) as const, nowOf);
   }
 
   /**

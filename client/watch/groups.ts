@@ -45,8 +45,8 @@ export function groupsOf(watches: Iterable<Watch>): Watch[][] {
   return groups;
 }
 
-function kindOf({ wanted: { puts, deletes, keysOnly } }: Watch): number {
-  return Number(puts) + 2 * Number(deletes) + 4 * Number(keysOnly);
+function kindOf({ wanted: { puts, deletes, keysOnly, stamps = false } }: Watch): number {
+  return Number(puts) + 2 * Number(deletes) + 4 * Number(keysOnly) + 8 * Number(stamps);
 }
 
 function keyBytesOf({ wanted: { ranges } }: Watch): number {

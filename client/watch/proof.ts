@@ -13,7 +13,12 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
-import { encodeStoreResult, type WireChange } from "../../protocol/store/store-commands.ts";
+import {
+  encodeStoreResult,
+  type StampedChange,
+  type StoreResult,
+  type WireChange,
+} from "../../protocol/store/store-commands.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
 
 /** Of changes that wait for confirmation. All changes of one revision must fit, with `CHANGE_BYTES` each. */
@@ -24,6 +29,7 @@ const WAITING_MAX = 4_096;
 const DIGESTS_MAX = 32;
 /** The approximate memory that a change needs, without key and value. */
 const CHANGE_BYTES = 128;
+const STAMP_HELD_BYTES = 96;
 
 /** Covers the revisions after the member's last report, up to `upTo`. */
 export interface Report {
@@ -55,9 +61,18 @@ export interface Proven {
   readonly changes: readonly WireChange[];
 }
 
+interface ProofOptions {
+  readonly crypto: Pick<Crypto, "sha256">;
+  readonly view: View;
+  readonly after: number;
+  /** Then all changes are `StampedChange`s. */
+  readonly stamps?: boolean | undefined;
+}
+
 export class Proof {
   readonly #crypto: Pick<Crypto, "sha256">;
   readonly #view: View;
+  readonly #stamps: boolean;
   readonly #members: readonly Member[];
   /** The sender's changes, in order, until all members have confirmed them. */
   readonly #changes: WireChange[] = [];
@@ -69,7 +84,8 @@ export class Proof {
   /** By interval: `4-9` stands for the revisions 5 to 9. */
   readonly #digests = new Map<string, Digest>();
 
-  constructor({ crypto, view, after }: { crypto: Pick<Crypto, "sha256">; view: View; after: number }) {
+  constructor({ crypto, view, after, stamps = false }: ProofOptions) {
+    this.#stamps = stamps;
     this.#crypto = crypto;
     this.#view = view;
     this.#sent = after;
@@ -190,7 +206,10 @@ export class Proof {
     const known = this.#digests.get(name);
     if (known !== undefined) return known;
     const changes = this.#changes.slice(this.#indexAfter(after), this.#indexAfter(upTo));
-    const digest = this.#crypto.sha256(encodeResults([encodeStoreResult({ type: "changes", after, upTo, changes })]));
+    const report: StoreResult = this.#stamps
+      ? { type: "stampedChanges", after, upTo, changes: changes as StampedChange[] }
+      : { type: "changes", after, upTo, changes };
+    const digest = this.#crypto.sha256(encodeResults([encodeStoreResult(report)]));
     this.#keepDigest(name, digest);
     return digest;
   }
@@ -211,7 +230,7 @@ export class Proof {
     const changes = this.#changes.slice(this.#indexAfter(this.#taken), this.#indexAfter(upTo));
     this.#taken = upTo;
     this.#forget();
-    return { upTo, changes };
+    return { upTo, changes: this.#stamps ? eachStamped(changes as StampedChange[]) : changes };
   }
 
   /**
@@ -259,6 +278,15 @@ export class Proof {
   }
 }
 
+/** In a report, only the first change of each revision carries the stamp. */
+function eachStamped(changes: readonly StampedChange[]): StampedChange[] {
+  let first: StampedChange | undefined;
+  return changes.map((change) => {
+    if (first?.revision !== change.revision) first = change;
+    return { ...change, timeMs: first.timeMs, writer: first.writer };
+  });
+}
+
 function nameOf(after: number, upTo: number): string {
   return `${after}-${upTo}`;
 }
@@ -268,6 +296,6 @@ function contradict(member: Member): void {
   member.waiting.length = 0;
 }
 
-export function bytesOf({ key, value }: WireChange): number {
-  return CHANGE_BYTES + key.length + (value?.length ?? 0);
+export function bytesOf(change: WireChange): number {
+  return CHANGE_BYTES + change.key.length + (change.value?.length ?? 0) + ("writer" in change ? STAMP_HELD_BYTES : 0);
 }

@@ -20,6 +20,7 @@ import {
   type StoreCommand,
   type StoreCommandOf,
   type StoreResult,
+  type StoreResultOf,
 } from "../../protocol/store/store-commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
 import type { Replicas } from "../connections/replicas.ts";
@@ -46,7 +47,7 @@ const NOT_READY_MS_MAX = 2_000;
 const SILENCE_MS_MAX = 25_000;
 
 /** The watched keys, and which kinds of changes the watches want. */
-export type Wanted = Omit<StoreCommandOf<"watch">, "type" | "after">;
+export type Wanted = Omit<StoreCommandOf<"watch">, "type" | "after"> & { readonly stamps?: boolean };
 
 /** Sends requests to single replicas. */
 export interface Post {
@@ -161,7 +162,7 @@ export class Stream {
       return;
     }
     const result = this.#resultOf(position, reply);
-    if (result !== null && result.type !== "changes") {
+    if (result !== null && !this.#isReport(result)) {
       this.#ended(position, result);
       return;
     }
@@ -177,6 +178,16 @@ export class Stream {
       asked.againAt = this.#now + SILENCE_MS_MAX;
     }
     this.#deliver(proof);
+  }
+
+  #isReport(result: StoreResult): result is StoreResultOf<"changes" | "stampedChanges"> {
+    return result.type === (this.#options.wanted.stamps ? "stampedChanges" : "changes");
+  }
+
+  #requestAfter(after: number): LoneRequest {
+    const { stamps, ...wanted } = this.#options.wanted;
+    const command = { type: "watch", after, ...wanted } as const;
+    return this.#options.post.build(stamps ? { type: "stamped", command } : command);
   }
 
   get #now(): number {
@@ -313,23 +324,23 @@ export class Stream {
   #begin(): void {
     this.#stop();
     if (this.#over) return;
-    const { crypto, replicas, post, wanted } = this.#options;
+    const { crypto, replicas, wanted } = this.#options;
     const { view, connections } = replicas;
-    this.#proof = new Proof({ crypto, view, after: this.#after });
+    this.#proof = new Proof({ crypto, view, after: this.#after, stamps: wanted.stamps });
     this.#sender = replicas.nextReplier();
-    const request = post.build({ type: "watch", after: this.#after, ...wanted });
+    const request = this.#requestAfter(this.#after);
     for (const [position, { ready }] of connections.entries()) if (ready) this.#ask(position, request);
     this.#schedule();
   }
 
   #ask(position: number, request?: LoneRequest): void {
-    const { post, wanted } = this.#options;
+    const { post } = this.#options;
     const proof = this.#proof;
     const asked = this.#asked[position];
     if (proof === null || asked === undefined) return;
     if (asked.request) this.#unwatch([position], asked.request);
     proof.asked(position);
-    asked.request = request ?? post.build({ type: "watch", after: proof.proven, ...wanted });
+    asked.request = request ?? this.#requestAfter(proof.proven);
     const pauseMs = Math.min(SILENCE_MS_MAX, UNANSWERED_MS * 2 ** asked.attempts);
     asked.againAt = this.#now + (position === this.#sender ? Math.max(pauseMs, this.#lateMs) : pauseMs);
     asked.attempts++;

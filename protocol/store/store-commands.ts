@@ -6,7 +6,20 @@
  * `to` is the key and a zero byte. One read examines a bounded number of keys, so a page can be empty although `next`
  * is not null.
  */
-import { bool, bytes, decode, encode, type Infer, list, nullable, record, u32, u53, union } from "../base/codec.ts";
+import {
+  bool,
+  bytes,
+  decode,
+  encode,
+  type Infer,
+  list,
+  nullable,
+  record,
+  text,
+  u32,
+  u53,
+  union,
+} from "../base/codec.ts";
 import { FOUNDING_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../base/levels.ts";
 import {
   FRAME_BYTES_MAX,
@@ -87,6 +100,8 @@ export const storeCommandSchema = union({
   now: [26, {}],
   /** The same read, with the stamp of each entry. From level 6 on. */
   stamped: [27, { command: union(READS) }],
+  /** The name that the administrators have given to a client. From level 6 on. */
+  name: [28, { client: bytes({ min: 32, max: 32 }) }],
 });
 export type StoreCommand = Infer<typeof storeCommandSchema>;
 export type StoreCommandOf<T extends StoreCommand["type"]> = Extract<StoreCommand, { type: T }>;
@@ -155,6 +170,8 @@ export const storeResultSchema = union({
   stampedVersions: [27, { revision: u53, more: bool, versions: list(stampedChange, { max: RANGE_ENTRIES_MAX }) }],
   /** The changes of a revision have equal stamps, and only the first carries it: so the largest revision fits a frame. */
   stampedChanges: [28, { after: u53, upTo: u53, changes: list(stampedChange, { max: REVISION_CHANGES_MAX }) }],
+  /** Empty if the client has none. */
+  name: [29, { name: text({ max: 128 }) }],
 });
 /** The largest result is an answer to a watch, with up to nine items for each change: a list and eight fields. */
 const RESULT_ITEMS_MAX = 10 * REVISION_CHANGES_MAX;
@@ -196,6 +213,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   revokeLeaseOf: HARDENING_LEVEL,
   raiseRevision: HARDENING_LEVEL,
   now: HARDENING_LEVEL,
+  name: HARDENING_LEVEL,
   stamped: HARDENING_LEVEL,
 };
 

@@ -2,12 +2,13 @@
  * The table of commands: for each command of the key-value service, the rights it needs and how it is executed. Its codec and its level are
  * in protocol/store/store-commands.ts, because clients need them too.
  */
-import { latin1 } from "../../../protocol/base/bytes.ts";
+import { EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
 import { RAISED_REVISION_MAX, REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
 import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { Access, ExecutionContext, Resource } from "../contract.ts";
+import { NAME_SPACE } from "../state.ts";
 import { type KeyCommand, type KeyCommands, unlessEarly } from "./key-commands.ts";
 import type { KvStore } from "./kv-store.ts";
 import type { Leases } from "./leases.ts";
@@ -175,6 +176,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     query: ({ keys, meter }, { command }) =>
       command.type === "watch" ? NO_COMMAND : unlessEarly(keys.stamped(command, meter.alone())),
   },
+  name: { access: noKeys, ...smallQuery(nameOf) },
 
   level: { access: noKeys, ...smallQuery(({ level }) => ({ type: "level", level: level() })) },
   noop: { access: noKeys, ...largeQuery(noop) },
@@ -201,6 +203,11 @@ function raiseRevision({ store }: Parts, { revision }: StoreCommandOf<"raiseRevi
     return refused("INVALID_ARGUMENT", `the revision can be raised to at most ${RAISED_REVISION_MAX}`);
   }
   return { type: "compacted", oldest: store.raiseRevision(revision) };
+}
+
+/** The library writes these entries (names.ts), and every client may read them. */
+function nameOf({ store }: Parts, { client }: StoreCommandOf<"name">): StoreResult {
+  return { type: "name", name: latin1(store.named.get(NAME_SPACE + latin1(client)) ?? EMPTY) };
 }
 
 function noop(_parts: Parts, { replyBytes }: StoreCommandOf<"noop">): StoreResult {

@@ -97,8 +97,8 @@ export interface StoreHistory {
   /** Only for reports to operators. A service may leave it out. */
   readonly kept?: KeptHistory | undefined;
   /**
-   * The agreed time of a revision. Null if it is not reached, is from below level 6, or if its changes were removed. Once a
-   * batch was executed at level 6, the newest revision always has a time.
+   * The agreed time of a revision; for `compacted` it may be any time from then until the next revision. Null if the
+   * revision is not reached, or older than the one that the first batch at level 6 found.
    */
   timeOf?(revision: number): number | null;
   /** The changes above the revision `after`, oldest first. `after` must not be below `compacted`. */

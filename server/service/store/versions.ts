@@ -59,10 +59,10 @@ export class Versions {
     if (oldest && oldest.modRevision < below) yield changeOf(key, oldest);
   }
 
-  /** Null unless the log has a stamped change of this revision. */
+  /** From the stamp of this revision or, if its changes were removed, of the next. */
   timeOf(revision: number): number | null {
     const at = this.#log.firstAbove(revision - 1);
-    if (at === this.#log.end || this.#log.revision(at) !== revision) return null;
+    if (at === this.#log.end || this.#log.revision(at) > revision + 1) return null;
     return this.change(at).stamp?.()?.timeMs ?? null;
   }
 

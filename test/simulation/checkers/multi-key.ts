@@ -206,6 +206,7 @@ class LogIndex {
       case "conflict":
         return result.modRevision === 0 ? this.#whileAbsent(call) : this.#whilePresent(call, result.modRevision);
       case "noop":
+      case "name":
       case "level":
       case "refused":
       case "compacted":

@@ -12,7 +12,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
 
-type Type = Exclude<StoreCommand["type"], "revokeLeaseOf" | "raiseRevision" | "now" | "stamped">;
+type Type = Exclude<StoreCommand["type"], "revokeLeaseOf" | "raiseRevision" | "now" | "stamped" | "name">;
 
 const KEYS = ["a", "a/1", "a/2", "a/3", "a/4", "b", "b/1", "b/2", "b/3", "b/4", "c", "c/1", "n/0007", "n/1100", "é"];
 const BOUNDS = ["", "a", "a/2", "b", "b/3", "c", "n/", "n/0400", "n/1500", "z"];

@@ -1,0 +1,116 @@
+/** Reads with stamps, the agreed time, and the names of writers (protocol section 12, "Stamps"). */
+import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { isName } from "../../protocol/governance/names.ts";
+import { NO_STAMP, stampIn, type WireStamp } from "../../protocol/store/stamp.ts";
+import {
+  encodeStoreCommand,
+  type StoreCommand,
+  type StoreCommandOf,
+  type StoreResult,
+} from "../../protocol/store/store-commands.ts";
+import type { CallOptions, Now, ReadOptions, StampOptions } from "../base/kv-types.ts";
+import { atLevel, crowdedOut, readResult, refusal } from "../base/results.ts";
+import type { ServiceProxy } from "../session/service-proxy.ts";
+import type { Commands } from "./commands.ts";
+
+const NAME_KEPT_MS = 10_000;
+const NAMES_KEPT_MAX = 10_000;
+
+type Read = StoreCommandOf<"get" | "getAt" | "range" | "rangeAt" | "versions">;
+
+function stamped(read: Read): StoreCommand {
+  if (read.type === "get") return stamped({ ...read, type: "getAt", revision: 0 });
+  if (read.type === "range") return stamped({ ...read, type: "rangeAt", revision: 0 });
+  return { type: "stamped", command: read };
+}
+
+/** The entries keep the fields of their stamps. */
+function unwrapped(result: StoreResult): StoreResult {
+  if (result.type === "stampedEntryAt") return { ...result, type: "entryAt" };
+  if (result.type === "stampedPageAt") return { ...result, type: "pageAt" };
+  return result.type === "stampedVersions" ? { ...result, type: "versions" } : result;
+}
+
+function isBelowLevel(error: unknown): boolean {
+  return error instanceof QuorateError && error.code === "LEVEL_TOO_LOW";
+}
+
+/**
+ * Like `Commands.read`. With `stamps`, a `get` may be answered like a `getAt`, and a `range` like a `rangeAt`. Below level 6
+ * no version has a stamp, so the plain read gives the answer.
+ */
+export function readStamped<R>(
+  commands: Commands,
+  options: ReadOptions & StampOptions,
+  command: () => Read,
+  decode: (result: StoreResult) => R,
+): Promise<R> {
+  const plain = () => commands.read(options, command, decode);
+  if (!options.stamps) return plain();
+  return commands
+    .read(options, () => stamped(command()), unwrapped)
+    .then(decode, (error: unknown) => (isBelowLevel(error) ? plain() : Promise.reject(error)));
+}
+
+/** Adds `writer` and `timeMs` to an entry or a change if the caller has asked for them. `wire` is what it was made of. */
+export function withStamp<T extends object>(made: T, wire: object, { stamps }: StampOptions): T {
+  if (!stamps) return made;
+  const stamp = stampIn("writer" in wire ? (wire as WireStamp) : NO_STAMP);
+  return Object.assign(made, { writer: stamp?.writer ? hex(stamp.writer) : null, timeMs: stamp?.timeMs ?? null });
+}
+
+export function nowOf(result: StoreResult): Now {
+  if (result.type !== "now") throw refusal(result);
+  return { revision: BigInt(result.revision), timeMs: result.timeMs };
+}
+
+/**
+ * Finds the names that the administrators have given to writers. A name is read like a key, and needs no right. It is the client's present
+ * name, not that at the time of the write, and it is remembered for 10 seconds. Several clients may have one name, so show it with the
+ * beginning of the id.
+ * @example
+ * ```ts
+ * const names = new WriterNames(kv);
+ * const entry = await kv.get("color", { stamps: true });
+ * console.log(await names.of(entry?.writer), entry?.writer);
+ * ```
+ */
+export class WriterNames {
+  readonly #service: ServiceProxy;
+  readonly #known = new Map<string, { readonly name: string | null; readonly untilMs: number }>();
+
+  /** Reads through the connection `kv`, with its consistency. */
+  constructor(kv: { readonly service: ServiceProxy }) {
+    this.#service = kv.service;
+  }
+
+  /**
+   * Returns the name of the client with this id (64 hexadecimal digits), or null if it has none or there is no writer. Calls of one turn of
+   * the event loop share a request.
+   * @throws QuorateError INVALID_ARGUMENT, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED
+   */
+  async of(writer: string | null | undefined, options: CallOptions = {}): Promise<string | null> {
+    if (writer === null || writer === undefined) return null;
+    const known = this.#known.get(writer);
+    if (known && performance.now() < known.untilMs) return known.name;
+    const name = await this.#read(writer, options).catch((error: unknown) =>
+      isBelowLevel(error) ? null : Promise.reject(error),
+    );
+    if (this.#known.size >= NAMES_KEPT_MAX) this.#known.clear();
+    this.#known.set(writer, { name, untilMs: performance.now() + NAME_KEPT_MS });
+    return name;
+  }
+
+  async #read(writer: string, { timeoutMs, signal }: CallOptions): Promise<string | null> {
+    if (!/^[0-9a-f]{64}$/.test(writer)) {
+      throw new QuorateError("INVALID_ARGUMENT", "a writer is the id of a client: 64 hexadecimal digits in lower case");
+    }
+    const command = { type: "name", client: fromHex(writer) } as const;
+    const bytes = await this.#service.invokeUnordered(encodeStoreCommand(command), { timeoutMs, signal, crowdedOut });
+    const result = atLevel(command, readResult(bytes));
+    if (result.type !== "name") throw refusal(result);
+    // A local read believes one replica, and a name goes to terminals and pages.
+    return isName(result.name) ? result.name : null;
+  }
+}
