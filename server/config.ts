@@ -19,6 +19,7 @@ import { clusterFileFrom, fileText, jsonFileText, refuseKeyAsPath } from "../pro
 import { typingFault } from "../protocol/config/host-name.ts";
 import { quoted, settingFault } from "../protocol/config/json-text.ts";
 import { parseJoinFile } from "../protocol/config/member-file.ts";
+import { MIRRORED_NEEDS_BFT, mirroredFault } from "../protocol/config/mirrored.ts";
 import { keysFrom } from "../protocol/config/node-keys.ts";
 import {
   type Environment,
@@ -117,6 +118,13 @@ export const nodeFileSchema = z.strictObject({
       bytesMax: z.int().min(1_024).max(BATCH_BYTES_MAX).default(BATCH_BYTES_MAX),
     })
     .prefault({}),
+  /** The prefixes for which this replica signs heads, so that `kv mirror` can serve them. It gives no rights. */
+  mirrored: z
+    .array(z.string())
+    .refine((prefixes) => mirroredFault(prefixes) === null, {
+      error: ({ input }) => mirroredFault(input as string[]) ?? "",
+    })
+    .default([]),
 });
 export type NodeFile = z.input<typeof nodeFileSchema>;
 
@@ -165,6 +173,8 @@ export interface ServerConfig {
   readonly diskReserveBytes: number;
   readonly checkpointPeriod: number;
   readonly batch: { readonly requestsMax: number; readonly bytesMax: number };
+  /** The prefixes for which the replica keeps trees; none by default. */
+  readonly mirrored?: readonly string[];
   /** About environment variables that look like settings and are none. */
   readonly warnings?: readonly string[];
 }
@@ -200,6 +210,9 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
   const clusterFile = naming(sources.get("cluster"), () => readClusterFile(clusterPath));
   const cluster = clusterOf(nodeCrypto, clusterFile);
   const member = memberOf(cluster.view, node.replica) ?? joining(settings, cluster);
+  if (node.mirrored.length > 0 && cluster.view.mode === "cft") {
+    throw invalid(sources.get("mirrored") ?? settings.file, `${MIRRORED_NEEDS_BFT}; remove the setting mirrored`);
+  }
   const addresses = readAddresses(`${clusterPath}${ADDRESSES_SUFFIX}`, cluster.view);
   const keyPath = beside(node.keyFile);
   const identity = naming(sources.get("keyFile"), () => replicaIdentity(keyPath, member, clusterPath));
@@ -231,6 +244,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
     diskReserveBytes: node.diskReserveBytes,
     checkpointPeriod: node.checkpointPeriod,
     batch: node.batch,
+    mirrored: node.mirrored,
     warnings: settings.warnings,
   };
 }
@@ -274,7 +288,7 @@ function emptyVariable(variable: string): QuorateError {
 
 function refusal(error: z.ZodError, { file, sources, warnings }: Omit<NodeSettings, "node" | "beside">): QuorateError {
   const [issue] = error.issues;
-  const setting = issue?.path.join(".") ?? "";
+  const setting = issue?.path.filter((part) => typeof part === "string").join(".") ?? "";
   const source = sources.get(setting);
   if (issue && source !== undefined) {
     const isChoice = issue.code === "invalid_value" && issue.values.length > 1;

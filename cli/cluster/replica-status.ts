@@ -5,7 +5,8 @@
 import { z } from "zod";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
-import { REPLICAS_MAX } from "../../protocol/base/limits.ts";
+import { KEY_BYTES_MAX, REPLICAS_MAX } from "../../protocol/base/limits.ts";
+import { MIRRORED_MAX } from "../../protocol/config/mirrored.ts";
 import { type ClusterFile, keySchema } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import type { Asker } from "../terminal/io.ts";
@@ -72,6 +73,18 @@ const statusSchema = z.object({
     })
     .optional(),
   watches: count.optional(),
+  mirrored: z
+    .array(
+      z.object({
+        prefix: z.string().max(KEY_BYTES_MAX),
+        keys: count,
+        bytes: count,
+        waitingCuts: count,
+        headTimeMs: timeMs.nullable(),
+      }),
+    )
+    .max(MIRRORED_MAX)
+    .nullish(),
   pid: count.optional(),
   /** Since the replica's start. */
   requests: z.object({ admitted: count, unordered: count }).optional(),

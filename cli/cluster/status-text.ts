@@ -1,6 +1,7 @@
 /** The replicas' unproven reports, as the output of `kv status`. */
 
 import { versionText } from "../../files/version.ts";
+import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
@@ -88,6 +89,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     ...versionLines(cluster),
     ...turnLines(cluster),
     ...historyLines(cluster),
+    ...mirroredLines(cluster),
     ...diskLines(cluster),
     ...(wide ? roundTripTable(cluster) : roundTripLines(cluster)),
     ...triedLines(cluster),
@@ -145,6 +147,26 @@ function historyLines({ replicas }: ClusterStatus): string[] {
   const { oldest, changes, bytes, most } = newest.history;
   const limits = `${most.seconds} seconds, ${most.changes} changes, ${formatBytes(most.bytes)}`;
   return [`history from revision ${oldest} on: ${changes} changes, ${formatBytes(bytes)} (limits: ${limits})`];
+}
+
+/** A head needs a quorum of replicas that mirror its prefix. */
+function mirroredLines({ replicas, quorum }: ClusterStatus): string[] {
+  const trees = replicas.flatMap(({ replica, status }) =>
+    (status?.mirrored ?? []).map((tree) => ({ replica, ...tree })),
+  );
+  return [...new Set(trees.map(({ prefix }) => prefix))].sort().map((prefix) => {
+    const own = trees.filter((tree) => tree.prefix === prefix);
+    const idsOf = (some: typeof own): number[] => [...new Set(some.map(({ replica }) => replica))];
+    const listed = (ids: number[]): string => `${ids.length === 1 ? "replica" : "replicas"} ${ids.join(",")}`;
+    const most = (field: "keys" | "bytes"): number => Math.max(...own.map((tree) => tree[field]));
+    const [ids, late] = [idsOf(own), idsOf(own.filter(({ waitingCuts }) => waitingCuts > 1))];
+    return [
+      `mirrored ${quoted(prefix)}: ${listed(ids)}`,
+      `${most("keys")} keys, ${formatBytes(most("bytes"))}`,
+      ...(late.length > 0 ? [`heads are late at ${listed(late)}`] : []),
+      ...(ids.length < quorum ? [`no heads until ${quorum} running replicas have it in their setting mirrored`] : []),
+    ].join("; ");
+  });
 }
 
 function diskLines({ replicas }: ClusterStatus): string[] {
@@ -239,12 +261,12 @@ export function statusJson(cluster: ClusterStatus): string {
     const who = { replica, name, signKey };
     if (!status) return { ...who, reachable: false, state: problem };
     const { view, regency, leader, onProbation, decided, executed, revision, historyDigest } = status;
-    const { recovery, alarms, checkpoints, log, disk, history, watches } = status;
+    const { recovery, alarms, checkpoints, log, disk, history, watches, mirrored } = status;
     const lag = top - executed;
     const { level, newest: levelNewest } = levelsIn(status);
     const where = { view, regency, leader, onProbation, decided, executed, revision, lag, level, levelNewest };
     const roundTrips = trips.flatMap(({ from, to, milliseconds }) => (from === replica ? [{ to, milliseconds }] : []));
-    const more = { roundTrips, recovery, alarms, checkpoints, log, disk, history, watches };
+    const more = { roundTrips, recovery, alarms, checkpoints, log, disk, history, watches, mirrored };
     const build = { version: status.version ?? null, commit: status.commit ?? null };
     return { ...who, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });

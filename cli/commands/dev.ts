@@ -23,7 +23,7 @@ import { printableText } from "../terminal/text.ts";
 import { openDevControl } from "../ui/dev-control.ts";
 import { addClusterOptions, createCluster, type InitOptions, sizesText, toleranceWarning } from "./init.ts";
 
-type DevOptions = Pick<InitOptions, "replicas" | "mode" | "dir" | "basePort" | "faultModel" | "rotation">;
+type DevOptions = Pick<InitOptions, "replicas" | "mode" | "dir" | "basePort" | "faultModel" | "rotation" | "mirrored">;
 
 export function devCommand(io: Io): Command {
   return addClusterOptions(new Command("dev").description("run a whole cluster on this machine until Ctrl-C"))
@@ -34,7 +34,12 @@ export function devCommand(io: Io): Command {
           "If the directory does not exist, the command creates a new cluster in it, like kv init. An existing cluster keeps its data and\n" +
           "its settings. The command runs every replica of the cluster whose folder DIR/replica-N exists. Logs are in\n" +
           "DIR/replica-N/server.log. Ctrl-C stops all replicas. kv ui shows the cluster in your browser, and can make replicas fail.",
-        examples: ["kv dev", "kv dev --mode cft --dir three", "kv dev --replicas 7 --dir seven --base-port 7200"],
+        examples: [
+          "kv dev",
+          "kv dev --mirrored pub/ --dir mirrored",
+          "kv dev --mode cft --dir three",
+          "kv dev --replicas 7 --dir seven --base-port 7200",
+        ],
       }),
     )
     .action(async (options: DevOptions, command: Command) => {
@@ -71,6 +76,7 @@ async function existingOrNew(options: DevOptions, io: Io, command: Command): Pro
   const choice = chooseCluster({ cluster: join(options.dir, "cluster.json") });
   const view = await knownView(choice);
   if (!isNew) refuseOther(io, view, { options, command });
+  if (!isNew) await refuseUnmirrored(options, view);
   return { ...view, members: await knownMembers(choice) };
 }
 
@@ -93,6 +99,19 @@ function refuseOther(io: Io, view: View, { options, command }: { options: DevOpt
   if (command.getOptionValueSource("faultModel") === "cli" && options.faultModel !== faultModel) {
     const why = `${options.dir} holds a cluster of the ${faultModel} fault model`;
     throw new QuorateError("DIRECTORY_EXISTS", `${why}; name another with --dir`);
+  }
+}
+
+/** @throws QuorateError DIRECTORY_EXISTS, CONFIG_INVALID */
+async function refuseUnmirrored({ dir, mirrored }: DevOptions, view: View): Promise<void> {
+  if (mirrored === undefined) return;
+  const { readSettings } = await import("../../server/config.ts");
+  for (const { id } of membersIn(dir, view).here) {
+    const file = join(dir, `replica-${id}`, "node.yaml");
+    const { node } = readSettings(file, { env: {} });
+    if (mirrored.every((prefix) => node.mirrored.includes(prefix))) continue;
+    const todo = `write mirrored: ${JSON.stringify(mirrored)} into each node.yaml, or name another directory with --dir`;
+    throw new QuorateError("DIRECTORY_EXISTS", `${file} does not mirror these prefixes; ${todo}`);
   }
 }
 

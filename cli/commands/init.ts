@@ -21,6 +21,7 @@ import {
   requireFormat,
 } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
+import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { placeIn } from "../local/member-place.ts";
@@ -43,6 +44,7 @@ export interface InitOptions {
   readonly rotation?: number;
   readonly fromSnapshot?: string;
   readonly level?: number;
+  readonly mirrored?: readonly string[];
 }
 
 /** The smallest number of replicas that tolerates one fault. */
@@ -123,7 +125,8 @@ export function addClusterOptions(command: Command): Command {
         min: 0,
         max: LEVEL_NEWEST,
       }),
-    );
+    )
+    .addOption(mirroredOption());
 }
 
 export function initCommand(io: Io): Command {
@@ -189,6 +192,7 @@ export function initCommand(io: Io): Command {
           "kv init --mode cft --replicas 3",
           "kv init --dir prod --host 10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4 --clients listed",
           "kv init --dir wary --fault-model malicious",
+          "kv init --dir public --mirrored pub/",
           "kv init --dir restored --from-snapshot backup.qsnap --cluster cluster.json",
           "kv init --join --cluster cluster.json --dir replica-4 --host 10.0.0.5 --base-port 7000",
           "kv init --rotate-key replica-2/node.yaml",
@@ -225,6 +229,8 @@ function refuseMixed(options: InitCommandOptions, command: Command): void {
   if (id !== undefined && !join) throw usageError("--id can be used only with --join");
   if (replaces !== undefined && !join) throw usageError("--replaces can be used only with --join");
   if (unproven && fromSnapshot === undefined) throw usageError("--unproven can be used only with --from-snapshot");
+  if (options.mirrored && rotateKey !== undefined)
+    throw usageError("--mirrored and --rotate-key cannot be used together");
   if (!join && rotateKey === undefined) return;
   const founding = FOUNDING_OPTIONS.find((name) => command.getOptionValueSource(name) === "cli");
   if (founding === undefined) return;
@@ -242,9 +248,10 @@ async function prepareMember(
   const choice = chooseCluster(globals);
   const { dir, host, basePort, replaces } = options;
   const address = { host, clientPort: basePort, peerPort: basePort + 1, adminPort: basePort + 2 };
+  refuseUnmirrorable(options.mirrored, choice.file.mode);
   await followViews(globals, io, choice);
   const id = placeIn(await knownView(choice), { id: options.id, address, replaces });
-  await writeMember({ directory: dir, clusterFile: choice.file, id, address });
+  await writeMember({ directory: dir, clusterFile: choice.file, id, address, mirrored: options.mirrored });
   const file = join(dir, JOIN_FILE);
   if (format === "json") return await writeOut(io, `${JSON.stringify({ directory: dir, replica: id, join: file })}\n`);
   const change = replaces === undefined ? "add" : `replace ${replaces}`;
@@ -309,6 +316,7 @@ export async function createCluster(
   origin: NewOrigin | null = null,
   accept?: (file: ClusterFile) => Promise<void>,
 ): Promise<ClusterFile> {
+  refuseUnmirrorable(options.mirrored, options.mode);
   const { writeCluster } = await import("../local/write-cluster.ts");
   return await writeCluster({
     directory: options.dir,
@@ -323,6 +331,7 @@ export async function createCluster(
     ...(options.faultModel === undefined ? {} : { faultModel: options.faultModel }),
     ...(options.rotation === undefined ? {} : { rotation: options.rotation }),
     level: options.level,
+    mirrored: options.mirrored,
     origin,
     accept,
   });

@@ -3,6 +3,7 @@ import { Command, Option } from "commander";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
 import { DEFAULT_DIRECTORY, globalsOf, helpTail } from "../input/globals.ts";
+import { mirroredOption } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import type { FoundOptions } from "../party/settings.ts";
 import type { Io } from "../terminal/io.ts";
@@ -53,6 +54,7 @@ export function foundCommand(io: Io): Command {
       ),
     )
     .option("--signed-requests", "clients must sign every request")
+    .addOption(mirroredOption())
     .option("--from-snapshot <file>", "begin with the data of a snapshot of the cluster that --cluster names")
     .option("--keep", "with --from-snapshot: take over the clients' rights and names, the limits and the threshold")
     .option(

@@ -17,6 +17,7 @@ import {
   requireFormat,
 } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
+import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord } from "../input/pasted.ts";
 import { placeIn } from "../local/member-place.ts";
@@ -53,6 +54,7 @@ interface PartyInitOptions {
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
+  readonly mirrored?: readonly string[];
 }
 
 function partyInitCommand(io: Io): Command {
@@ -74,6 +76,7 @@ function partyInitCommand(io: Io): Command {
     .option("--join", "join the running cluster of --cluster instead of founding one")
     .addOption(id("--id <id>", "id of the new replica (default: the next unused id)"))
     .addOption(id("--replaces <id>", "id of the replica whose address the new one takes over"))
+    .addOption(mirroredOption("with --join: "))
     .addHelpText(
       "after",
       helpTail({
@@ -99,20 +102,23 @@ function partyInitCommand(io: Io): Command {
 
 async function initParty(io: Io, globals: Globals, name: string, options: PartyInitOptions): Promise<void> {
   const format = requireFormat(globals, ["simple", "json"]);
-  const { dir, host, basePort, replaces } = options;
+  const { dir, host, basePort, replaces, mirrored } = options;
   const address = { host, clientPort: basePort, peerPort: basePort + 1, adminPort: basePort + 2 };
   let joins: NewPartyFolder["joins"] = null;
   if (options.join) {
     const choice = chooseCluster(globals);
+    refuseUnmirrorable(mirrored, choice.file.mode);
     await followViews(globals, io, choice);
     const known = await knownAddresses(choice);
     joins = { clusterFile: choice.file, known, id: placeIn(known.chain.newest, { id: options.id, address, replaces }) };
   } else if (options.id !== undefined || replaces !== undefined) {
     throw usageError("--id and --replaces can be used only with --join");
+  } else if (mirrored) {
+    throw usageError("--mirrored needs --join here; to found a cluster, give it to kv party found");
   }
   const { writeParty } = await import("../party/write-party.ts");
   const { PARTY_FILE_SUFFIX, partyNamedKeys } = await import("../../protocol/governance/party-file.ts");
-  const party = await writeParty({ directory: dir, name, address, joins });
+  const party = await writeParty({ directory: dir, name, address, joins, mirrored });
   const partyFile = join(dir, name + PARTY_FILE_SUFFIX);
   const [replica, admin, client] = partyNamedKeys(nodeCrypto, party).map(hex);
   const joined = joins && { replica: joins.id, fingerprint: await fingerprintText(joins.clusterFile) };

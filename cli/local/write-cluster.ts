@@ -47,6 +47,8 @@ export interface NewCluster {
   readonly origin?: NewOrigin | null;
   /** The newest by default. */
   readonly level?: number | undefined;
+  /** The setting `mirrored` of every replica. */
+  readonly mirrored?: readonly string[] | undefined;
   /** The last check before the directory is created; if it throws, no files are left. */
   readonly accept?: ((file: ClusterFile) => Promise<void>) | undefined;
 }
@@ -114,7 +116,7 @@ async function writeFiles(directory: string, options: NewCluster): Promise<Clust
   for (const [replica, identity] of replicas.entries()) {
     const home = join(directory, `replica-${replica}`);
     mkdirSync(home, { mode: 0o700 });
-    writeFileSync(join(home, "node.yaml"), nodeFileText(replica, to), { mode: 0o600 });
+    writeFileSync(join(home, "node.yaml"), nodeFileText(replica, to, options.mirrored), { mode: 0o600 });
     writeKey(join(home, "replica.key"), "replica", identity);
     const data = join(home, "data");
     await prepareDataDirectory({ directory: data, clusterId: file.clusterId });
@@ -168,7 +170,7 @@ function clusterFileOf(
 }
 
 /** At the founding level the file has no setting `admin`, which the oldest releases would refuse. */
-function nodeFileText(replica: number, level: number): string {
+function nodeFileText(replica: number, level: number, mirrored: NewCluster["mirrored"]): string {
   const file: NodeFile = {
     format: 1,
     replica,
@@ -178,6 +180,7 @@ function nodeFileText(replica: number, level: number): string {
     ...(level > FOUNDING_LEVEL ? { admin: { access: "local" } } : {}),
     logLevel: "info",
     requestTimeoutMs: 1_000,
+    ...(mirrored ? { mirrored: [...mirrored] } : {}),
   };
   return `# One replica of a Quorate cluster; paths are relative to this file.\n${yamlText(file)}`;
 }

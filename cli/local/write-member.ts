@@ -31,37 +31,41 @@ export interface NewMember {
   readonly clusterFile: ClusterFile;
   readonly id: ReplicaId;
   readonly address: Address;
+  readonly mirrored?: readonly string[] | undefined;
+}
+
+interface JoiningFiles extends Pick<NewMember, "clusterFile" | "mirrored"> {
+  readonly member: Member;
+  readonly listen?: NodeFile["listen"];
 }
 
 /** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
 export async function writeMember(options: NewMember): Promise<Member> {
-  const { clusterFile, id, address } = options;
+  const { clusterFile, id, address, mirrored } = options;
   if (!isAddress(address)) throw new QuorateError("INVALID_ARGUMENT", `"${address.host}" is no host name or address`);
   return await writeDirectory(options.directory, async (staging) => {
     const identity = newIdentity(nodeCrypto);
     const member: Member = { id, ...address, signKey: identity.signKey, boxKey: identity.boxKey };
     writeFileSync(join(staging, "replica.key"), keyFileText("replica", identity), { mode: 0o600, flag: "wx" });
-    await writeJoiningFiles(staging, { clusterFile, member });
+    await writeJoiningFiles(staging, { clusterFile, member, mirrored });
     return member;
   });
 }
 
 /** All that a replica needs to join, but its key. */
-export async function writeJoiningFiles(
-  directory: string,
-  { clusterFile, member, listen }: { clusterFile: ClusterFile; member: Member; listen?: NodeFile["listen"] },
-): Promise<void> {
+export async function writeJoiningFiles(directory: string, files: JoiningFiles): Promise<void> {
+  const { clusterFile, member } = files;
   const { id: cluster } = clusterOf(nodeCrypto, clusterFile);
   writeFileSync(join(directory, "cluster.json"), clusterFileText(clusterFile), { mode: 0o644 });
   writeFileSync(join(directory, JOIN_FILE), joinFileText({ cluster, member }), { mode: 0o644 });
-  writeFileSync(join(directory, "node.yaml"), nodeFileText(member.id, listen), { mode: 0o600 });
+  writeFileSync(join(directory, "node.yaml"), nodeFileText(files), { mode: 0o600 });
   await prepareDataDirectory({ directory: join(directory, "data"), clusterId: clusterFile.clusterId });
 }
 
-function nodeFileText(replica: ReplicaId, listen: NodeFile["listen"]): string {
+function nodeFileText({ member, listen, mirrored }: JoiningFiles): string {
   const file: NodeFile = {
     format: 1,
-    replica,
+    replica: member.id,
     cluster: "cluster.json",
     join: JOIN_FILE,
     keyFile: "replica.key",
@@ -70,6 +74,7 @@ function nodeFileText(replica: ReplicaId, listen: NodeFile["listen"]): string {
     admin: { access: "local" },
     logLevel: "info",
     requestTimeoutMs: 1_000,
+    ...(mirrored ? { mirrored: [...mirrored] } : {}),
   };
   return `# A replica that joins a Quorate cluster; paths are relative to this file.\n${yamlText(file)}`;
 }

@@ -15,6 +15,7 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { modeText } from "../cluster/status-text.ts";
 import { type Globals, namedCluster, requireFormat } from "../input/globals.ts";
+import { refuseUnmirrorable } from "../input/mirrored.ts";
 import { programWord } from "../input/pasted.ts";
 import { foundable } from "../snapshot/foundable.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -29,16 +30,17 @@ import { type Written, writeFounding } from "./write-founding.ts";
 /** @throws QuorateError CONFIG_*, KEY_FILE_*, INVALID_ARGUMENT, DIRECTORY_EXISTS, SNAPSHOT_INVALID; CommandExit */
 export async function found(io: Io, globals: Globals, files: readonly string[], options: FoundOptions): Promise<void> {
   const format = requireFormat(globals, ["simple", "json"]);
-  const { dir: directory } = options;
+  const { dir: directory, mirrored } = options;
   const { parties, own } = await gatherParties(directory, files);
   const old = await refoundingFor(io, globals, options, parties);
   const settings = settingsOf(parties, options, old?.inherited ?? {});
+  refuseUnmirrorable(mirrored, settings.mode);
   const charter = charterOf(nodeCrypto, parties, { settings, ...old?.inCharter });
   const file = charteredClusterFile(nodeCrypto, charter);
   const cluster = clusterOf(nodeCrypto, file);
   const idOf = (party: Party): number => charter.parties.findIndex(({ name }) => name === party.name);
   const replica = idOf(own);
-  const written = await writeFounding({ directory, charter, replica, snapshot: old?.file ?? null });
+  const written = await writeFounding({ directory, charter, replica, snapshot: old?.file ?? null, mirrored });
   const rows = parties.map((party) => rowOf(party, idOf(party))).sort((a, b) => a.replica - b.replica);
   const fingerprint = fingerprintOf(cluster);
   const warnings = [...(old ? refoundingWarnings(old, parties) : []), ...settingsWarnings(parties.length, settings)];

@@ -27,6 +27,7 @@ export interface FoundOptions {
   readonly unproven?: true;
   readonly formerView?: true;
   readonly dropClient?: readonly string[];
+  readonly mirrored?: readonly string[];
 }
 
 export type InheritedSettings = Partial<Omit<CharterSettings, "level" | "f">>;

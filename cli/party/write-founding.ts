@@ -44,18 +44,20 @@ export interface Founding {
   readonly replica: ReplicaId;
   /** The path of the snapshot that the charter names. */
   readonly snapshot: string | null;
+  /** For node.yaml. It is no part of the charter. */
+  readonly mirrored?: readonly string[] | undefined;
 }
 
 /** "unchanged": the folder had this founding already. "replaced": it had another, which never ran. */
 export type Written = "founded" | "unchanged" | "replaced";
 
 /** @throws QuorateError DIRECTORY_EXISTS, CONFIG_INVALID (node.yaml) */
-export async function writeFounding({ directory, charter, replica, snapshot }: Founding): Promise<Written> {
+export async function writeFounding({ directory, charter, replica, snapshot, mirrored }: Founding): Promise<Written> {
   const at = (name: string): string => join(directory, name);
   const file = charteredClusterFile(nodeCrypto, charter);
   const { clusterId } = file;
   const texts = {
-    [NODE_FILE]: nodeFileText(at(NODE_FILE), replica),
+    [NODE_FILE]: nodeFileText(at(NODE_FILE), replica, mirrored),
     [CHARTER_FILE]: charterText(charter),
     [CLUSTER_FILE]: clusterFileText(file),
   };
@@ -115,13 +117,14 @@ function writtenOver(folders: { directory: string; data: string }, charter: Char
   throw new QuorateError("DIRECTORY_EXISTS", `${why}; ${todo}`, { directory });
 }
 
-/** An existing file keeps all that its operator has set. @throws QuorateError CONFIG_INVALID */
-function nodeFileText(path: string, replica: ReplicaId): string {
+/** An existing file keeps all else that its operator has set. @throws QuorateError CONFIG_INVALID */
+function nodeFileText(path: string, replica: ReplicaId, mirrored: Founding["mirrored"]): string {
   const existing = textIn(path);
   if (existing !== null) {
-    if (parseNodeFile(existing, path).replica === replica) return existing;
+    if (parseNodeFile(existing, path).replica === replica && !mirrored) return existing;
     const document = parseDocument(existing);
     document.set("replica", replica);
+    if (mirrored) document.set("mirrored", mirrored);
     return String(document);
   }
   const file: NodeFile = {
@@ -134,6 +137,7 @@ function nodeFileText(path: string, replica: ReplicaId): string {
     admin: { access: "local" },
     logLevel: "info",
     requestTimeoutMs: 1_000,
+    ...(mirrored ? { mirrored: [...mirrored] } : {}),
   };
   return `# The replica of one party of a Quorate cluster; paths are relative to this file.\n${yamlText(file)}`;
 }

@@ -40,10 +40,12 @@ export interface NewPartyFolder {
   readonly address: Address;
   /** Null for a party that will found a cluster. */
   readonly joins: { readonly clusterFile: ClusterFile; readonly known: KnownAddresses; readonly id: ReplicaId } | null;
+  /** Only for a party that joins. */
+  readonly mirrored?: readonly string[] | undefined;
 }
 
 /** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
-export async function writeParty({ directory, name, address, joins }: NewPartyFolder): Promise<Party> {
+export async function writeParty({ directory, name, address, joins, mirrored }: NewPartyFolder): Promise<Party> {
   if (!isPartyName(name)) throw new QuorateError("INVALID_ARGUMENT", `the name of a party ${PARTY_NAME_RULE}`);
   if (!isAddress(address)) throw new QuorateError("INVALID_ARGUMENT", `"${address.host}" is no host name or address`);
   if (ANY_HOST.test(address.host)) {
@@ -61,7 +63,7 @@ export async function writeParty({ directory, name, address, joins }: NewPartyFo
     writeFileSync(join(staging, name + PARTY_FILE_SUFFIX), partyFileText(file), { mode: 0o644, flush: true });
     if (!joins) return;
     const member = partyMember(party, joins.id);
-    await writeJoiningFiles(staging, { clusterFile: joins.clusterFile, member, listen: PARTY_LISTEN });
+    await writeJoiningFiles(staging, { clusterFile: joins.clusterFile, member, listen: PARTY_LISTEN, mirrored });
     writeKnown(join(staging, "cluster.json"), joins.known);
   });
   return party;

@@ -48,10 +48,21 @@ export function describesReplica(env: Environment): boolean {
 }
 
 /** What a variable's text means for its setting. The schema has yet to check it. */
-export function valueFrom(text: string, setting: Setting): string | number {
+export function valueFrom(text: string, setting: Setting): unknown {
   const { def } = (setting.schema as z.core.$ZodTypes)._zod;
+  if (def.type === "array") return listFrom(text);
   const isNumber = def.type === "number" || (def.type === "literal" && typeof def.values[0] === "number");
   return isNumber && /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) : text;
+}
+
+/** A JSON array, or texts with commas between them. Other text that begins with "[" stays, for the schema to refuse. */
+function listFrom(text: string): unknown {
+  if (!text.trimStart().startsWith("[")) return text.split(",").flatMap((item) => item.trim() || []);
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
 }
 
 /** A copy of `fields` with this value. A group of settings that is no object stays, for the schema to refuse. */

@@ -20,6 +20,9 @@ const NO_LINK = 0;
 const NODE_WORDS = 3;
 const BIT_AND_MARK = 2;
 const HASH_WORDS = HASH_BYTES / 4;
+/** Hashes lie in pages, so that a growing tree never copies them. */
+const PAGE_BITS = 10;
+const PAGE_HASHES = 1 << PAGE_BITS;
 /** A key's place in `#keys`, with the spare room of a growing array. */
 const POINTER_BYTES = 12;
 
@@ -36,21 +39,28 @@ function firstDifference(a: string, b: string): number {
   return 16 * at + (at === shorter ? 0 : Math.clz32(a.charCodeAt(at) ^ b.charCodeAt(at)) - 23);
 }
 
-function enlarged(words: Int32Array, length: number): Int32Array {
-  const larger = new Int32Array(length);
-  larger.set(words);
-  return larger;
+/** The place of a link's hash. */
+function placeOf(link: number): number {
+  return link > 0 ? 2 * link : 2 * ~link + 1;
+}
+
+function placeInPage(link: number): number {
+  return placeOf(link) & (PAGE_HASHES - 1);
+}
+
+/** Two views of the same memory. */
+interface HashPage {
+  readonly words: Int32Array;
+  readonly bytes: Uint8Array;
 }
 
 export class Tree {
   readonly #hasher: Hasher;
   readonly #nodeHasher: NodeHasher;
-  /** The arrays have room for this many nodes, and as many leaves. They never shrink. */
-  #capacity = 0;
-  #nodes: Int32Array = new Int32Array(0);
+  /** No array ever shrinks; the room of deleted keys is used again. */
+  #nodes = new Int32Array(0);
   /** The hash of node n, then that of leaf n. */
-  #hashes: Int32Array = new Int32Array(0);
-  #hashBytes: Uint8Array = new Uint8Array(0);
+  readonly #pages: HashPage[] = [];
   readonly #keys: string[] = [];
   readonly #freeLeaves: number[] = [];
   readonly #freeNodes: number[] = [];
@@ -74,7 +84,10 @@ export class Tree {
   /** Without the keys themselves. Only `heap` is in the JavaScript heap. */
   get memoryBytes(): { readonly heap: number; readonly arrays: number } {
     const pointers = this.#keys.length + this.#freeLeaves.length + this.#freeNodes.length;
-    return { heap: POINTER_BYTES * pointers, arrays: this.#nodes.byteLength + this.#hashes.byteLength };
+    return {
+      heap: POINTER_BYTES * pointers,
+      arrays: this.#nodes.byteLength + this.#pages.length * PAGE_HASHES * HASH_BYTES,
+    };
   }
 
   /** @param hash the result of `leafHash` */
@@ -127,8 +140,8 @@ export class Tree {
       if (this.#isMarked(left)) open.push(left);
       else if (this.#isMarked(right)) open.push(right);
       else {
-        this.#nodeHasher.setChild(0, this.#hashes, HASH_WORDS * this.#hashPlace(left));
-        this.#nodeHasher.setChild(1, this.#hashes, HASH_WORDS * this.#hashPlace(right));
+        this.#nodeHasher.setChild(0, this.#pageOf(left).words, HASH_WORDS * placeInPage(left));
+        this.#nodeHasher.setChild(1, this.#pageOf(right).words, HASH_WORDS * placeInPage(right));
         this.#storeHash(node, this.#nodeHasher.hash());
         this.#nodes[NODE_WORDS * node + BIT_AND_MARK] = 2 * this.#bit(node);
         open.pop();
@@ -240,11 +253,14 @@ export class Tree {
   #newLeaf(key: string): number {
     const leaf = this.#freeLeaves.pop() ?? this.#keys.length;
     this.#keys[leaf] = key;
-    if (leaf === this.#capacity) {
-      this.#capacity += (this.#capacity >> 2) + 64;
-      this.#nodes = enlarged(this.#nodes, NODE_WORDS * this.#capacity);
-      this.#hashes = enlarged(this.#hashes, 2 * HASH_WORDS * this.#capacity);
-      this.#hashBytes = new Uint8Array(this.#hashes.buffer);
+    if (NODE_WORDS * leaf === this.#nodes.length) {
+      const larger = new Int32Array(NODE_WORDS * (leaf + (leaf >> 2) + 64));
+      larger.set(this.#nodes);
+      this.#nodes = larger;
+    }
+    if (placeOf(~leaf) >> PAGE_BITS === this.#pages.length) {
+      const words = new Int32Array(PAGE_HASHES * HASH_WORDS);
+      this.#pages.push({ words, bytes: new Uint8Array(words.buffer) });
     }
     return ~leaf;
   }
@@ -269,16 +285,16 @@ export class Tree {
     return link < 0 ? this.#keys[~link] : undefined;
   }
 
-  #hashPlace(link: number): number {
-    return link > 0 ? 2 * link : 2 * ~link + 1;
+  #pageOf(link: number): HashPage {
+    return this.#pages[placeOf(link) >> PAGE_BITS] as HashPage;
   }
 
   #storeHash(link: number, hash: Digest): void {
-    writeText(this.#hashBytes, HASH_BYTES * this.#hashPlace(link), hash);
+    writeText(this.#pageOf(link).bytes, HASH_BYTES * placeInPage(link), hash);
   }
 
   #hashAt(link: number): Digest {
-    const at = HASH_BYTES * this.#hashPlace(link);
-    return latin1Slice(this.#hashBytes, at, at + HASH_BYTES);
+    const at = HASH_BYTES * placeInPage(link);
+    return latin1Slice(this.#pageOf(link).bytes, at, at + HASH_BYTES);
   }
 }

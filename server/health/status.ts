@@ -24,6 +24,7 @@ import type { Metrics } from "../network/admin/metrics.ts";
 import type { Links } from "../network/base/contract.ts";
 import type { Alarm } from "../ports/alarm.ts";
 import { standardError } from "../ports/log-output.ts";
+import type { TreeStatus } from "../proofs/trees.ts";
 import { abstentionIn } from "../recovery/claims.ts";
 import type { Heap } from "../replica/heap.ts";
 import type { KeptHistory } from "../service/store/contract.ts";
@@ -113,6 +114,8 @@ export interface ReplicaStatus {
   readonly history: (KeptHistory & { readonly oldest: string }) | null;
   /** Open watches at this replica. */
   readonly watches: number;
+  /** The tree of each mirrored prefix; null while no replica runs. */
+  readonly mirrored: readonly TreeStatus[] | null;
   /** Of the last executed instance, in hexadecimal digits; equal on replicas that executed the same batches. */
   readonly historyDigest: string;
   /** The level in force after the last executed instance. */
@@ -241,6 +244,7 @@ export class Health implements AdminRoutes {
     metrics.quorum = this.#view.quorum;
     metrics.weakQuorum = this.#view.weakQuorum;
     metrics.isLeader = false;
+    metrics.trees = running?.replica.trees.status ?? [];
     if (running) this.#measure(running);
     return metrics.text();
   }
@@ -328,7 +332,7 @@ export class Health implements AdminRoutes {
       plainClients: this.#parts.plainClients.status,
       recovery: host.recovery,
       alarms: this.#alarms,
-      memory: running ? heap.look(running.executor.heldBytes) : null,
+      memory: running ? heap.look(running.replica.heldBytes) : null,
       disk: await this.#disk(),
     };
     return status;
@@ -349,6 +353,7 @@ const IDLE = {
   clientsMustEncrypt: false,
   history: null,
   watches: 0,
+  mirrored: null,
   historyDigest: "",
   level: FOUNDING_LEVEL,
   holding: false,
@@ -375,6 +380,7 @@ function runningStatus({ replica, executor, gateway }: Running) {
     clientsMustEncrypt: executor.clientsMustEncrypt,
     history: historyOf(executor),
     watches: replica.intake.watches.count,
+    mirrored: replica.trees.status,
     historyDigest: hex(bytesOf(executor.applied.digest)),
     level: executor.level,
     holding,

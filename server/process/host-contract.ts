@@ -13,6 +13,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 import type { Verifier } from "../ports/verifier.ts";
+import type { Trees } from "../proofs/trees.ts";
 import type { Ending } from "../replica/contract.ts";
 import type { Driver } from "../replica/driver.ts";
 import type { Garbage } from "../replica/garbage.ts";
@@ -37,6 +38,7 @@ export interface LinkListener {
 /** What a replica keeps in memory from one view to the next. Everything else is on disk. */
 export interface Kept {
   readonly executor: Executor;
+  readonly trees: Trees;
   /** Votes of the old view that may be forgotten; null if they do not matter in the next. */
   readonly forgotten: Forgotten | null;
   readonly cautiousUntilUs: number;
@@ -58,6 +60,8 @@ export interface HostParts {
   readonly hooks?: RequestHooks;
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
+  /** The prefixes (latin1) for which the replica keeps trees. Default: none. */
+  readonly mirrored?: readonly string[] | undefined;
   /** The newest level to execute. Default: that of this release; tests may set another. */
   readonly levelNewest?: number;
   /** Smaller limits of the client table and the record, for the simulator. All replicas must have the same. */

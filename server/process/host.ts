@@ -132,7 +132,7 @@ export class Host implements HostView {
 
   lookAtHeap(): void {
     const stage = this.#stage;
-    if (stage.type === "replica") this.#parts.heap?.guard(stage.replica, stage.executor.heldBytes);
+    if (stage.type === "replica") this.#parts.heap?.guard(stage.replica, stage.replica.heldBytes);
   }
 
   /** A running replica still answers reads then. One that was started on a full disk waits. */

@@ -19,6 +19,7 @@ import type { Stage } from "../health/host-view.ts";
 import { removalsUpTo, retireWhenDone } from "../membership/retirement.ts";
 import type { Views } from "../membership/views.ts";
 import type { Gateway, Links } from "../network/base/contract.ts";
+import { Trees } from "../proofs/trees.ts";
 import { Driver } from "../replica/driver.ts";
 import { type Recovered, recover } from "../replica/recover.ts";
 import { settledFrom } from "../replica/settled.ts";
@@ -54,7 +55,8 @@ export interface ReplicaStageOptions {
 export async function replicaStage(options: ReplicaStageOptions): Promise<StageEnding> {
   const { parts, views, storage, kept, needless, interruption } = options;
   const { clock, garbage, heap, self } = parts;
-  const recovered = await (kept ? continued(kept, storage) : opened(parts, storage));
+  const trees = kept?.trees ?? new Trees(parts.crypto, parts.mirrored ?? []);
+  const recovered = await (kept ? continued(kept, storage) : opened(parts, storage, trees));
   const { executor } = recovered;
   const { view } = executor;
   const reached = Math.max(view.id, storage.journal.summary.regency.view);
@@ -64,10 +66,10 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     return { type: "transfer", reason: "the members of this replica's view are not those of the newest one" };
   }
   const forgotten = await options.rollback.write(storage, recovered.start.forgotten);
-  const replica = driverOf(options, recovered, startIn(options, recovered, forgotten));
+  const replica = driverOf(options, recovered, startIn(options, recovered, forgotten), trees);
   parts.incarnated?.(replica, executor);
   replica.space.diskLow = options.disk.low;
-  heap?.guard(replica, executor.heldBytes);
+  heap?.guard(replica, replica.heldBytes);
   let links: Links | null = null;
   let gateway: Gateway | null = null;
   try {
@@ -96,7 +98,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     const { forgotten: before, cautiousUntilUs } = replica.core;
     const after = forgottenAfter(executor.applied.instance, before);
     if (before && !after) await storage.journal.append([{ type: "remembered" }]);
-    return { type: "view", kept: { executor, forgotten: after, cautiousUntilUs } };
+    return { type: "view", kept: { executor, trees, forgotten: after, cautiousUntilUs } };
   } finally {
     await gateway?.close();
     await links?.close();
@@ -104,9 +106,10 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   }
 }
 
-async function opened(parts: HostParts, storage: Storage): Promise<Recovered> {
+async function opened(parts: HostParts, storage: Storage, trees: Trees): Promise<Recovered> {
+  const listener = trees.isEmpty ? undefined : trees;
   const { crypto, cluster, service, levelNewest, clientLimits, heap, garbage } = parts;
-  const recovered = await recover({ crypto, cluster, storage, service, levelNewest, clientLimits, heap });
+  const recovered = await recover({ crypto, cluster, storage, service, levelNewest, clientLimits, heap, listener });
   garbage?.collect();
   return recovered;
 }
@@ -153,6 +156,7 @@ function driverOf(
   { parts, views, storage, kept, rollback, disk, needless }: ReplicaStageOptions,
   { executor, settledFrom }: Recovered,
   start: Start,
+  trees: Trees,
 ): Driver {
   const { self, identityOf, crypto, options, clock, verifier, logger, observer, checkpointPeriod } = parts;
   const { view } = executor;
@@ -166,6 +170,7 @@ function driverOf(
     crypto,
     storage,
     executor,
+    trees,
     start,
     settledFrom,
     options: needless > 0 ? withoutCheckpoint(options, needless) : options,

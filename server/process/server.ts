@@ -1,6 +1,7 @@
 /** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
 import { statfs } from "node:fs/promises";
+import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
@@ -177,6 +178,7 @@ export async function startServer(
     ...application,
     options: consensusOptions(config),
     checkpointPeriod: config.checkpointPeriod,
+    mirrored: config.mirrored?.map((prefix) => latin1(utf8(prefix))),
     foundingUpgrades: readFoundingUpgrades(serverCrypto, dataDir, cluster),
     clock: realClock,
     verifier: threadPoolVerifier,

@@ -16,6 +16,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 import type { Verifier } from "../ports/verifier.ts";
+import type { Trees } from "../proofs/trees.ts";
 import type { OtherHistory } from "../recovery/other-histories.ts";
 import type { OpenIntakeStage } from "../requests/intake-stage/contract.ts";
 import type { RequestHooks } from "../requests/request-hooks.ts";
@@ -30,6 +31,8 @@ export interface ReplicaParts {
   readonly crypto: Crypto;
   readonly storage: Storage;
   readonly executor: Executor;
+  /** They follow the changes of this executor. */
+  readonly trees: Trees;
   readonly hooks: RequestHooks;
   readonly start: Start;
   /** See settled.ts. 0 if the state is right already. */

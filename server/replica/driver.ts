@@ -21,6 +21,7 @@ import type { Authenticate, CoreRecord, Effect, Input, Ticket } from "../consens
 import { Audience } from "../membership/audience.ts";
 import { ViewChange } from "../membership/view-change.ts";
 import type { ClientConnection, Gateway, Links } from "../network/base/contract.ts";
+import type { Trees } from "../proofs/trees.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
 import { Space } from "../requests/space.ts";
@@ -46,6 +47,7 @@ export class Driver {
   readonly space: Space;
   readonly wakeUp: WakeUp;
   readonly steps: StepRecorder;
+  readonly trees: Trees;
   readonly #parts: ReplicaParts;
   readonly #execution: Execution;
   readonly #viewChange: ViewChange;
@@ -111,6 +113,8 @@ export class Driver {
       leader: (regency, instance) => leaderOf(cluster.view, regency, instance),
       lastDecided: start.lastDecided.instance,
     });
+    this.trees = parts.trees;
+    this.trees.start({ guard: (work) => this.guard(work), ...parts });
     this.#execution = new Execution(parts, this);
     this.archive = new Archive({ ...parts, signer }, this);
     this.#viewChange = new ViewChange(parts, this);
@@ -149,6 +153,10 @@ export class Driver {
   /** The newest state with a root. If it is old or there is none, a checkpoint begins, which a later call finds. */
   requestProvenState(): { readonly instance: number; readonly root: Digest } | null {
     return this.archive.requestRoot(Math.max(1, this.executedInstance - PROVEN_STATE_AGE));
+  }
+
+  get heldBytes(): number {
+    return this.#parts.executor.heldBytes + this.trees.heldBytes;
   }
 
   get executionBacklog(): number {
@@ -540,6 +548,7 @@ export class Driver {
   close(): void {
     this.archive.close();
     this.wakeUp.cancel();
+    this.trees.stop();
     this.#viewChange.close();
   }
 }

@@ -59,9 +59,10 @@ export class Execution {
   next(): Executed | null {
     if (!this.due) return null;
     const { instance, digest, batch, envelopes } = this.#decided.shift() as Decision;
-    const { executor, clock, observer } = this.#parts;
+    const { executor, trees, clock, observer } = this.#parts;
     const sinceUs = clock.nowUs();
     const { level } = executor;
+    trees.beforeBatch(batch.timestampMs);
     const replies = executor.execute(batch, digest);
     const tookUs = clock.nowUs() - sinceUs;
     observer.phase("execute", tookUs / 1_000_000);

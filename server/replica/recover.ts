@@ -17,6 +17,7 @@ import type { InstanceRecord, Storage } from "../../storage/base/contract.ts";
 import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/state/restart.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
+import type { ChangeListener } from "../service/store/contract.ts";
 import type { Heap } from "./heap.ts";
 import { settledFrom } from "./settled.ts";
 
@@ -39,9 +40,11 @@ export interface RecoverOptions {
   readonly levelNewest?: number | undefined;
   readonly clientLimits?: ExecutorOptions["limits"];
   readonly heap?: Pick<Heap, "require" | "cacheBytesMax"> | undefined;
+  /** For the trees: is told of the stored changes, and of all later ones. */
+  readonly listener?: ChangeListener | undefined;
 }
 
-/** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL */
+/** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
 export async function recover(options: RecoverOptions): Promise<Recovered> {
   const { crypto, storage } = options;
   const { journal, state } = storage;
@@ -89,6 +92,9 @@ export async function loadedExecutor(options: RecoverOptions): Promise<Executor>
     limits: options.clientLimits,
     cacheBytesMax: heap?.cacheBytesMax,
   });
+  if (options.listener && !executor.listen(options.listener)) {
+    throw new QuorateError("CONFIG_INVALID", "only the key-value store can be mirrored; remove the setting mirrored");
+  }
   const strays: string[] = [];
   // A snapshot reads the tables without LevelDB, in half the CPU time and without leaving memory behind.
   const snapshot = await state.snapshot();

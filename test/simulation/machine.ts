@@ -63,6 +63,7 @@ export interface MachineParts {
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
   readonly clientLimits: HostParts["clientLimits"];
+  readonly mirrored?: HostParts["mirrored"];
   /** Its request verifier refuses one request in four. */
   readonly picky: boolean;
   readonly watcher: MachineWatcher;
@@ -208,6 +209,7 @@ export class Machine {
       options,
       checkpointPeriod,
       clientLimits: this.parts.clientLimits,
+      mirrored: this.parts.mirrored,
       levelNewest: this.levelNewest,
       foundingUpgrades: this.foundingUpgrades,
       ...(this.found ? { found: this.found } : {}),

@@ -16,7 +16,7 @@ import type {
 import type { OrderedReply } from "../../server/service/executor.ts";
 import { KvService } from "../../server/service/kv-service.ts";
 import { SERVICE_SPACE } from "../../server/service/state.ts";
-import type { StoreHistory } from "../../server/service/store/contract.ts";
+import type { ChangeListener, StoreHistory } from "../../server/service/store/contract.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 
 /** The key-value service with a sum over the hashes of its entries: the same set of entries, the same sum. */
@@ -90,6 +90,10 @@ export class RootedService implements Service {
   loadNamed(name: string, value: Uint8Array): void {
     this.#changed(name, value);
     this.#service.loadNamed(name, value);
+  }
+
+  listen(listener: ChangeListener): void {
+    this.#service.listen(listener);
   }
 
   retain(retention: Retention): void {

@@ -47,6 +47,8 @@ export interface WorldOptions {
   readonly workload: Workload;
   readonly consensus: ConsensusOptions;
   readonly checkpointPeriod: number;
+  /** The prefixes for which every replica keeps trees. */
+  readonly mirrored?: readonly string[] | undefined;
   readonly signedRequests: boolean;
   /** The replica whose request verifier refuses some of what all others take. */
   readonly picky?: ReplicaId | null;
@@ -150,9 +152,9 @@ export class World {
     });
     const watcher = this.#watcher();
     const { gateways } = this;
-    const { consensus, checkpointPeriod } = options;
+    const { consensus, checkpointPeriod, mirrored } = options;
     const parts = { cluster, crypto, scheduler, trace, links, gateways, watcher };
-    const shared = { ...parts, options: consensus, checkpointPeriod, clientLimits: options.clientLimits };
+    const shared = { ...parts, options: consensus, checkpointPeriod, mirrored, clientLimits: options.clientLimits };
     this.machines = identities.map(
       (self, number) => new Machine({ ...shared, number, self, picky: self === options.picky }),
     );

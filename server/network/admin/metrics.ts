@@ -32,6 +32,13 @@ interface Rejected {
   count: number;
 }
 
+interface TreeGauges {
+  readonly prefix: string;
+  readonly keys: number;
+  readonly bytes: number;
+  readonly waitingCuts: number;
+}
+
 export class Metrics {
   readonly registry = new Registry();
   // The driver sets these values.
@@ -68,6 +75,7 @@ export class Metrics {
   logLinesLost = 0;
   /** Null while no state is fetched. */
   transfer: TransferGauges | null = null;
+  trees: readonly TreeGauges[] = [];
   #checkpoint = { instance: 0, bytes: 0, seconds: 0 };
   readonly #requests = new Map<string, number>();
   readonly #fetches = new Map<string, number>();
@@ -82,6 +90,7 @@ export class Metrics {
     this.#publishNumbers();
     this.#publishMaps();
     this.#publishTransfer();
+    this.#publishTrees();
     this.#batchRequests = new Distribution(this.registry, {
       name: "quorate_batch_requests",
       help: "Requests in each decided batch",
@@ -278,6 +287,27 @@ export class Metrics {
         if (now) this.set({ phase: now.phase, donor: now.donor === null ? "none" : String(now.donor) }, 1);
       },
     });
+  }
+
+  #publishTrees(): void {
+    const trees = (): readonly TreeGauges[] => this.trees;
+    const gauges = [
+      ["quorate_tree_keys", "Keys in the tree of a mirrored prefix", "keys"],
+      ["quorate_tree_bytes", "Memory of the tree of a mirrored prefix", "bytes"],
+      ["quorate_tree_waiting_cuts", "Cuts that the tree of a mirrored prefix has yet to take in", "waitingCuts"],
+    ] as const;
+    for (const [name, help, field] of gauges) {
+      new Gauge({
+        name,
+        help,
+        labelNames: ["prefix"],
+        registers: [this.registry],
+        collect() {
+          this.reset();
+          for (const tree of trees()) this.set({ prefix: tree.prefix }, tree[field]);
+        },
+      });
+    }
   }
 
   #publishMaps(): void {

@@ -363,7 +363,7 @@ export class KvStore implements Store, StoreHistory {
     if (content.version === 0 && this.#keys.versions.get(slot) === 0) throw new Malformed("STORED_DELETION");
     this.#record({ slot, revision, index, bytes: value.length }, content);
     this.#revision = revision;
-    this.#tell(content.key, revision, value);
+    this.#tell(content.key, slot, revision, value);
   }
 
   /**
@@ -465,11 +465,13 @@ export class KvStore implements Store, StoreHistory {
     this.#entries.add(changeName(revision, index), writer.view());
     this.#record({ slot, revision, index, bytes: writer.length }, header);
     this.#written(key);
-    this.#tell(key, revision, writer.view());
+    this.#tell(key, slot, revision, writer.view());
   }
 
-  #tell(key: string, revision: number, entry: Uint8Array): void {
-    if (this.listener?.wants(key)) this.listener.changed(changeIn(key, revision, readChange(entry, revision)));
+  /** The listener gets the string of the key table, so that keeping it costs no memory. */
+  #tell(key: string, slot: number, revision: number, entry: Uint8Array): void {
+    if (!this.listener?.wants(key)) return;
+    this.listener.changed(changeIn(this.#keys.key(slot), revision, readChange(entry, revision)));
   }
 
   /** Records a change in memory as the newest one of its key. */

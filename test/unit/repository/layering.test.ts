@@ -32,6 +32,7 @@ const layers = [
   "network",
   "snapshot",
   "requests",
+  "proofs",
   "archive",
   "membership",
   "governance",

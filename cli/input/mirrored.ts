@@ -1,0 +1,22 @@
+/** The option --mirrored of the commands that write a node.yaml. */
+import { Option } from "commander";
+import { MIRRORED_NEEDS_BFT, mirroredFault } from "../../protocol/config/mirrored.ts";
+import type { Mode } from "../../protocol/ordering/view.ts";
+import { usageError } from "../terminal/exit.ts";
+
+export function mirroredOption(when = ""): Option {
+  const text = `${when}let kv mirror serve this prefix (sets mirrored in node.yaml); may be repeated`;
+  return new Option("--mirrored <prefix>", text).argParser((prefix, earlier: readonly string[] = []) => [
+    ...earlier,
+    prefix,
+  ]);
+}
+
+/** @throws CommandExit (usage) */
+export function refuseUnmirrorable(prefixes: readonly string[] | undefined, mode: Mode): void {
+  if (prefixes === undefined) return;
+  // Node.js puts this character for bytes that are not UTF-8, and node.yaml refuses it.
+  if (prefixes.some((prefix) => prefix.includes("\ufffd"))) throw usageError("--mirrored: a prefix must be UTF-8");
+  const fault = mode === "cft" ? MIRRORED_NEEDS_BFT : mirroredFault(prefixes);
+  if (fault !== null) throw usageError(`--mirrored: ${fault}`);
+}

@@ -1,0 +1,140 @@
+/**
+ * The tree of one mirrored prefix, which follows the store at a distance (protocol section 12, "Trees and heads").
+ *
+ * 1. The tree, then the changes of the waiting cuts in order, then the open changes give the state of the prefix.
+ * 2. A root is taken only when the tree has all changes up to its cut, and no later one.
+ * 3. A change or a cut takes a time that does not depend on the tree. At most `CUTS_MAX` cuts wait.
+ */
+import { type Digest, prefixEnd } from "../../protocol/base/bytes.ts";
+import { Tree } from "../../protocol/proofs/tree.ts";
+import type { Hasher } from "../../protocol/proofs/tree-hashes.ts";
+import type { KeyRange } from "../../protocol/store/key-ranges.ts";
+
+export const HEADS_KEPT = 64;
+/** If more cuts wait, only those with a multiple of `MERGED_MS` get a head. Late replicas still have these in common. */
+const CUTS_BEFORE_MERGING = 8;
+const MERGED_MS = 8_000;
+const CUTS_MAX = 16;
+/** While cuts are merged, an older one gets no head: readers would refuse it anyway. */
+const MERGED_AGE_MS_MAX = 64_000;
+/** One call of `work` passes about this many nodes, or hashes that many. Either takes well under a millisecond. */
+const UNIT_STEPS = 4_096;
+const UNIT_HASHES = 256;
+/** A start puts changes directly into the tree until they have passed more than this many nodes on average. */
+const LOADING_STEPS_MAX = 128;
+/** An entry of a Map, and its hash. */
+const CHANGE_BYTES = 100;
+
+/** `revision` was the newest one at each whole second from `fromMs` to `toMs`. */
+export interface Span {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly revision: number;
+}
+
+export interface Head extends Span {
+  readonly root: Digest;
+}
+
+/** By key, the hash of its leaf, or null if it was deleted. */
+type Changes = Map<string, Digest | null>;
+
+interface Cut {
+  /** Null if the cut gets no head. */
+  span: Span | null;
+  readonly size: number;
+  readonly changes: Iterator<[string, Digest | null]>;
+}
+
+export class PrefixTree {
+  readonly range: KeyRange;
+  readonly #tree: Tree;
+  #open: Changes = new Map();
+  readonly #waiting: Cut[] = [];
+  readonly #heads: Head[] = [];
+  /** Up to this count of `Tree.steps`, changes go directly into the tree. -1 once they do not. */
+  #loadingSteps = UNIT_STEPS;
+
+  constructor(hasher: Hasher, prefix: string) {
+    this.range = { from: prefix, to: prefixEnd(prefix) };
+    this.#tree = new Tree(hasher);
+  }
+
+  get keys(): number {
+    return this.#tree.size;
+  }
+
+  get waitingCuts(): number {
+    return this.#waiting.length;
+  }
+
+  get newestHead(): Head | null {
+    return this.#heads.at(-1) ?? null;
+  }
+
+  get memoryBytes(): Tree["memoryBytes"] {
+    const { heap, arrays } = this.#tree.memoryBytes;
+    const changes = this.#waiting.reduce((sum, { size }) => sum + size, this.#open.size);
+    return { heap: heap + CHANGE_BYTES * changes, arrays };
+  }
+
+  changed(key: string, hash: Digest | null): void {
+    if (this.#tree.steps > this.#loadingSteps) this.#open.set(key, hash);
+    else {
+      this.#loadingSteps += LOADING_STEPS_MAX;
+      this.#apply(key, hash);
+    }
+  }
+
+  /** From now on, only `work` changes the tree. */
+  loaded(): void {
+    if (this.#loadingSteps < 0) return;
+    this.#loadingSteps = -1;
+    this.cut(null);
+  }
+
+  /** Closes the open changes, unless too many cuts wait. */
+  cut(span: Span | null): void {
+    if (this.#waiting.length > CUTS_BEFORE_MERGING) {
+      const oldestMs = (span?.toMs ?? 0) - MERGED_AGE_MS_MAX;
+      for (const cut of this.#waiting) if (!isCommon(cut.span) || cut.span.toMs < oldestMs) cut.span = null;
+      if (!isCommon(span) || this.#waiting.length >= CUTS_MAX) return;
+    }
+    this.#waiting.push({ span, size: this.#open.size, changes: this.#open.entries() });
+    this.#open = new Map();
+  }
+
+  /** Does one small unit of work. False if none is left. */
+  work(): boolean {
+    const tree = this.#tree;
+    const [cut] = this.#waiting;
+    if (cut === undefined) return !tree.rehash(UNIT_HASHES);
+    const end = tree.steps + UNIT_STEPS;
+    for (let change = cut.changes.next(); !change.done; change = cut.changes.next()) {
+      this.#apply(change.value[0], change.value[1]);
+      if (tree.steps >= end) return true;
+    }
+    if (cut.span !== null) {
+      if (!tree.rehash(UNIT_HASHES)) return true;
+      this.#heads.push({ root: tree.root(), ...cut.span });
+      if (this.#heads.length > HEADS_KEPT) this.#heads.shift();
+    }
+    this.#waiting.shift();
+    return true;
+  }
+
+  /** "waiting" if `work` has yet to make it; null if there will be none. */
+  headAt(timeMs: number): Head | "waiting" | null {
+    const holds = (span: Span | null): boolean => span !== null && span.fromMs <= timeMs && timeMs <= span.toMs;
+    return this.#heads.find(holds) ?? (this.#waiting.some(({ span }) => holds(span)) ? "waiting" : null);
+  }
+
+  #apply(key: string, hash: Digest | null): void {
+    if (hash === null) this.#tree.delete(key);
+    else this.#tree.set(key, hash);
+  }
+}
+
+function isCommon(span: Span | null): span is Span {
+  return span !== null && span.toMs - (span.toMs % MERGED_MS) >= span.fromMs;
+}
