@@ -103,6 +103,13 @@ groups:
           summary: "Other replicas refuse messages of replica {{ $labels.from }} ({{ $labels.code }})"
           todo: Open the console with kv ui. It shows whether the replica contradicts the others, or is only slow.
 
+      - alert: QuorateContradiction
+        expr: quorate_contradiction > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has evidence that replica {{ $labels.replica }} signed two different votes"
+          todo: Check the file that the alarm CONTRADICTION names with kv verify, and follow docs/operating/recovery.md.
+
       - alert: QuorateStatesDiffer
         expr: increase(quorate_root_mismatches_total[10m]) > 0
         labels: { severity: critical }

@@ -239,6 +239,17 @@ export function writeStatement(cluster: Digest, statement: WriteStatement): Uint
   return writer.u53(statement.instance).rawLatin1(statement.digest).finish();
 }
 
+export interface SignedWrite {
+  readonly digest: Digest;
+  readonly signature: Uint8Array;
+}
+
+/** Two WRITEs of one member for one ballot, with different digests. */
+export interface Equivocation extends Omit<WriteStatement, "digest"> {
+  readonly replica: number;
+  readonly writes: readonly [SignedWrite, SignedWrite];
+}
+
 /** What a SIGNED_ACCEPT signs. */
 export function acceptStatement(cluster: Digest, statement: WriteStatement): Uint8Array {
   const writer = writeTag(new Writer(128), "quorate/accept/1", cluster).u32(statement.view).u32(statement.regency);

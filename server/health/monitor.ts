@@ -7,6 +7,7 @@ import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import { ClockAlarms } from "./clock-alarms.ts";
 import { DiskReserve } from "./disk-reserve.ts";
+import type { EvidenceFiles } from "./evidence-files.ts";
 import type { FoundingWatch } from "./founding-watch.ts";
 import type { HostView } from "./host-view.ts";
 import { CatchingUpReport } from "./recovery-report.ts";
@@ -20,6 +21,7 @@ export interface MonitorParts {
   readonly host: HostView;
   readonly founding: FoundingWatch;
   readonly voters: Voters;
+  readonly evidence: Pick<EvidenceFiles, "look">;
   readonly config: Pick<ServerConfig, "dataDir" | "diskReserveBytes">;
   readonly logger: DriverLogger;
 }
@@ -28,6 +30,7 @@ export class Monitor {
   readonly #host: HostView;
   readonly #founding: FoundingWatch;
   readonly #voters: Voters;
+  readonly #evidence: MonitorParts["evidence"];
   readonly #reserve: DiskReserve;
   readonly #clocks: ClockAlarms;
   readonly #voting: VotingWatch;
@@ -36,10 +39,11 @@ export class Monitor {
   #lookingAtStores = false;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor({ host, founding, voters, config, logger }: MonitorParts) {
+  constructor({ host, founding, voters, evidence, config, logger }: MonitorParts) {
     this.#host = host;
     this.#founding = founding;
     this.#voters = voters;
+    this.#evidence = evidence;
     this.#reserve = new DiskReserve(config.dataDir, config.diskReserveBytes);
     this.#clocks = new ClockAlarms(logger);
     this.#voting = new VotingWatch(logger);
@@ -54,6 +58,7 @@ export class Monitor {
   /** Resolves after the first checks of the disk and of the founding. */
   async start(): Promise<void> {
     await this.#lookAtDisk();
+    await this.#evidence.look();
     this.#founding.check(this.#host);
     this.#timer = setInterval(() => this.#look(), LOOK_MS);
   }
@@ -81,6 +86,7 @@ export class Monitor {
     this.#catchingUp.look(replica ? recovery : null);
     replica?.archive.lookAtSpace(this.#host.diskLow);
     void this.#lookAtStores();
+    void this.#evidence.look();
   }
 
   async #lookAtDisk(): Promise<void> {

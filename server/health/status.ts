@@ -50,6 +50,7 @@ export interface HealthParts {
   readonly keys: { readonly current: Identity; readonly next: Identity | null };
   readonly monitor: Monitor;
   readonly voters: Voters;
+  readonly evidence: { readonly accused: readonly number[] };
   readonly heap: Heap;
   /** Other parts of the process that may raise an alarm. */
   readonly alarming: readonly { readonly alarm: Alarm | null }[];
@@ -234,6 +235,7 @@ export class Health implements AdminRoutes {
     metrics.transfer = host.recovery;
     metrics.plainClients = this.#parts.plainClients.status.count;
     metrics.alarms = this.#alarms.length;
+    metrics.accused = this.#parts.evidence.accused;
     metrics.logLinesLost = standardError().linesLost;
     for (const [name, bytes] of Object.entries(await host.diskUse())) {
       metrics.setDiskBytes(name.replace(/Bytes$/, ""), bytes);

@@ -1,5 +1,6 @@
 /** What a running replica reports to the metrics, or to the checkers of the simulator. */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Equivocation } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 
 export interface DriverObserver {
@@ -8,6 +9,8 @@ export interface DriverObserver {
   fault(source: "message", from: ReplicaId, code: string): void;
   /** A client sent something that no correct client sends. */
   clientFault(client: Digest, code: string): void;
+  /** Both signatures are verified. */
+  equivocated(equivocation: Equivocation): void;
   suspected(leader: ReplicaId, reason: string): void;
   regencyInstalled(regency: number, leader: ReplicaId): void;
   fetched(kind: "batch" | "history"): void;

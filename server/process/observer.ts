@@ -11,8 +11,12 @@ export interface Reporting {
   readonly logger: DriverLogger;
 }
 
-export function observerOf({ metrics, faults, logger }: Reporting): DriverObserver {
+export function observerOf(
+  { metrics, faults, logger }: Reporting,
+  equivocated: DriverObserver["equivocated"],
+): DriverObserver {
   return {
+    equivocated,
     decided: (batch) => metrics.observeBatch(batch),
     phase: (name, seconds) => metrics.observePhase(name, seconds),
     fault: (source, from, code) => faults.report({ source, from, code, remote: `replica ${from}` }),

@@ -7,12 +7,14 @@ import { hostPort } from "../../protocol/config/host-name.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import { voteEvidenceText } from "../../protocol/proofs/vote-evidence.ts";
 import { openStorage } from "../../storage/directory/on-disk.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
 import { ballotFiles } from "../governance/ballot-files.ts";
 import { BallotStore } from "../governance/ballot-store.ts";
 import { governanceRoutes } from "../governance/routes.ts";
 import { ConnectionAlarm } from "../health/connection-alarm.ts";
+import { EvidenceFiles } from "../health/evidence-files.ts";
 import { FoundingWatch } from "../health/founding-watch.ts";
 import { Mentions } from "../health/mentions.ts";
 import { Monitor } from "../health/monitor.ts";
@@ -147,6 +149,7 @@ export async function startServer(
   const voters = new Voters(config);
   const connections = new ConnectionAlarm(logger, socketBudget(), () => Date.now());
   const plainClients = new PlainClients(() => Date.now());
+  const evidence = new EvidenceFiles({ dataDir, logger, wallMs: () => Date.now() });
   const certificate = config.tls && new Certificate(config.tls, { logger, nowMs: () => Date.now() });
   const listenIn = (view: View): ListenAddresses => listenAt(config, host.views.chain, view);
   const host: Host = new Host({
@@ -186,7 +189,9 @@ export async function startServer(
       ? { openIntakeStage: (parts) => workerStage({ workers, boxSecret: keys.current.boxSecret })(parts) }
       : {}),
     logger,
-    observer: observerOf(reporting),
+    observer: observerOf(reporting, (found) =>
+      evidence.add(found, voteEvidenceText(cluster.genesis, host.views.chain, found)),
+    ),
     incarnated: (_, executor) => mentions.use(executor.names, host.views),
     hasSpace: () => hasSpace(dataDir),
     heap,
@@ -195,10 +200,11 @@ export async function startServer(
     retired: () => retire(host.views.chain.newest.id),
     fatal: fail,
   });
-  const monitor = new Monitor({ host, founding, voters, config, logger });
+  const monitor = new Monitor({ host, founding, voters, evidence, config, logger });
   const stop = async (drainMs: number): Promise<void> => {
     await host.stop(drainMs);
     monitor.close();
+    await evidence.close();
     heap.close();
     certificate?.close();
     await admin?.close();
@@ -213,8 +219,8 @@ export async function startServer(
       source: sourceOf(host),
       mayRead: (client) => host.mayReadAll(client),
     });
-    const alarming = [connections, voters, ...(certificate ? [certificate] : [])];
-    const watched = { host, metrics, monitor, voters, heap, alarming, plainClients, mentions };
+    const alarming = [connections, voters, evidence, ...(certificate ? [certificate] : [])];
+    const watched = { host, metrics, monitor, voters, evidence, heap, alarming, plainClients, mentions };
     const chain = () => host.views.chain;
     const governance = governanceRoutes({
       ...asked,

@@ -421,6 +421,9 @@ export class Driver {
       case "misbehaved":
         this.#parts.observer.fault("message", effect.replica, effect.code);
         return;
+      case "equivocated":
+        this.#parts.observer.equivocated(effect.equivocation);
+        return;
       case "wake":
         this.wakeUp.by(effect.atUs);
         return;

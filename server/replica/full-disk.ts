@@ -10,6 +10,7 @@ export function possibleOnFullDisk(effect: Effect): boolean {
     case "verify":
     case "decide":
     case "durable":
+    case "equivocated":
     case "wake":
       return true;
     case "send":

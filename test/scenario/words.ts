@@ -136,6 +136,8 @@ export function effectWords(names: Names, effect: Effect): string | null {
       return `demands signatures of ${names.client(effect.client)}`;
     case "misbehaved":
       return `rejects what ${effect.replica} sent: ${effect.code}`;
+    case "equivocated":
+      return `has evidence against ${effect.equivocation.replica}`;
     case "viewLink":
       return `has the link to the next view, after i${effect.link.instance}`;
     case "levelUnknown":

@@ -267,6 +267,7 @@ export class CoreCluster {
       case "offer":
         this.#offer(replica, effect.to, effect.facts);
         return;
+      case "equivocated":
       case "forgotten":
       case "remembered":
       case "root":

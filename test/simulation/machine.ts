@@ -228,6 +228,7 @@ export class Machine {
         phase: () => undefined,
         fault: (_source, from, code) => trace.count(`rejected: ${code} of ${from === self ? "self" : "peer"}`),
         clientFault: (_client, code) => trace.count(`rejected: ${code} of a client`),
+        equivocated: () => undefined,
         suspected: (_leader, reason) => trace.count(`suspected: ${reason.split(" ")[0]}`),
         regencyInstalled: (regency, leader) => watcher.regency(this, { regency, leader }),
         fetched: (kind) => trace.count(`fetched: ${kind}`),

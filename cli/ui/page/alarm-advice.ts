@@ -4,6 +4,7 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CLOCK_WRONG: "correct the clock that is wrong",
   CLUSTER_MISMATCH: "put the first `cluster.json` back on the replica that differs, and run `kv recover` there",
   CONNECTIONS_FULL: "raise the limit: see docs/operating/sizing.md",
+  CONTRADICTION: "check the file with `kv verify`, and keep it: see docs/operating/recovery.md",
   DISK_FULL: "make room on the disk; keys cannot be deleted now",
   DISK_LOW: "make room on the disk, or delete keys and then run `kv compact`",
   MEMORY_LOW: "see docs/operating/sizing.md",

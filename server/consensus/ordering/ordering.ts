@@ -36,6 +36,7 @@ import type { VoteBox } from "../state/votes.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Batching, Founding, type Taken } from "./batching.ts";
 import { Chain } from "./chain.ts";
+import { Equivocations } from "./equivocations.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
@@ -68,6 +69,7 @@ export class Ordering implements Listener {
   readonly #viewEnd: ViewEnd;
   readonly #own: OwnMessages;
   readonly #voting: Voting;
+  readonly #equivocations: Equivocations;
   readonly chain: Chain;
   readonly permission: Permission;
   /** The SYNC is about the last decided instance, which is therefore voted on again. */
@@ -87,6 +89,7 @@ export class Ordering implements Listener {
     this.#regency = regency;
     this.#milestones = milestones;
     this.#suspicion = suspicion;
+    this.#equivocations = new Equivocations(context);
     const founding = new Founding(context.foundingUpgrades, context.view.n);
     this.#batching = new Batching(queue, context.options, context.view.rotation, founding);
     const progress = () => this.progress();
@@ -253,6 +256,7 @@ export class Ordering implements Listener {
       this.#future.add(from, message);
       return null;
     }
+    if (message.type === "WRITE") this.#equivocations.saw(from, message);
     const running = message.instance === this.#running.instance ? this.#running : this.#revoted;
     if (!running) return null;
     if (message.type === "SIGNED_ACCEPT") {

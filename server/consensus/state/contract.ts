@@ -8,7 +8,7 @@ import type { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
-import type { Certificate, Message, MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Certificate, Equivocation, Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
@@ -131,6 +131,8 @@ export type Effect =
   | { readonly type: "mustSign"; readonly client: Digest }
   /** A member sent what no correct replica sends. */
   | { readonly type: "misbehaved"; readonly replica: ReplicaId; readonly code: string }
+  /** Both signatures are verified. */
+  | { readonly type: "equivocated"; readonly equivocation: Equivocation }
   /** Send a `tick` no later than this. */
   | { readonly type: "wake"; readonly atUs: number }
   /**

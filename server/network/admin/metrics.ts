@@ -72,6 +72,8 @@ export class Metrics {
   repairs = 0;
   rootMismatches = 0;
   alarms = 0;
+  /** The members against which this replica has evidence. */
+  accused: readonly number[] = [];
   logLinesLost = 0;
   /** Null while no state is fetched. */
   transfer: TransferGauges | null = null;
@@ -360,6 +362,17 @@ export class Metrics {
         for (const { replica, roundTripMs = null } of peers()) {
           if (roundTripMs !== null) this.set({ replica: String(replica) }, roundTripMs / 1_000);
         }
+      },
+    });
+    const accused = (): Metrics["accused"] => this.accused;
+    new Gauge({
+      name: "quorate_contradiction",
+      help: "1 while this replica has a file which proves that the replica signed two different votes",
+      labelNames: ["replica"],
+      registers,
+      collect() {
+        this.reset();
+        for (const replica of accused()) this.set({ replica: String(replica) }, 1);
       },
     });
     const disk = this.#disk;

@@ -7,6 +7,7 @@ import { CONSOLE_BUGS } from "./console.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { DEPLOYMENT_BUGS } from "./deployment.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
+import { EVIDENCE_BUGS } from "./evidence.ts";
 import { FOLLOWER_BUGS } from "./followers.ts";
 import { FOUNDING_BUGS } from "./founding.ts";
 import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
@@ -82,6 +83,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...CLIENT_WATCH_BUGS,
   ...ENCRYPTION_BUGS,
   ...SEALED_REQUEST_BUGS,
+  ...EVIDENCE_BUGS,
   ...FOLLOWER_BUGS,
   ...GATEWAY_THREAD_BUGS,
 ];

@@ -30,6 +30,7 @@ function monitored() {
       host,
       founding,
       voters: new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "0000" } }),
+      evidence: { look: async () => undefined },
       config,
       logger,
     }),

@@ -118,6 +118,7 @@ class World {
         phase: ignored,
         fault: nobody,
         clientFault: nobody,
+        equivocated: nobody,
         suspected: nobody,
         regencyInstalled: nobody,
         fetched: ignored,

@@ -88,6 +88,7 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
   "the first false signature": [atFirst(fault("WRITE_SIGNATURE", "_x4 1x30")), "ReplicaMisbehaves"],
   "a leader has crashed once": [() => fault("REQUEST_OVERDUE", "_x4 1x30"), ""],
   "a leader is late again and again": [() => fault("SLOW_LEADER", "0+2x35"), "ReplicaMisbehaves"],
+  "a replica has signed two votes": [atFirst({ 'contradiction replica="2"': "_x4 1x30" }), "Contradiction"],
   "states differ": [atFirst({ root_mismatches_total: turns(0, 1) }), "StatesDiffer"],
   "leaders change often": [() => ({ regency_changes_total: "0+1x35" }), "LeaderChangesOften"],
   "requests are refused": [atFirst({ 'requests_total result="busy"': RISES }), "TooManyRequests"],

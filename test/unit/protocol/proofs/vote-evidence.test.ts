@@ -1,0 +1,136 @@
+/** The file with two WRITEs of one ballot: whom it names, and that nothing else names anybody (protocol section 12). */
+import { describe, expect, it } from "vitest";
+import { type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
+import type { Identity } from "../../../../protocol/crypto/identity.ts";
+import { acceptStatement, type WriteStatement, writeStatement } from "../../../../protocol/ordering/messages.ts";
+import type { View } from "../../../../protocol/ordering/view.ts";
+import { isRefusal } from "../../../../protocol/proofs/refusal.ts";
+import type { Trust } from "../../../../protocol/proofs/verify.ts";
+import { checkVoteEvidence } from "../../../../protocol/proofs/vote-evidence.ts";
+import { seeded } from "../../../simulation/random.ts";
+import { crypto } from "../view-fixture.ts";
+import { Notary } from "./notary.ts";
+import { votesOf } from "./votes.ts";
+
+/** The reason of the refusal, or the id of the member that is named. */
+function verdict(trust: Trust, text: string): unknown {
+  try {
+    return checkVoteEvidence(trust, text).member.id;
+  } catch (error) {
+    if (!isRefusal(error)) throw error;
+    return error.detail.reason;
+  }
+}
+
+const [A, B] = ["a", "b"].map((text) => crypto.sha256(utf8(text))) as [Digest, Digest];
+const notary = new Notary();
+const inFirstView = votesOf(notary);
+notary.change((view) => notary.world.rotating(view, 2));
+const inSecondView = votesOf(notary);
+
+describe("two WRITEs of one ballot", () => {
+  it("name their signer to whoever has the cluster file", () => {
+    expect(checkVoteEvidence(notary.trust(), inFirstView)).toMatchObject({
+      ...{ view: { id: 0 }, member: { id: 2 }, regency: 1, instance: 7 },
+      ...{ current: true, known: true },
+    });
+  });
+
+  it("are written in one order", () => {
+    expect(votesOf(notary, { first: { digest: B }, second: { digest: A } })).toBe(
+      votesOf(notary, { first: { digest: A }, second: { digest: B } }),
+    );
+  });
+
+  it("of a later view bring their view links, and say if only these show the key", () => {
+    expect(checkVoteEvidence(notary.trust(0), inSecondView)).toMatchObject({ view: { id: 1 }, known: false });
+    expect(checkVoteEvidence(notary.trust(1), inSecondView)).toMatchObject({ current: true, known: true });
+    expect(checkVoteEvidence(notary.trust(0), votesOf(notary, { replica: 1 }))).toMatchObject({ known: true });
+  });
+
+  it("say that their key was given up", () => {
+    expect(checkVoteEvidence(notary.trust(1), inFirstView)).toMatchObject({ current: false, known: true });
+  });
+});
+
+describe("a correct replica is not named by", () => {
+  it.each<[string, Partial<WriteStatement>]>([
+    ["another regency", { regency: 2 }],
+    ["another instance", { instance: 8 }],
+    ["another view with the same key", { view: 0 }],
+  ])("its WRITE of %s", (_, other) => {
+    expect(verdict(notary.trust(1), votesOf(notary, { replica: 1, first: other }))).toBe("SIGNATURE");
+    expect(verdict(notary.trust(1), votesOf(notary, { replica: 1, second: other }))).toBe("SIGNATURE");
+  });
+
+  it("its WRITE in another cluster, or its signed ACCEPT", () => {
+    const elsewhere = (_: Digest, fields: WriteStatement) => writeStatement(A, fields);
+    for (const statement of [elsewhere, acceptStatement]) {
+      expect(verdict(notary.trust(), votesOf(notary, { secondStatement: statement }))).toBe("SIGNATURE");
+    }
+  });
+
+  it("the same WRITE twice", () => {
+    const twice = votesOf(notary, { first: { digest: A }, second: { digest: A } });
+    expect(verdict(notary.trust(), twice)).toBe("NO_CONTRADICTION");
+  });
+
+  it("the WRITEs of another member, or of its own former key", () => {
+    expect(verdict(notary.trust(), inFirstView.replace("replica 2", "replica 1"))).toBe("SIGNATURE");
+    expect(verdict(notary.trust(), inFirstView.replace("replica 2", "replica 9"))).toBe("SIGNATURE");
+    const former = notary.world.identitiesOf(notary.chain.of(0) as View).get(2) as Identity;
+    expect(verdict(notary.trust(), votesOf(notary, { identity: former }))).toBe("SIGNATURE");
+  });
+
+  it("the WRITE of a member that was given the same key", () => {
+    const identity = notary.world.identitiesOf(notary.world.genesis).get(2) as Identity;
+    const signKey = hex(identity.signKey);
+    const members = notary.file.members.map((member) => (member.id === 3 ? { ...member, signKey } : member));
+    const twins = new Notary({ world: notary.world, file: { members } });
+    expect(verdict(twins.trust(), votesOf(twins, { identity }))).toBe("NO_CONTRADICTION");
+  });
+
+  it("a file for another cluster file, or in crash mode", () => {
+    expect(verdict(new Notary({ world: notary.world, file: { maxClients: 7 } }).trust(), inFirstView)).toBe(
+      "OTHER_CLUSTER",
+    );
+    expect(verdict(new Notary({ mode: "cft" }).trust(), inFirstView)).toBe("CRASH_MODE");
+  });
+
+  it("a view that replaces a known one", () => {
+    const fork = new Notary({ world: notary.world });
+    fork.change((view) => fork.world.rotating(view, 1));
+    expect(verdict(notary.trust(1), votesOf(fork, { replica: 1 }))).toBe("LINK");
+  });
+});
+
+describe("the checker", () => {
+  it("refuses every cut, and other spellings", () => {
+    for (let length = 0; length < inSecondView.length; length++) {
+      expect(verdict(notary.trust(), inSecondView.slice(0, length)), `${length}`).toBe("FORM");
+    }
+    const lines = inFirstView.split("\n");
+    const swapped = [...lines.slice(0, 6), ...lines.slice(8, 10), ...lines.slice(6, 8), ""].join("\n");
+    const others = [swapped, `${inFirstView}\n`, `${inSecondView}link\n`, inFirstView.replace("view 0", "view 00")];
+    for (const text of others) expect(verdict(notary.trust(), text)).toBe("FORM");
+  });
+
+  it("refuses numbers that a statement cannot hold, and large files", () => {
+    expect(verdict(notary.trust(), inFirstView.replace("regency 1", `regency ${2 ** 32 + 1}`))).toBe("FORM");
+    expect(verdict(notary.trust(), inFirstView.replace("instance 7", "instance 9999999999999999"))).toBe("FORM");
+    expect(verdict(notary.trust(), inFirstView.replace("view 0", "view 4000000000"))).toBe("TOO_LARGE");
+    expect(verdict(notary.trust(), inFirstView + "\n".repeat(9_000_000))).toBe("TOO_LARGE");
+  });
+
+  it("refuses 2,000 changed files, and throws nothing else", () => {
+    const random = seeded(12);
+    const pieces = ["", "\n", " ", "0", "1", "9", "a", "A", "=", "/", "\r", "\0", "\u00e9", "link ", "write "];
+    for (let round = 0; round < 2_000; round++) {
+      const text = random.pick([inFirstView, inSecondView]);
+      const at = random.below(random.chance(0.5) ? 500 : text.length);
+      const piece = random.chance(0.2) ? text.slice(random.below(text.length)).slice(0, 90) : random.pick(pieces);
+      const changed = text.slice(0, at) + piece + text.slice(at + random.below(3));
+      if (changed !== text) expect(verdict(notary.trust(), changed), changed).toBeTypeOf("string");
+    }
+  });
+});
