@@ -57,6 +57,7 @@ test("evidence that cannot be written raises the alarm, and is written later", a
   files.add({ view: 0, replica: 3 }, "the proof");
   await files.look();
   await files.look();
+  expect(files.accused).toEqual([3]);
   expect(files.alarm?.detail).toMatch(/cannot write the file yet \(ENOTDIR\)/);
   expect(lines.filter((line) => line.startsWith("cannot write"))).toHaveLength(1);
   rmSync(folder.in("evidence"));
