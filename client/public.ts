@@ -28,6 +28,7 @@ export { Leadership, Lock, type LockOptions } from "./locking/lock.ts";
 export type { ConnectionOptions, ServiceConnectionOptions } from "./open.ts";
 export type { Mirror } from "./proofs/mirror.ts";
 export type * from "./proofs/mirror-types.ts";
+export type { Receipt, ReceiptOptions } from "./proofs/receipt-types.ts";
 export type { VerifyOptions } from "./proofs/trust.ts";
 export type {
   ReceiptChange,

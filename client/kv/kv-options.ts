@@ -18,6 +18,7 @@ import type {
 } from "../base/kv-types.ts";
 import type { WatchOptions } from "../commands/watch-types.ts";
 import type { LockOptions } from "../locking/lock.ts";
+import type { ReceiptOptions } from "../proofs/receipt-types.ts";
 
 /** The compiler checks that no name is missing. */
 export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
@@ -53,6 +54,18 @@ const WATCH: Known<WatchOptions> = {
   signal: true,
 };
 
+const RECEIPT: Known<ReceiptOptions> = {
+  ...CALL,
+  key: true,
+  prefix: true,
+  from: true,
+  to: true,
+  ranges: true,
+  revision: true,
+  changesAfter: true,
+  graceMs: true,
+};
+
 const OPTIONS = {
   put: PUT,
   get: GET,
@@ -79,6 +92,7 @@ const OPTIONS = {
   historyState: READ,
   now: CALL,
   watch: WATCH,
+  receipt: RECEIPT,
 } as const;
 
 export function checkCall(method: keyof typeof OPTIONS, options: object): void {

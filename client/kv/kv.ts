@@ -44,6 +44,7 @@ import type { Change, Deletion, KeyPut, Put, WatchOptions } from "../commands/wa
 import type { ReplicaState } from "../connections/replicas.ts";
 import { Leadership, Lock, type LockOptions } from "../locking/lock.ts";
 import { leaderOf, locksOf, tryLock, waitFor } from "../locking/locks.ts";
+import type { Receipt, ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { checkCall } from "./kv-options.ts";
 import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
@@ -530,6 +531,19 @@ export class Kv<T> implements AsyncDisposable {
     checkCall("watch", options ?? {});
     const { commands, scope } = this.#parts;
     return cancellable(options?.signal, (signal) => watch(commands, scope, { ...(options as O), signal }));
+  }
+
+  /**
+   * Reads a key, a range or their changes, and has a quorum sign the result. Anybody can check its `text` with `verifyReceipt`.
+   * @throws QuorateError NOTE_TOO_LARGE, NOT_PERMITTED, REFUSED (as in crash mode), LEVEL_TOO_LOW (below 6), and the errors of `page`
+   * @example
+   * ```ts
+   * const { text } = await kv.receipt({ key: "color", revision: (await kv.put("color", "red")).revision });
+   * ```
+   */
+  async receipt(options: ReceiptOptions): Promise<Receipt> {
+    checkCall("receipt", options);
+    return (await import("../proofs/receipts.ts")).takeReceipt(this.#parts.commands, this.#parts.scope, options);
   }
 
   /**

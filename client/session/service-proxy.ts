@@ -11,6 +11,7 @@ import type { QuorumListener } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
 import type { ReplicaReply } from "../requests/call.ts";
+import type { Polls } from "../requests/polls.ts";
 import type { Wanted } from "../watch/stream.ts";
 import type { Subscription } from "../watch/watches.ts";
 import type { Session, SubmitOptions } from "./session.ts";
@@ -202,6 +203,11 @@ export class ServiceProxy implements AsyncDisposable {
   /** @internal Use `Kv.watch()`. */
   watch(wanted: Wanted, after: number): Subscription {
     return this.#session.watch(wanted, after);
+  }
+
+  /** @internal Use `Kv.receipt()`. */
+  get polling(): { readonly polls: Polls; readonly timeoutMs: number } {
+    return { polls: this.#session.polls, timeoutMs: this.#timeoutMs };
   }
 
   /** Rejects all pending calls with CLOSED and closes every connection. Await your calls first. */

@@ -22,6 +22,7 @@ import { type Call, type Caller, type CallOptions, Calls } from "../requests/cal
 import { Congestion } from "../requests/congestion.ts";
 import { interrupted } from "../requests/failures.ts";
 import { COMMAND_BYTES_MAX } from "../requests/lane-queue.ts";
+import { Polls } from "../requests/polls.ts";
 import { Replies } from "../requests/replies.ts";
 import { Requests } from "../requests/requests.ts";
 import { Router } from "../requests/router.ts";
@@ -67,6 +68,7 @@ export class Session {
   readonly #calls: Calls;
   readonly #requests: Requests;
   readonly #watches: Watches;
+  readonly #polls: Polls;
   #closed: Promise<unknown> | null = null;
 
   constructor(options: SessionOptions) {
@@ -87,9 +89,11 @@ export class Session {
         onReady: (position) => {
           this.#requests.connected(position);
           this.#watches.connected(position);
+          this.#polls.connected(position);
         },
         onReply: (position, reply) => {
-          if (!this.#watches.receive(position, reply)) replies.receive(position, reply);
+          if (this.#watches.receive(position, reply) || this.#polls.receive(position, reply)) return;
+          replies.receive(position, reply);
         },
         onCollected: (position, reply) => replies.receiveCollected(position, reply),
         onLeaderTold: () => this.#requests.leaderTold(),
@@ -98,6 +102,7 @@ export class Session {
         onFault: (position) => {
           this.#requests.disconnected(position);
           this.#watches.disconnected(position);
+          this.#polls.disconnected(position);
         },
       },
     });
@@ -121,6 +126,7 @@ export class Session {
     const replies = new Replies({ ...parts, crypto, requests: this.#requests });
     const read = (command: Uint8Array) => this.submit(command, { lane: "query", timeoutMs: Number.POSITIVE_INFINITY });
     this.#watches = new Watches({ ...parts, crypto, requests: this.#requests, read });
+    this.#polls = new Polls({ ...parts, crypto, requests: this.#requests, chain: () => this.chain });
     this.#replicas.open(opening.number);
   }
 
@@ -139,6 +145,10 @@ export class Session {
 
   get replicas(): ReplicaState[] {
     return this.#replicas.states;
+  }
+
+  get polls(): Polls {
+    return this.#polls;
   }
 
   onQuorum(listener: QuorumListener): () => void {
@@ -216,6 +226,7 @@ export class Session {
       this.#closed = Promise.all([this.#replicas.close(), this.#views.saved]);
       this.#requests.close();
       this.#watches.fail(closed());
+      this.#polls.close(closed());
     }
     return this.#closed;
   }
@@ -228,6 +239,7 @@ export class Session {
     this.#replicas.adopt(view, credentials);
     this.#requests.viewChanged();
     this.#watches.viewChanged();
+    this.#polls.viewChanged();
   }
 
   /** Null if the call is rejected at once. */

@@ -42,6 +42,7 @@ export type ErrorCode =
   | "TXN_TOO_LARGE"
   | "LEASE_NOT_FOUND"
   | "LEASE_EXISTS"
+  | "NOTE_TOO_LARGE"
   // input
   | "INVALID_ARGUMENT"
   | "KEY_EMPTY"

@@ -18,6 +18,18 @@ export function rangeOfKey(key: string): KeyRange {
   return { from: key, to: `${key}\0` };
 }
 
+/** The same keys in ranges that ascend, are not empty, and neither overlap nor touch. */
+export function joinedRanges(ranges: readonly KeyRange[]): KeyRange[] {
+  const joined: KeyRange[] = [];
+  for (const { from, to } of [...ranges].sort((a, b) => (a.from < b.from ? -1 : 1))) {
+    if (to !== null && to <= from) continue;
+    const last = joined.at(-1);
+    if (last === undefined || (last.to !== null && last.to < from)) joined.push({ from, to });
+    else if (last.to !== null && (to === null || to > last.to)) joined[joined.length - 1] = { from: last.from, to };
+  }
+  return joined;
+}
+
 /** Sorted, and without those that begin with another one. */
 export function canonicalPrefixes(prefixes: readonly string[]): string[] {
   const canonical: string[] = [];

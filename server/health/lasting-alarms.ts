@@ -59,6 +59,10 @@ export class LastingAlarms {
     this.#otherHistory = kept && { code: "OTHER_HISTORY", detail: keptText(kept), sinceMs: kept.sinceMs };
   }
 
+  get keepsOtherHistory(): boolean {
+    return this.#otherHistory !== null;
+  }
+
   rolledBack(detail: string): void {
     this.#rollback = this.#alarm("ROLLED_BACK", detail);
   }

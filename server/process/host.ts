@@ -391,6 +391,7 @@ export class Host implements HostView {
       kept,
       rollback: this.#rollback,
       disk: this.#disk,
+      keepsOtherHistory: () => this.#lasting.keepsOtherHistory,
       needless: this.#needless,
       peersOf: (view) => this.#peersOf(view),
       interruption: this.#interruption,

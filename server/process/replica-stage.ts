@@ -43,6 +43,7 @@ export interface ReplicaStageOptions {
   readonly kept: Kept | null;
   readonly rollback: Rollback;
   readonly disk: DiskWatch;
+  readonly keepsOtherHistory: () => boolean;
   /** Transfers of this process that ended without a checkpoint. */
   readonly needless: number;
   readonly peersOf: (view: View) => Peers;
@@ -153,7 +154,7 @@ function startIn(
 }
 
 function driverOf(
-  { parts, views, storage, kept, rollback, disk, needless }: ReplicaStageOptions,
+  { parts, views, storage, kept, rollback, disk, needless, keepsOtherHistory }: ReplicaStageOptions,
   { executor, settledFrom }: Recovered,
   start: Start,
   trees: Trees,
@@ -186,6 +187,7 @@ function driverOf(
       disk.filled(error, "only answers reads");
       disk.await(replica);
     },
+    keepsOtherHistory,
     rolledBack: () => rollback.found(),
     remembered: () => rollback.over(),
     logger,

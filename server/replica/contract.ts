@@ -53,6 +53,8 @@ export interface ReplicaParts {
   readonly foundingUpgrades: readonly Request[];
   /** The replica only answers reads from now until `leaveFullDisk`. */
   diskFull(error: unknown): void;
+  /** A history of this replica was set aside, and no operator has ended that alarm yet. */
+  keepsOtherHistory(): boolean;
   /** The disk is older than a vote of this replica. */
   rolledBack(): void;
   /** The forgotten votes do not matter any more, and the disk has a record of that. */

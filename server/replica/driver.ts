@@ -22,6 +22,7 @@ import { Audience } from "../membership/audience.ts";
 import { ViewChange } from "../membership/view-change.ts";
 import type { ClientConnection, Gateway, Links } from "../network/base/contract.ts";
 import type { Trees } from "../proofs/trees.ts";
+import { Notary } from "../proofs/notary.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
 import { Space } from "../requests/space.ts";
@@ -42,6 +43,7 @@ export class Driver {
   readonly core: Core;
   readonly authenticity: Authenticity;
   readonly intake: Intake;
+  readonly notary: Notary;
   readonly archive: Archive;
   readonly audience: Audience;
   readonly space: Space;
@@ -118,6 +120,7 @@ export class Driver {
     this.#execution = new Execution(parts, this);
     this.archive = new Archive({ ...parts, signer }, this);
     this.#viewChange = new ViewChange(parts, this);
+    this.notary = new Notary({ ...parts, signer }, this);
     this.intake = new Intake(parts, this);
   }
 

@@ -62,7 +62,16 @@ export interface IntakeParts {
   readonly observer: Pick<DriverObserver, "clientFault">;
 }
 
+/** The answer to a `sign` request, and the cost of the work behind it. A null result means NOT_READY. */
+export interface Signed {
+  readonly result: Uint8Array | null;
+  readonly revision: number;
+  readonly cost: number;
+}
+
 export interface ServingReplica extends WatchedReplica {
+  /** `answer` gives null for any other request than `sign` (server/proofs/notary.ts). */
+  readonly notary?: { answer(request: Request, replier: number): Signed | null };
   readonly authenticity: Authenticity;
   readonly space: Pick<Space, "diskFull" | "refusesGrowth">;
   readonly core: {
@@ -353,8 +362,9 @@ export class Intake {
     const sinceUs = clock.nowUs();
     const answersReads =
       this.#replica.answersReads || (request.ackedBelow === LOCAL_READ && this.#replica.answersLocalReads);
-    const answer = answersReads ? executor.query(request) : null;
-    if (answer === null) this.#advise(connection, request, "NOT_READY");
+    const signed = this.#replica.notary?.answer(request, envelope.replier);
+    const answer = signed ?? (answersReads ? executor.query(request) : null);
+    if (!answer?.result) this.#advise(connection, request, "NOT_READY");
     else {
       const { result, revision: position } = answer;
       const resultDigest = this.#parts.crypto.sha256(result);
@@ -363,10 +373,11 @@ export class Intake {
         position,
         resultDigest,
         result,
-        replier: envelope.replier,
+        replier: signed ? EVERYBODY : envelope.replier,
       });
     }
-    const cost = requestCost(answer?.result.length ?? 0, 0) + (answersReads ? executor.queryCost : 0);
+    const workCost = signed?.cost ?? (answersReads ? executor.queryCost : 0);
+    const cost = requestCost(answer?.result?.length ?? 0, 0) + workCost;
     this.pauses.read(request.client, { cost: costOf(request) + cost, sinceUs });
     return cost;
   }

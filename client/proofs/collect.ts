@@ -1,0 +1,358 @@
+/**
+ * Collects the signatures of a quorum for one note (protocol section 12, "Signing notes"). Invariants:
+ * 1. A signature counts only if it is verified, with the key that its sender has in the client's view, and once for each member.
+ * 2. The result has Q signatures of one view on one text, and values that fit the hashes in that text.
+ * 3. A call ends early only with a reason that a correct replica has given (declines.ts).
+ * 4. It holds at most one answer of each member, and verifies at most one signature for each request that it sent.
+ */
+import { latin1, textOf } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Reply } from "../../protocol/gateway/client-frames.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { entriesOf, type Note, parseNote } from "../../protocol/proofs/note.ts";
+import { decodeSignAnswer, encodeSign, type Question, type SignAnswer } from "../../protocol/proofs/sign.ts";
+import { decodeResults, NO_COMMAND } from "../../protocol/store/commands.ts";
+import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
+import { timeoutOf } from "../base/arguments.ts";
+import { aborted, onAbort } from "../base/cancelling.ts";
+import { afterAwake } from "../base/clock.ts";
+import type { CallOptions } from "../base/kv-types.ts";
+import type { Scheduled } from "../base/ports.ts";
+import type { Poll, PollEvents, Polls, Surroundings } from "../requests/polls.ts";
+import type { ServiceProxy } from "../session/service-proxy.ts";
+import { declinedError, membersToBelieve, type Reason } from "./declines.ts";
+
+/** The pause before a member that was not ready is asked again. It doubles each time. */
+const RETRY_MS_MIN = 10;
+const RETRY_MS_MAX = 500;
+/** After this time all members are asked again, because a busy replica drops requests. It doubles too. */
+const ROUND_MS_MIN = 1_000;
+const ROUND_MS_MAX = 8_000;
+
+export interface CollectOptions extends CallOptions {
+  /** How long to wait for the other connected members after a quorum has signed, so that a false note is found. 0 by default. */
+  readonly graceMs?: number | undefined;
+  /** Called once if a quorum is not ready. If it rejects, so does the collection: waiting would not help. */
+  readonly explain?: (() => Promise<void>) | undefined;
+}
+
+export interface MemberSignature {
+  readonly replica: ReplicaId;
+  readonly signature: Uint8Array;
+}
+
+export interface Collected {
+  readonly note: Note;
+  readonly text: string;
+  /** At least Q, in the order of the members. */
+  readonly signatures: readonly MemberSignature[];
+  /** The value of each put of the note. */
+  readonly values: readonly Uint8Array[];
+  /** The view whose members signed, and all views that the client knows. */
+  readonly view: View;
+  readonly chain: ViewChain;
+  /** Other well-formed notes that members have signed. Not each of them is a lie. */
+  readonly differing: readonly (MemberSignature & { readonly text: string; readonly note: Note })[];
+}
+
+/** @throws QuorateError: those of declines.ts, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED, CLUSTER_MISMATCH */
+export async function collectNote(
+  service: Pick<ServiceProxy, "polling">,
+  question: Question,
+  options: CollectOptions = {},
+): Promise<Collected> {
+  const { polls, timeoutMs } = service.polling;
+  if (polls.surroundings.replicas.view.mode === "cft") throw declinedError("CRASH_MODE");
+  const given = { ...options, timeoutMs: timeoutOf(options.timeoutMs ?? timeoutMs) };
+  return await new Promise((resolve, reject) => new Collection(polls, question, given, { resolve, reject }).begin());
+}
+
+/** What is known of one member. */
+interface Heard {
+  readonly member: Member;
+  readonly position: number;
+  /** Its last valid signature. It stays true whatever the member says later. */
+  signed: { readonly text: string; readonly signature: Uint8Array; values: readonly Uint8Array[] | null } | null;
+  /** Its last answer. */
+  said: Reason | "SIGNED" | "NOT_READY" | "INVALID" | null;
+  oldest: number;
+  /** It was asked for the values in this round. */
+  askedForValues: boolean;
+  waiting: boolean;
+  retryMs: number;
+  retry: Scheduled | null;
+}
+
+interface Caller {
+  resolve(collected: Collected): void;
+  reject(error: unknown): void;
+}
+
+class Collection implements PollEvents {
+  readonly #around: Surroundings;
+  readonly #poll: Poll;
+  readonly #options: CollectOptions & { readonly timeoutMs: number };
+  readonly #caller: Caller;
+  #view: View;
+  #heard: readonly Heard[] = [];
+  /** Values that fit the text of the quorum, so that they are hashed only once. */
+  #values: readonly Uint8Array[] | null = null;
+  /** The position of the member that is asked for large values. */
+  #replier = 0;
+  #round: Scheduled | null = null;
+  #timeout: Scheduled | null = null;
+  /** Set while a complete result waits for further members. */
+  #grace: Scheduled | null = null;
+  #forgetSignal = (): void => undefined;
+  #explained = false;
+  #over = false;
+
+  constructor(polls: Polls, question: Question, options: CollectOptions & { timeoutMs: number }, caller: Caller) {
+    this.#around = polls.surroundings;
+    this.#view = this.#around.replicas.view;
+    this.#poll = polls.open(encodeSign(question), this);
+    this.#options = options;
+    this.#caller = caller;
+  }
+
+  begin(): void {
+    const { timeoutMs, signal } = this.#options;
+    if (Number.isFinite(timeoutMs)) this.#timeout = afterAwake(this.#around.clock, timeoutMs, () => this.#finish());
+    this.#forgetSignal = onAbort(signal, () => this.failed(aborted(signal)));
+    if (!this.#over) this.viewChanged();
+  }
+
+  /** Signatures of different views do not add up, so the collection begins again. */
+  viewChanged(): void {
+    if (this.#grace) return this.#finish();
+    for (const { retry } of this.#heard) retry?.cancel();
+    this.#view = this.#around.replicas.view;
+    this.#heard = this.#view.members.map((member, position) => ({
+      member,
+      position,
+      signed: null,
+      said: null,
+      oldest: 0,
+      askedForValues: false,
+      waiting: false,
+      retryMs: RETRY_MS_MIN,
+      retry: null,
+    }));
+    this.#askAll(ROUND_MS_MIN);
+  }
+
+  #askAll(roundMs: number): void {
+    const { clock, replicas } = this.#around;
+    this.#round?.cancel();
+    this.#round = clock.after(roundMs, () => {
+      if (this.#heard[this.#replier]?.waiting) replicas.suspect(this.#replier);
+      this.#askAll(Math.min(2 * roundMs, ROUND_MS_MAX));
+    });
+    this.#replier = replicas.nextReplier();
+    for (const heard of this.#heard) {
+      heard.askedForValues = false;
+      this.#ask(heard);
+    }
+  }
+
+  #ask(heard: Heard): void {
+    heard.retry?.cancel();
+    heard.retry = null;
+    heard.waiting = this.#around.replicas.connections[heard.position]?.ready === true;
+    heard.askedForValues ||= heard.position === this.#replier;
+    this.#poll.ask(heard.position, this.#replier);
+  }
+
+  connected(position: number): void {
+    const heard = this.#heard[position];
+    if (heard) this.#ask(heard);
+  }
+
+  disconnected(position: number): void {
+    const heard = this.#heard[position];
+    if (!heard) return;
+    heard.waiting = false;
+    this.#judge();
+  }
+
+  answered(position: number, reply: Reply): void {
+    const heard = this.#heard[position];
+    if (!heard) return;
+    heard.waiting = false;
+    heard.said = this.#read(heard, reply);
+    if (heard.said === "NOT_READY" && heard.retry === null) {
+      heard.retry = this.#around.clock.after(heard.retryMs, () => this.#ask(heard));
+      heard.retryMs = Math.min(2 * heard.retryMs, RETRY_MS_MAX);
+    }
+    this.#judge();
+  }
+
+  #read(heard: Heard, { status, result, resultDigest }: Reply): Heard["said"] {
+    const { crypto } = this.#around;
+    if (status !== "OK" && status !== "REFUSED") return "NOT_READY";
+    if (crypto.sha256(result) !== resultDigest) return "INVALID";
+    if (status === "REFUSED")
+      return result.length < 64 && textOf(result) === "NOT_PERMITTED" ? "NOT_PERMITTED" : "INVALID";
+    const answer = answerIn(result);
+    if (typeof answer === "string") return answer;
+    if (answer.type === "declined") {
+      heard.oldest = answer.oldest;
+      return answer.reason;
+    }
+    const { text, signature, values } = answer;
+    if (!crypto.verify(heard.member.signKey, text, signature)) return "INVALID";
+    const kept = heard.signed?.text === latin1(text) ? heard.signed.values : null;
+    heard.signed = { text: latin1(text), signature, values: kept ?? values };
+    return "SIGNED";
+  }
+
+  #judge(): void {
+    const view = this.#view;
+    const signers = this.#signers();
+    if (signers.length >= view.quorum) {
+      if (this.#result() !== null) return this.#linger();
+      this.#askForValues(signers);
+    }
+    for (const { said } of this.#heard) {
+      if (said === null || said === "SIGNED" || said === "INVALID") continue;
+      const alike = this.#heard.filter((heard) => heard.said === said);
+      if (said === "NOT_READY") {
+        if (alike.length >= view.quorum) this.#explain();
+      } else if (alike.length >= membersToBelieve(said, view)) {
+        // One of the W highest is a correct replica's.
+        const oldest = alike.map((heard) => heard.oldest).sort((a, b) => b - a)[view.weakQuorum - 1];
+        return this.failed(declinedError(said, oldest));
+      }
+    }
+  }
+
+  /** The members that have signed the most common text. */
+  #signers(): Heard[] {
+    let most: Heard[] = [];
+    for (const { signed } of this.#heard) {
+      const alike = signed ? this.#heard.filter((heard) => heard.signed?.text === signed.text) : [];
+      if (alike.length > most.length) most = alike;
+    }
+    return most;
+  }
+
+  /** A replier that stays silent is replaced by the next round. */
+  #askForValues(signers: readonly Heard[]): void {
+    const { connections } = this.#around.replicas;
+    if (this.#heard[this.#replier]?.waiting) return;
+    const next = signers.find(({ askedForValues, position }) => !askedForValues && connections[position]?.ready);
+    if (!next) return;
+    this.#replier = next.position;
+    this.#ask(next);
+  }
+
+  /** Null while signatures or values are missing. Forgets values that are false. */
+  #result(): Collected | null {
+    const { crypto, chain } = this.#around;
+    const signers = this.#signers();
+    const text = signers[0]?.signed?.text;
+    const note = text === undefined ? null : noteIn(text);
+    const view = this.#view;
+    if (text === undefined || note?.view !== view.id || signers.length < view.quorum) return null;
+    const puts = entriesOf(note).filter((entry) => entry.type === "put");
+    const fit = (values: readonly Uint8Array[]): boolean =>
+      values.length === puts.length && values.every((value, at) => crypto.sha256(value) === puts[at]?.valueHash);
+    for (const { signed } of signers) {
+      if (!signed?.values) continue;
+      if (signed.values === this.#values || fit(signed.values)) {
+        this.#values = signed.values;
+        return { note, text, values: signed.values, view, chain: chain(), ...this.#signatures(text) };
+      }
+      signed.values = null;
+    }
+    return null;
+  }
+
+  #signatures(text: string): Pick<Collected, "signatures" | "differing"> {
+    const all = this.#heard.flatMap(({ member, signed }) => (signed ? [{ replica: member.id, ...signed }] : []));
+    return {
+      signatures: all.filter((one) => one.text === text).map(({ replica, signature }) => ({ replica, signature })),
+      differing: all.flatMap(({ replica, signature, text: other }) => {
+        const note = other === text ? null : noteIn(other);
+        return note ? [{ replica, signature, text: other, note }] : [];
+      }),
+    };
+  }
+
+  #linger(): void {
+    const { graceMs = 0 } = this.#options;
+    const expected = this.#heard.some(({ said, waiting }) => said === "NOT_READY" || (waiting && said === null));
+    if (graceMs === 0 || !expected) this.#finish();
+    else this.#grace ??= this.#around.clock.after(graceMs, () => this.#finish());
+  }
+
+  #explain(): void {
+    if (this.#explained) return;
+    this.#explained = true;
+    this.#options.explain?.().catch((error: unknown) => this.failed(error));
+  }
+
+  #finish(): void {
+    const result = this.#result();
+    if (result === null) this.failed(this.#timedOut());
+    else if (this.#end()) this.#caller.resolve(result);
+  }
+
+  failed(error: unknown): void {
+    if (this.#end()) this.#caller.reject(error);
+  }
+
+  /** False if the collection has ended before. */
+  #end(): boolean {
+    if (this.#over) return false;
+    this.#over = true;
+    this.#poll.close();
+    this.#forgetSignal();
+    for (const timer of [this.#round, this.#timeout, this.#grace]) timer?.cancel();
+    for (const { retry } of this.#heard) retry?.cancel();
+    return true;
+  }
+
+  #timedOut(): QuorateError {
+    const { have, need, missing } = this.#around.replicas.reach;
+    if (have < need) {
+      const message = `timed out: ${have} of the ${need} replicas needed are connected${missing}; try again`;
+      return new QuorateError("QUORUM_UNAVAILABLE", message, { have, need });
+    }
+    const signers = this.#signers();
+    const others = this.#heard.filter((heard) => !signers.includes(heard));
+    const told = others.map(({ member, said }) => `; replica ${member.id} ${textOfAnswer(said)}`).join("");
+    const state =
+      signers.length < need
+        ? `${signers.length} of the ${need} replicas needed have signed`
+        : "no replica sent the values";
+    return new QuorateError("TIMEOUT", `timed out: ${state}${told}; try again`, { have, need });
+  }
+}
+
+function textOfAnswer(said: Heard["said"]): string {
+  if (said === null) return "did not answer";
+  if (said === "SIGNED") return "signed another note";
+  return said === "INVALID" ? "sent an invalid answer" : `answered ${said}`;
+}
+
+function answerIn(result: Uint8Array): SignAnswer | "LEVEL_TOO_LOW" | "INVALID" {
+  const results = decoded(() => decodeResults(result));
+  const only = !isRejection(results) && results.length === 1 ? results[0] : undefined;
+  if (!only) return "INVALID";
+  const answer = decoded(() => decodeSignAnswer(only));
+  if (!isRejection(answer)) return answer;
+  const refusal = only.length < 1_024 ? decoded(() => decodeStoreResult(only)) : answer;
+  const isUnknown = !isRejection(refusal) && refusal.type === "refused" && refusal.message === NO_COMMAND.message;
+  return isUnknown ? "LEVEL_TOO_LOW" : "INVALID";
+}
+
+function noteIn(text: string): Note | null {
+  try {
+    return parseNote(text);
+  } catch (error) {
+    if (error instanceof QuorateError) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,64 @@
+/** The reasons for which replicas do not sign: how many must give one, and the caller's error. No text comes from a replica. */
+import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX } from "../../protocol/proofs/note.ts";
+import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
+import { levelTooLow } from "../base/results.ts";
+
+/** LEVEL_TOO_LOW: the replica does not know `sign`. */
+export type Reason = Decline | "LEVEL_TOO_LOW";
+
+/** A correct replica gives these only while it lags or its clock is wrong. Together with f liars it must not end a call. */
+const PASSING: ReadonlySet<Reason> = new Set(["NOT_PERMITTED", "LEVEL_TOO_LOW", "TIME_AHEAD"]);
+
+/** For a lasting reason: so many that the others are no quorum. That is more than f, so one of them is correct. */
+export function membersToBelieve(reason: Reason, { n, quorum }: View): number {
+  return PASSING.has(reason) ? quorum : n - quorum + 1;
+}
+
+const SIZES = `${NOTE_ENTRIES_MAX} entries, ${NOTE_BYTES_MAX / 1024} KiB of text and ${NOTE_VALUE_BYTES_MAX / 2 ** 20} MiB of values`;
+
+/** `oldest` is for COMPACTED. */
+export function declinedError(reason: Reason, oldest = 0): QuorateError {
+  const refused = (message: string): QuorateError => new QuorateError("REFUSED", message, { reason });
+  switch (reason) {
+    case "NOT_PERMITTED":
+      return new QuorateError(
+        reason,
+        "a receipt needs the right to read all keys of its ranges; ask an administrator for it (kv client grant)",
+      );
+    case "COMPACTED":
+      return new QuorateError(
+        reason,
+        `the history for this receipt is not kept any more; the oldest revision that can be signed is ${oldest}`,
+        { oldest: BigInt(oldest) },
+      );
+    case "BEFORE_STAMPS":
+      return refused(
+        `the revision is from below level ${HARDENING_LEVEL} and has no time; ask for a later revision, or for the newest`,
+      );
+    case "NOTE_TOO_LARGE":
+      return new QuorateError(reason, `a receipt has at most ${SIZES}; ask for fewer keys or revisions at a time`);
+    case "LEVEL_TOO_LOW":
+      return levelTooLow(HARDENING_LEVEL);
+    case "WRONG_TIME":
+      return refused(
+        "the revision was not the newest one at this time; ask for a revision and a time that belong together",
+      );
+    case "TIME_AHEAD":
+      return refused(
+        `the cluster's time is more than ${NOTE_AHEAD_MS_MAX / 1_000} s ahead of the replicas' clocks, so they sign nothing; see kv status`,
+      );
+    case "OTHER_HISTORY":
+      return refused("too many replicas have the alarm OTHER_HISTORY, and sign nothing until it ends; see kv status");
+    case "CRASH_MODE":
+      return refused("a cluster in crash mode gives no receipts, because one lying replica could falsify them");
+    case "NOT_MIRRORED":
+      return refused("too few replicas keep a tree of this prefix; a quorum must name it under mirrored in node.yaml");
+    case "HEAD_GONE":
+      return refused("too few replicas have the head of this second; ask for a newer one");
+    default:
+      return assertNever(reason);
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * `Kv.receipt`: turns its options into a question, and the collected signatures into a receipt (protocol section 12, "Signing
+ * notes"). It orders one request, `now`, and none if the caller names a revision.
+ */
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { encodeLink } from "../../protocol/membership/view-chain.ts";
+import { type Member, memberOf } from "../../protocol/ordering/view.ts";
+import { entriesOf, NOTE_RANGES_MAX, type Note } from "../../protocol/proofs/note.ts";
+import { noteKey, receiptText, type SignedNote } from "../../protocol/proofs/receipt.ts";
+import type { Question } from "../../protocol/proofs/sign.ts";
+import { joinedRanges, type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
+import type { StoreResult } from "../../protocol/store/store-commands.ts";
+import { countOf, numberOf, readRevisionOf, timeoutOf } from "../base/arguments.ts";
+import type { Bounds, CallOptions, Key } from "../base/kv-types.ts";
+import { refusal } from "../base/results.ts";
+import type { Commands } from "../commands/commands.ts";
+import { historyStateOf } from "../commands/history.ts";
+import type { Scope } from "../commands/scope.ts";
+import { type Collected, collectNote, type MemberSignature } from "./collect.ts";
+import { declinedError } from "./declines.ts";
+import type { Receipt, ReceiptOptions } from "./receipt-types.ts";
+
+/** The history of the revision that `now` gave can be removed before the replicas sign. A later one is then tried. */
+const ATTEMPTS_MAX = 3;
+
+export async function takeReceipt(
+  commands: Commands,
+  scope: Scope<unknown>,
+  options: ReceiptOptions,
+): Promise<Receipt> {
+  const { service, clock } = commands;
+  const ranges = rangesOf(scope, options);
+  const after = options.changesAfter === undefined ? null : numberOf(options.changesAfter);
+  const graceMs = options.graceMs ? countOf(options.graceMs, "graceMs") : 0;
+  const named = readRevisionOf(options.revision);
+  if (named !== 0 && after !== null && after > named) throw invalid("changesAfter must not be above revision");
+  if (service.view.mode === "cft") throw declinedError("CRASH_MODE");
+  const endMs = clock.monotonicMs() + timeoutOf(options.timeoutMs ?? service.polling.timeoutMs);
+  const left = (): CallOptions => ({ signal: options.signal, timeoutMs: Math.max(1, endMs - clock.monotonicMs()) });
+  for (let attempt = 1; ; attempt++) {
+    const { revision, timeMs } = named === 0 ? await now(commands, left()) : { revision: named, timeMs: null };
+    if (after !== null && after > revision) throw futureRevision(revision, after);
+    const moment = { ranges, revision, timeMs };
+    const question: Question = after === null ? { kind: "keys", ...moment } : { kind: "changes", after, ...moment };
+    const explain = named === 0 ? undefined : () => requireReached(commands, named, left());
+    try {
+      const collected = await collectNote(service, question, { graceMs, explain, ...left() });
+      return receiptOf(service.polling.polls.surroundings.crypto, collected);
+    } catch (error) {
+      const isOvertaken = named === 0 && after === null && error instanceof QuorateError && error.code === "COMPACTED";
+      if (!isOvertaken || attempt === ATTEMPTS_MAX) throw error;
+    }
+  }
+}
+
+function now(commands: Commands, options: CallOptions): Promise<{ revision: number; timeMs: number }> {
+  const momentOf = (result: StoreResult) => {
+    if (result.type !== "now") throw refusal(result);
+    return result;
+  };
+  return commands.repeat(options, () => ({ type: "now" }) as const, momentOf);
+}
+
+/** One replica cannot tell a revision that it lacks from one that does not exist. A quorum can, and shows another service too. */
+async function requireReached(commands: Commands, revision: number, options: CallOptions): Promise<void> {
+  const asked = { consistency: "linearizable", ...options } as const;
+  const state = await commands.read(asked, () => ({ type: "history" }) as const, historyStateOf);
+  if (state.revision < revision) throw futureRevision(Number(state.revision), revision);
+}
+
+function futureRevision(newest: number, wanted: number): QuorateError {
+  return new QuorateError("FUTURE_REVISION", `the store is at revision ${newest}, and has not reached ${wanted}`);
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", message);
+}
+
+function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
+  const { key, ranges, prefix, from, to } = options;
+  const ways = [key, ranges, prefix ?? from ?? to].filter((way) => way !== undefined);
+  if (ways.length > 1) throw invalid("give only one of key, ranges, prefix, or from and to");
+  if (ranges !== undefined && !Array.isArray(ranges))
+    throw invalid("ranges is a list of keys and of { prefix } or { from, to }");
+  const joined = joinedRanges((ranges ?? [key ?? options]).map((one: Key | Bounds) => rangeOf(scope, one)));
+  if (joined.length === 0) throw invalid("the range is empty, so a receipt would prove nothing; from must be below to");
+  if (joined.length <= NOTE_RANGES_MAX) return joined;
+  throw invalid(
+    `a receipt has at most ${NOTE_RANGES_MAX} separate ranges, not ${joined.length}; use prefixes, or several receipts`,
+  );
+}
+
+function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {
+  const isBounds = typeof one === "object" && one !== null && !ArrayBuffer.isView(one);
+  if (!isBounds) return rangeOfKey(latin1(scope.key(one)));
+  const { from, to } = scope.range(one);
+  return { from: latin1(from), to: to && latin1(to) };
+}
+
+/** With the view links from view 0 on, and each value once. `proof` is for a head. */
+export function collectedText(crypto: Crypto, collected: Collected, proof: Uint8Array | null = null): string {
+  const { note, chain } = collected;
+  const puts = entriesOf(note).filter((entry) => entry.type === "put");
+  const values = new Map(collected.values.map((value, at) => [puts[at]?.valueHash, value]));
+  const links = chain.linksFrom(0).map(encodeLink);
+  return receiptText({ links, values: [...values.values()], proof, ...signedNoteOf(crypto, collected) });
+}
+
+export function signedNoteOf(
+  crypto: Crypto,
+  signed: Pick<Collected, "view" | "text"> & { readonly note: Note; readonly signatures: readonly MemberSignature[] },
+): SignedNote {
+  const { view, text, note } = signed;
+  const keyOf = (replica: number) => noteKey(crypto, note.genesis, memberOf(view, replica) as Member);
+  return { text, signatures: signed.signatures.map(({ replica, signature }) => ({ signature, ...keyOf(replica) })) };
+}
+
+function receiptOf(crypto: Crypto, collected: Collected): Receipt {
+  const { note, signatures } = collected;
+  return {
+    text: collectedText(crypto, collected),
+    revision: BigInt(note.revision),
+    timeMs: note.timeMs,
+    view: note.view,
+    signers: signatures.map(({ replica }) => replica),
+    evidence: null,
+  };
+}

@@ -1,0 +1,134 @@
+/**
+ * Reads what a note says from the store (protocol section 12, "Signing notes"). The result depends only on the history, as long as
+ * that is kept, and the work is bounded.
+ */
+import { ENTRY_COST, KEY_COST, READ_BYTES_PER_COST } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import {
+  inRanges,
+  NOTE_BYTES_MAX,
+  NOTE_ENTRIES_MAX,
+  type NotedPut,
+  type NoteEntry,
+} from "../../protocol/proofs/note.ts";
+import { type Decline, NOTE_LOOKS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
+import type { KeyRange } from "../../protocol/store/key-ranges.ts";
+import type { StoredChange, StoreHistory, Version } from "../service/store/contract.ts";
+
+/** The entries of a note, and the value of each put among them. */
+export interface Listed<E extends NoteEntry> {
+  readonly entries: E[];
+  readonly values: Uint8Array[];
+}
+
+/** For one note. All revisions must be from `history.compacted` to `history.revision`. */
+export class Facts {
+  readonly #history: StoreHistory;
+  readonly #crypto: Pick<Crypto, "sha256">;
+  #looks = 0;
+  #entries = 0;
+  #keyBytes = 0;
+  #valueBytes = 0;
+  /** Of entries that were read for their time alone. */
+  #openedBytes = 0;
+
+  constructor(history: StoreHistory, crypto: Pick<Crypto, "sha256">) {
+    this.#history = history;
+    this.#crypto = crypto;
+  }
+
+  /** Of the work so far, in the unit of `REQUEST_COST`. A value is read, and then hashed. */
+  get cost(): number {
+    const bytes = 2 * this.#valueBytes + this.#openedBytes;
+    return this.#looks * KEY_COST + this.#entries * ENTRY_COST + bytes / READ_BYTES_PER_COST;
+  }
+
+  /**
+   * The time to sign with the revision: `askedMs` if the revision has every change made before it and none made after it, or for null
+   * the earliest such time that is known. For the newest revision, the caller must check that agreed time has reached it.
+   */
+  timeOf(revision: number, askedMs: number | null): number | Decline {
+    const untilMs = this.#replacedMs(revision);
+    if (untilMs === null) return "BEFORE_STAMPS";
+    // Compaction may have removed the revision's own time. It was still the newest one when the next change was made.
+    const sinceMs = this.#madeMs(revision) ?? (Number.isFinite(untilMs) ? untilMs : null);
+    if (sinceMs === null) return "BEFORE_STAMPS";
+    const timeMs = askedMs ?? sinceMs;
+    if (timeMs < sinceMs) return revision === this.#history.compacted ? "COMPACTED" : "WRONG_TIME";
+    return timeMs > untilMs ? "WRONG_TIME" : timeMs;
+  }
+
+  #madeMs(revision: number): number | null {
+    return this.#history.timeOf?.(revision) ?? null;
+  }
+
+  /** Only the stamp of the next change is exact: the time that level 6 gives to the newest revision before it is later than the truth. */
+  #replacedMs(revision: number): number | null {
+    if (revision === this.#history.revision) return Number.POSITIVE_INFINITY;
+    const [next] = this.#history.changes(revision);
+    // The entry behind the revision's own time cannot be measured from here, so it counts like this one.
+    this.#openedBytes += 2 * (next?.version?.value().length ?? 0);
+    return next?.stamp?.()?.timeMs ?? null;
+  }
+
+  keys(ranges: readonly KeyRange[], revision: number): Listed<NotedPut> | "NOTE_TOO_LARGE" {
+    const listed: Listed<NotedPut> = { entries: [], values: [] };
+    for (const range of ranges) {
+      for (const [key, version] of this.#history.scanAll({ reverse: false, ...range }, revision)) {
+        this.#looks++;
+        if (version) listed.entries.push(this.#put(key, version, listed.values));
+        if (this.#isTooLarge) return "NOTE_TOO_LARGE";
+      }
+    }
+    return listed;
+  }
+
+  /** Of a key that one transaction has put and then deleted, only the deletion is listed. */
+  changes(
+    ranges: readonly KeyRange[],
+    { after, revision }: { readonly after: number; readonly revision: number },
+  ): Listed<NoteEntry> | "NOTE_TOO_LARGE" {
+    const last = new Map<string, StoredChange>();
+    for (const change of this.#history.changes(after)) {
+      if (change.revision > revision) break;
+      this.#looks++;
+      if (inRanges(ranges, change.key)) last.set(`${change.revision} ${change.key}`, change);
+      if (last.size > NOTE_ENTRIES_MAX || this.#isTooLarge) return "NOTE_TOO_LARGE";
+    }
+    const listed: Listed<NoteEntry> = { entries: [], values: [] };
+    for (const change of [...last.values()].sort(inOrderOfNote)) {
+      const { key, version } = change;
+      listed.entries.push(version ? this.#put(key, version, listed.values) : this.#deletion(change));
+      if (this.#isTooLarge) return "NOTE_TOO_LARGE";
+    }
+    return listed;
+  }
+
+  get #isTooLarge(): boolean {
+    if (this.#looks > NOTE_LOOKS_MAX || this.#entries > NOTE_ENTRIES_MAX) return true;
+    return this.#keyBytes > NOTE_BYTES_MAX || this.#valueBytes > NOTE_VALUE_BYTES_MAX;
+  }
+
+  #put(key: string, found: Version, values: Uint8Array[]): NotedPut {
+    const value = found.value();
+    values.push(value);
+    this.#entries++;
+    this.#keyBytes += key.length;
+    this.#valueBytes += value.length;
+    const { modRevision, createRevision, version } = found;
+    const { timeMs = 0, writer = null } = found.stamp?.() ?? {};
+    const valueHash = this.#crypto.sha256(value);
+    return { type: "put", key, modRevision, timeMs, writer, createRevision, version, valueHash };
+  }
+
+  #deletion(change: StoredChange): NoteEntry {
+    this.#entries++;
+    this.#keyBytes += change.key.length;
+    const { timeMs = 0, writer = null } = change.stamp?.() ?? {};
+    return { type: "delete", key: change.key, modRevision: change.revision, timeMs, writer };
+  }
+}
+
+function inOrderOfNote(a: StoredChange, b: StoredChange): number {
+  return a.revision - b.revision || (a.key < b.key ? -1 : 1);
+}

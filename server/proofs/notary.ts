@@ -1,0 +1,156 @@
+/**
+ * Answers `sign` requests (protocol section 12, "Signing notes"). Invariants:
+ * 1. A note is true in the decided history, because it comes from an executed state that is settled. So nothing need be remembered.
+ * 2. Its time is at most the agreed time of a state in the note's view, and so never after the end of that view.
+ * 3. A client that may not read all keys of the ranges learns nothing that depends on them, not even from an error.
+ */
+import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { REQUEST_COST } from "../../protocol/base/limits.ts";
+import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { EVERYBODY, type Request } from "../../protocol/ordering/request.ts";
+import { memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
+import { NOTE_BYTES_MAX, type Note, noteText } from "../../protocol/proofs/note.ts";
+import {
+  type Decline,
+  decodeSign,
+  encodeSignAnswer,
+  hasSignTag,
+  NOTE_AHEAD_MS_MAX,
+  type Question,
+  type SignAnswer,
+  SMALL_VALUES_BYTES,
+} from "../../protocol/proofs/sign.ts";
+import { encodeResults } from "../../protocol/store/commands.ts";
+import type { KeyRange } from "../../protocol/store/key-ranges.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Signed } from "../requests/intake.ts";
+import type { Executor } from "../service/executor.ts";
+import { permits } from "../service/grants.ts";
+import type { StoreHistory } from "../service/store/contract.ts";
+import { Facts } from "./facts.ts";
+
+/** A signature takes about as long as two requests. */
+const SIGNATURE_COST = 2 * REQUEST_COST;
+
+/** The trees of the mirrored prefixes. Rights, readiness and the clock are checked before they are asked. */
+export interface Heads {
+  /** `range` is that of a whole prefix. The revision must have been the newest one at `timeMs`. */
+  head(
+    range: KeyRange,
+    timeMs: number,
+  ): { readonly revision: number; readonly root: Digest } | "NOT_READY" | "NOT_MIRRORED" | "HEAD_GONE";
+}
+
+export interface NotaryParts {
+  readonly crypto: Pick<Crypto, "sha256">;
+  readonly cluster: Pick<Cluster, "genesis" | "view">;
+  readonly self: ReplicaId;
+  /** With the key of the replica's votes. */
+  readonly signer: Signer;
+  readonly executor: Pick<Executor, "applied" | "history" | "level" | "rightsOf" | "view">;
+  readonly clock: Pick<Clock, "wallMs">;
+  /** Without it, no prefix is mirrored. */
+  readonly heads?: Heads;
+  keepsOtherHistory(): boolean;
+}
+
+export interface SigningReplica {
+  readonly answersReads: boolean;
+  readonly core: { readonly otherHistory: unknown; readonly time: { readonly clockCorrectionMs: number } };
+}
+
+interface Content {
+  readonly note: Note;
+  readonly values: Uint8Array[];
+}
+
+export class Notary {
+  /** How many notes this replica has signed in its stage. */
+  signed = 0;
+  readonly #parts: NotaryParts;
+  readonly #replica: SigningReplica;
+
+  constructor(parts: NotaryParts, replica: SigningReplica) {
+    this.#parts = parts;
+    this.#replica = replica;
+  }
+
+  /** Null unless the request is a valid `sign` alone, and the service is the store at level 6 or later. */
+  answer({ client, commands }: Pick<Request, "client" | "commands">, replier: number): Signed | null {
+    const [command] = commands;
+    if (!command || commands.length !== 1 || !hasSignTag(command)) return null;
+    const { history, level } = this.#parts.executor;
+    if (!history?.timeOf || level < HARDENING_LEVEL) return null;
+    const question = decoded(() => decodeSign(command));
+    if (isRejection(question)) return null;
+    const facts = new Facts(history, this.#parts.crypto);
+    const content = this.#obstacle(client, question) ?? this.#content(question, history, facts);
+    const { revision } = history;
+    if (content === "NOT_READY") return { result: null, revision, cost: facts.cost };
+    const answer = typeof content === "string" ? declined(content, history) : this.#sign(content, replier);
+    const cost = facts.cost + (answer.type === "note" ? SIGNATURE_COST : 0);
+    return { result: encodeResults([encodeSignAnswer(answer)]), revision, cost };
+  }
+
+  /** Why this replica signs nothing for this client now, whatever the store holds. */
+  #obstacle(client: Digest, { ranges }: Question): Decline | "NOT_READY" | null {
+    const { cluster, executor, self, keepsOtherHistory } = this.#parts;
+    if (cluster.view.mode === "cft") return "CRASH_MODE";
+    if (this.#replica.core.otherHistory !== null || keepsOtherHistory()) return "OTHER_HISTORY";
+    if (!this.#replica.answersReads) return "NOT_READY";
+    if (executor.view.id !== cluster.view.id || !memberOf(cluster.view, self)) return "NOT_READY";
+    const rights = executor.rightsOf(client);
+    return rights !== null && permits(rights, { reads: ranges, writes: [] }) ? null : "NOT_PERMITTED";
+  }
+
+  #content(question: Question, history: StoreHistory, facts: Facts): Content | Decline | "NOT_READY" {
+    const { genesis, view } = this.#parts.cluster;
+    const { ranges } = question;
+    const header = { genesis, view: view.id, ranges };
+    if (question.kind === "tree") {
+      const { timeMs } = question;
+      const head = this.#unreached(timeMs) ?? this.#parts.heads?.head(ranges[0] as KeyRange, timeMs) ?? "NOT_MIRRORED";
+      if (typeof head === "string") return head;
+      return { note: { kind: "tree", timeMs, revision: head.revision, root: head.root, ...header }, values: [] };
+    }
+    const { revision } = question;
+    if (revision > history.revision) return "NOT_READY";
+    if ((question.kind === "changes" ? question.after : revision) < history.compacted) return "COMPACTED";
+    const timeMs = facts.timeOf(revision, question.timeMs);
+    if (typeof timeMs === "string") return timeMs;
+    const unreached = this.#unreached(timeMs);
+    if (unreached !== null) return unreached;
+    if (question.kind === "keys") {
+      const keys = facts.keys(ranges, revision);
+      if (typeof keys === "string") return keys;
+      return { note: { kind: "keys", revision, timeMs, entries: keys.entries, ...header }, values: keys.values };
+    }
+    const changes = facts.changes(ranges, question);
+    if (typeof changes === "string") return changes;
+    const { entries, values } = changes;
+    return { note: { kind: "changes", after: question.after, revision, timeMs, entries, ...header }, values };
+  }
+
+  /** After agreed time, further changes may still be made before `timeMs`. */
+  #unreached(timeMs: number): "TIME_AHEAD" | "NOT_READY" | null {
+    const { clock, executor } = this.#parts;
+    if (timeMs > clock.wallMs() + this.#replica.core.time.clockCorrectionMs + NOTE_AHEAD_MS_MAX) return "TIME_AHEAD";
+    return timeMs > executor.applied.timestampMs ? "NOT_READY" : null;
+  }
+
+  #sign({ note, values }: Content, replier: number): SignAnswer {
+    const text = bytesOf(noteText(note));
+    if (text.length > NOTE_BYTES_MAX) return { type: "declined", reason: "NOTE_TOO_LARGE", oldest: 0 };
+    const areSmall = values.reduce((sum, value) => sum + value.length, 0) <= SMALL_VALUES_BYTES;
+    const sendsValues = areSmall || replier === this.#parts.self || replier === EVERYBODY;
+    this.signed++;
+    return { type: "note", text, signature: this.#parts.signer(text), values: sendsValues ? values : null };
+  }
+}
+
+function declined(reason: Decline, { compacted }: StoreHistory): SignAnswer {
+  return { type: "declined", reason, oldest: reason === "COMPACTED" ? compacted : 0 };
+}
