@@ -125,7 +125,10 @@ class Collection implements PollEvents {
 
   /** Signatures of different views do not add up, so the collection begins again. */
   viewChanged(): void {
-    if (this.#grace) return this.#finish();
+    if (this.#grace) {
+      this.#finish();
+      return;
+    }
     for (const { retry } of this.#heard) retry?.cancel();
     this.#view = this.#around.replicas.view;
     this.#heard = this.#view.members.map((member, position) => ({
@@ -211,7 +214,10 @@ class Collection implements PollEvents {
     const view = this.#view;
     const signers = this.#signers();
     if (signers.length >= view.quorum) {
-      if (this.#result() !== null) return this.#linger();
+      if (this.#result() !== null) {
+        this.#linger();
+        return;
+      }
       this.#askForValues(signers);
     }
     for (const { said } of this.#heard) {
@@ -222,7 +228,8 @@ class Collection implements PollEvents {
       } else if (alike.length >= membersToBelieve(said, view)) {
         // One of the W highest is a correct replica's.
         const oldest = alike.map((heard) => heard.oldest).sort((a, b) => b - a)[view.weakQuorum - 1];
-        return this.failed(declinedError(said, oldest));
+        this.failed(declinedError(said, oldest));
+        return;
       }
     }
   }
@@ -256,11 +263,11 @@ class Collection implements PollEvents {
     const view = this.#view;
     if (text === undefined || note?.view !== view.id || signers.length < view.quorum) return null;
     const puts = entriesOf(note).filter((entry) => entry.type === "put");
-    const fit = (values: readonly Uint8Array[]): boolean =>
+    const fitsHashes = (values: readonly Uint8Array[]): boolean =>
       values.length === puts.length && values.every((value, at) => crypto.sha256(value) === puts[at]?.valueHash);
     for (const { signed } of signers) {
       if (!signed?.values) continue;
-      if (signed.values === this.#values || fit(signed.values)) {
+      if (signed.values === this.#values || fitsHashes(signed.values)) {
         this.#values = signed.values;
         return { note, text, values: signed.values, view, chain: chain(), ...this.#signatures(text) };
       }
@@ -284,7 +291,7 @@ class Collection implements PollEvents {
     const { graceMs = 0 } = this.#options;
     const expected = this.#heard.some(({ said, waiting }) => said === "NOT_READY" || (waiting && said === null));
     if (graceMs === 0 || !expected) this.#finish();
-    else this.#grace ??= this.#around.clock.after(graceMs, () => this.#finish());
+    else this.#grace ??= this.#around.clock.after(Math.min(graceMs, ROUND_MS_MAX), () => this.#finish());
   }
 
   #explain(): void {

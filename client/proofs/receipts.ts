@@ -33,7 +33,7 @@ export async function takeReceipt(
   const { service, clock } = commands;
   const ranges = rangesOf(scope, options);
   const after = options.changesAfter === undefined ? null : numberOf(options.changesAfter);
-  const graceMs = options.graceMs ? countOf(options.graceMs, "graceMs") : 0;
+  const graceMs = countOf(options.graceMs ?? 0, "graceMs");
   const named = readRevisionOf(options.revision);
   if (named !== 0 && after !== null && after > named) throw invalid("changesAfter must not be above revision");
   if (service.view.mode === "cft") throw declinedError("CRASH_MODE");

@@ -3,7 +3,7 @@
  */
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
+import { joinedRanges, type KeyRange } from "../../../protocol/store/key-ranges.ts";
 import { encodeStoreCommand, type StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 import type { StoredChange } from "../../service/store/contract.ts";
 
@@ -24,19 +24,7 @@ export function filterOf(crypto: Crypto, command: WatchCommand): Filter {
   const ranges = command.ranges.map(({ from, to }) => ({ from: latin1(from), to: to && latin1(to) }));
   const watch = { ...command, after: 0 };
   const name = crypto.sha256(encodeStoreCommand(stamps ? { type: "stamped", command: watch } : watch));
-  return { name, ranges: joined(ranges), puts, deletes, keysOnly, stamps };
-}
-
-/** The same keys in as few ranges as possible, sorted. */
-function joined(ranges: readonly KeyRange[]): KeyRange[] {
-  const result: { from: string; to: string | null }[] = [];
-  const filled = ranges.filter(({ from, to }) => to === null || to > from);
-  for (const { from, to } of filled.sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0))) {
-    const last = result.at(-1);
-    if (last === undefined || (last.to !== null && last.to < from)) result.push({ from, to });
-    else if (last.to !== null && (to === null || to > last.to)) last.to = to;
-  }
-  return result;
+  return { name, ranges: joinedRanges(ranges), puts, deletes, keysOnly, stamps };
 }
 
 export function wants({ ranges, puts, deletes }: Filter, { key, version }: StoredChange): boolean {

@@ -335,6 +335,11 @@ export class FakeCluster implements Transport {
     return new FakeReplica({ member, identity, view, links: (from) => this.links.slice(from).map(encodeLink) });
   }
 
+  /** The one state of all replicas. */
+  get executor(): Executor {
+    return this.#executor;
+  }
+
   /** The level in force. */
   get level(): number {
     return this.#executor.level;
