@@ -138,6 +138,8 @@ export interface Answer {
   requestDigest?: Digest;
   /** That of the newest instance by default. */
   position?: number;
+  /** A large result is sent in full, whoever the replier is. */
+  whole?: boolean;
   corruptMac?: boolean;
   corruptBody?: boolean;
   delayMs?: number;
@@ -728,7 +730,7 @@ export class FakeCluster implements Transport {
   #reply(connection: FakeConnection, request: Request, envelope: Envelope, truth: Answer): void {
     const { replica } = connection;
     const mine = envelope.replier === replica.id || envelope.replier === EVERYBODY;
-    const large = truth.result.length > LARGE_RESULT_BYTES && !mine;
+    const large = truth.result.length > LARGE_RESULT_BYTES && !mine && !truth.whole;
     const honest: Answer = { ...truth, body: truth.body === "full" && large ? "digest" : truth.body };
     const said = replica.behaviour ? replica.behaviour({ ...honest, result: truth.result }, request, replica) : honest;
     for (const answer of said === null ? [] : Array.isArray(said) ? said : [said]) {
