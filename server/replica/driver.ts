@@ -21,8 +21,8 @@ import type { Authenticate, CoreRecord, Effect, Input, Ticket } from "../consens
 import { Audience } from "../membership/audience.ts";
 import { ViewChange } from "../membership/view-change.ts";
 import type { ClientConnection, Gateway, Links } from "../network/base/contract.ts";
-import type { Trees } from "../proofs/trees.ts";
 import { Notary } from "../proofs/notary.ts";
+import type { Trees } from "../proofs/trees.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
 import { Space } from "../requests/space.ts";
@@ -120,7 +120,7 @@ export class Driver {
     this.#execution = new Execution(parts, this);
     this.archive = new Archive({ ...parts, signer }, this);
     this.#viewChange = new ViewChange(parts, this);
-    this.notary = new Notary({ ...parts, signer }, this);
+    this.notary = new Notary({ ...parts, signer, heads: parts.trees }, this);
     this.intake = new Intake(parts, this);
   }
 
