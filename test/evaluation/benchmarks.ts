@@ -19,6 +19,7 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["workers", ["speed/workers.ts", "the event loop's CPU time per put, with and without a worker thread"]],
   ["intake", ["speed/intake.ts", "the check of requests alone, with 0, 1 and 2 worker threads"]],
   ["levels", ["speed/levels.ts", "puts at level 2, which keeps a history, beside level 1"]],
+  ["trees", ["speed/trees.ts", "what the tree of a mirrored prefix costs in puts, memory and the time of a start"]],
   ["overload", ["capacity/overload.ts", "twice the load that saturates, and ten clients beside a flood"]],
   ["watchers", ["capacity/watchers.ts", "how fast changes reach 1,000 watchers, and what a watcher costs the writers"]],
   ["leases", ["capacity/leases.ts", "what 100,000 leases cost, and how exactly they end"]],

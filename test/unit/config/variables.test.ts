@@ -48,6 +48,7 @@ describe("variables", () => {
       QUORATE_CHECKPOINT_PERIOD: "128",
       QUORATE_BATCH_REQUESTS_MAX: "7",
       QUORATE_BATCH_BYTES_MAX: "2048",
+      QUORATE_MIRRORED: "pub/, keys/",
     };
     expect(SETTINGS.map(({ variable }) => variable)).toEqual(Object.keys(env));
     expect(readSettings(file, { env }).node).toEqual({
@@ -57,6 +58,7 @@ describe("variables", () => {
       admin: { access: "all", tokenFile: "/t" },
       tls: { certFile: "/tc", keyFile: "/tk" },
       batch: { requestsMax: 7, bytesMax: 2_048 },
+      mirrored: ["pub/", "keys/"],
     });
   });
 
