@@ -33,6 +33,7 @@ import { snapshotCommand } from "./commands/snapshot.ts";
 import { statusCommand } from "./commands/status.ts";
 import { txnCommand } from "./commands/txn.ts";
 import { uiCommand } from "./commands/ui.ts";
+import { verifyCommand } from "./commands/verify.ts";
 import { viewCommand } from "./commands/view.ts";
 import { watchCommand } from "./commands/watch.ts";
 import { refuseLostBytes } from "./input/exact-arguments.ts";
@@ -83,6 +84,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
     historyCommand(io, end),
     watchCommand(io, end),
     txnCommand(io, end),
+    verifyCommand(io),
     leaseCommand(io),
     lockCommand(io, end),
     etcdCommand(io),

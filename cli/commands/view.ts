@@ -64,6 +64,12 @@ export function viewCommand(io: Io): Command {
 function showCommand(io: Io): Command {
   return new Command("show")
     .description("show the view in force: members, f, quorum")
+    .addOption(
+      new Option(
+        "--verifier-keys [view]",
+        "print only the members' keys, for other programs that check signed notes; with a view's number, no replica is asked",
+      ).argParser(integerIn({ min: 0, max: 0xffff_ffff })),
+    )
     .addHelpText(
       "after",
       helpTail({
@@ -75,15 +81,22 @@ function showCommand(io: Io): Command {
           '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1,"names":[]},' +
           '"members":[{"id":0,"name","host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"encrypted":true,"levelNewest":3}],' +
           '"plainClients":{"refused":false,"count":1,"newest":[{"client","last"}]}}; ' +
-          "levelNewest is the newest level that a member knows, or null if it does not tell; level is null if too few members answer; a name is null if there is none",
-        examples: ["kv view show", "kv view show -o json"],
+          "levelNewest is the newest level that a member knows, or null if it does not tell; level is null if too few members answer; a name is null if there is none; " +
+          'with --verifier-keys: {"view":0,"quorum":3,"verifierKeys":[]}',
+        examples: ["kv view show", "kv view show -o json", "kv view show --verifier-keys"],
       }),
     )
-    .action(async (_options: object, command: Command) => {
+    .action(async ({ verifierKeys }: { verifierKeys?: number | true }, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "table", "json"]);
+      const showKeys = async (view: View | number): Promise<void> => {
+        const { verifierKeysText } = await import("../receipt/verifier-keys.ts");
+        await writeOut(io, await verifierKeysText(chooseCluster(globals), view, format === "json"));
+      };
+      if (typeof verifierKeys === "number") return await showKeys(verifierKeys);
       await withKv(globals, io, async (kv) => {
         await kv.get("\0", { ordered: true }).catch(unlessRefused);
+        if (verifierKeys) return await showKeys(kv.view);
         const states = new Map(kv.replicas().map((state) => [state.replica, state]));
         const network = await networkOf(io, await askerFor(globals, chooseCluster(globals)));
         const statuses = await statusesOf(network, kv.view, globals.timeout);

@@ -3,8 +3,7 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { shownName } from "../../protocol/governance/names.ts";
-import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import { timeOfLink } from "../../server/snapshot/standing.ts";
+import { timeOfLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { SnapshotSigner, SnapshotSummary } from "../../server/snapshot/verify.ts";
 import { viewsOf } from "../cluster/session.ts";
 import { formatBytes, timeText } from "../terminal/text.ts";
@@ -86,7 +85,7 @@ function signerText({ replica, instance, signKey, present, name }: SnapshotSigne
   return `replica ${replica} at ${instance}, ${present ? "key" : "former key"} ${shownName(name, signKey)}`;
 }
 
-function knowledgeLines(known: KnownViews | null): string[] {
+export function knowledgeLines(known: KnownViews | null): string[] {
   if (known === null) return ["no views but those in the snapshot, so replaced keys may count; name --cluster"];
   const { chain, cluster } = known;
   const sinceMs = newestSinceMs(chain);

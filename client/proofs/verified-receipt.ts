@@ -1,12 +1,13 @@
 /** Verifies a receipt without a connection, and says what it proves. */
 import { bytesOf, type Digest, hex, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { fileText } from "../../protocol/config/file-text.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeChain } from "../../protocol/membership/view-chain.ts";
+import { withRepaired } from "../../protocol/proofs/mailed.ts";
 import { inRanges, type NoteEntry } from "../../protocol/proofs/note.ts";
-import { parseReceipt } from "../../protocol/proofs/receipt.ts";
+import { parseReceipt, type ReceiptParts } from "../../protocol/proofs/receipt.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
-import { openNote, type Trust } from "../../protocol/proofs/verify.ts";
+import { type CheckedNote, checkNote, type Trust, withQuorum } from "../../protocol/proofs/verify.ts";
 import { keyOf, textOfKey } from "../base/arguments.ts";
 
 /** What a put and a deletion in a receipt have in common. */
@@ -83,10 +84,23 @@ export interface VerifiedReceipt {
 }
 
 /** @throws QuorateError RECEIPT_INVALID */
-export function verifiedReceipt(trust: Trust, text: string | Uint8Array): VerifiedReceipt {
-  const parts = parseReceipt(typeof text === "string" ? text : fileText(text));
-  const { note, signers, chain, current } = openNote(trust, parts);
-  const { ranges, entries: noted, values } = statementOf(trust.crypto, note, parts);
+export function verifiedReceipt(trust: Trust, saved: string | Uint8Array): VerifiedReceipt {
+  if (typeof saved !== "string" && !(saved instanceof Uint8Array)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "a receipt is a string or a Uint8Array, such as the `text` of kv.receipt()",
+    );
+  }
+  return withRepaired(saved, (text) => {
+    const parts = parseReceipt(text);
+    return receiptOf(trust.crypto, checkNote(trust, parts), parts);
+  });
+}
+
+/** @throws QuorateError RECEIPT_INVALID unless a quorum has signed the note, and the values or the proof belong to it */
+export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptParts): VerifiedReceipt {
+  const { note, signers, chain, current } = withQuorum(crypto, checked);
+  const { ranges, entries: noted, values } = statementOf(crypto, note, parts);
   const entries = noted.map((entry) => receiptEntry(entry, values));
   return {
     kind: note.kind,

@@ -64,6 +64,11 @@ export function decodeLink(bytes: Uint8Array): Link | Rejection {
   });
 }
 
+/** The agreed time of the batch that ended a view. */
+export function timeOfLink(crypto: Crypto, link: Link): number {
+  return decodeBatch(crypto, link.batch).timestampMs;
+}
+
 /** h(instance), which the votes accepted. */
 export function decidedBy(crypto: Crypto, cluster: Digest, { instance, previous, batch }: Link): Digest {
   return historyDigest(crypto, { cluster, instance, previous, batchDigest: batchDigestOf(crypto, batch) });

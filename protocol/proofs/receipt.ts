@@ -118,7 +118,8 @@ export function parseReceipt(text: string): ReceiptParts {
   return { ...unsignedOf(unsigned), text: `${note}\n`, signatures: signaturesOf(signatures) };
 }
 
-function unsignedOf(text: string): Pick<ReceiptParts, "links" | "values" | "proof"> {
+/** The first line and the unsigned lines, without the last newline. @throws QuorateError RECEIPT_INVALID */
+export function unsignedOf(text: string): Pick<ReceiptParts, "links" | "values" | "proof"> {
   // One line more than a receipt can have, so that a surplus is noticed.
   const lines = text.split("\n", RECEIPT_LINKS_MAX + NOTE_ENTRIES_MAX + 3);
   let at = 1;
@@ -140,7 +141,8 @@ function unsignedOf(text: string): Pick<ReceiptParts, "links" | "values" | "proo
 
 const SIGNATURE_LINE = new RegExp(`^${SIGNATURE_MARK} ([!-*,-~]{1,256}) ([!-~]{8,8192})$`);
 
-function signaturesOf(text: string): NoteSignature[] {
+/** The signature lines, with the last newline. @throws QuorateError RECEIPT_INVALID */
+export function signaturesOf(text: string): NoteSignature[] {
   const lines = text.slice(0, -1).split("\n", SIGNATURES_MAX + 1);
   if (lines.length > SIGNATURES_MAX) throw refusal("TOO_LARGE", `the note has more than ${SIGNATURES_MAX} signatures`);
   return lines.map((line, index) => {

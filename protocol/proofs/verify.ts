@@ -7,10 +7,9 @@
  * 3. No accepted note is dated after the known end of its view.
  */
 import { type Digest, hex, sameBytes, utf8 } from "../base/bytes.ts";
-import { isRejection } from "../base/errors.ts";
+import { isRejection, type QuorateError } from "../base/errors.ts";
 import type { Crypto } from "../crypto/contract.ts";
-import { decidedBy, decodeLink, followed, type Link, type ViewChain } from "../membership/view-chain.ts";
-import { decodeBatch } from "../ordering/batch.ts";
+import { decidedBy, decodeLink, followed, type Link, timeOfLink, type ViewChain } from "../membership/view-chain.ts";
 import type { Member, View } from "../ordering/view.ts";
 import { type Note, parseNote } from "./note.ts";
 import { noteKey, type ReceiptParts, type SignedNote } from "./receipt.ts";
@@ -39,10 +38,10 @@ export interface OpenedNote extends CheckedNote {
   readonly current: boolean;
 }
 
-type Linked = SignedNote & Partial<Pick<ReceiptParts, "links">>;
+export type LinkedNote = SignedNote & Partial<Pick<ReceiptParts, "links">>;
 
 /** Checks cluster, view links and signatures, but demands no quorum. @throws QuorateError RECEIPT_INVALID */
-export function checkNote(trust: Trust, signed: Linked): CheckedNote {
+export function checkNote(trust: Trust, signed: LinkedNote): CheckedNote {
   refuseCrashMode(trust.chain.genesis);
   const note = parseNote(signed.text);
   if (note.genesis !== trust.genesis) {
@@ -59,22 +58,36 @@ export function checkNote(trust: Trust, signed: Linked): CheckedNote {
 }
 
 /** @throws QuorateError RECEIPT_INVALID */
-export function openNote(trust: Trust, signed: Linked): OpenedNote {
-  const checked = checkNote(trust, signed);
-  const { note, view, signers, chain } = checked;
+export function openNote(trust: Trust, signed: LinkedNote): OpenedNote {
+  return withQuorum(trust.crypto, checkNote(trust, signed));
+}
+
+/** @throws QuorateError RECEIPT_INVALID */
+export function withQuorum(crypto: Crypto, checked: CheckedNote): OpenedNote {
+  const fault = quorumFault(crypto, checked);
+  if (fault !== null) throw fault;
+  return { ...checked, current: isCurrent(checked) };
+}
+
+/** Why the note is not that of a quorum, or null. A view ends at the agreed time of the batch in its link. */
+export function quorumFault(crypto: Crypto, { note, view, signers, chain }: CheckedNote): QuorateError | null {
   if (signers.length < view.quorum) {
-    const needed = `a receipt needs ${view.quorum}`;
-    throw refusal(
-      "QUORUM",
-      `only ${signers.length} of the ${view.n} members of view ${view.id} have signed; ${needed}`,
-    );
+    const signed = `it has the signatures of ${signers.length} of the ${view.n} members of view ${view.id}`;
+    return refusal("QUORUM", `${signed}; a receipt needs ${view.quorum}`);
   }
-  if (isAfterItsView(trust.crypto, note, chain)) {
-    throw refusal("VIEW_ENDED", `the note is dated after the end of view ${view.id}, whose keys signed it`);
-  }
+  const end = chain.linkFrom(view.id);
+  if (end === undefined || note.timeMs <= timeOfLink(crypto, end)) return null;
+  return refusal("VIEW_ENDED", `the note is dated after the end of view ${view.id}, whose keys signed it`);
+}
+
+export function isCurrent({ signers, chain }: CheckedNote): boolean {
   const { members, weakQuorum } = chain.newest;
-  const stayed = signers.filter(({ signKey }) => members.some((member) => sameBytes(member.signKey, signKey)));
-  return { ...checked, current: stayed.length >= weakQuorum };
+  return signers.filter((signer) => isAmong(members, signer)).length >= weakQuorum;
+}
+
+/** By its key: a member that has replaced its key is another signer. */
+export function isAmong(members: readonly Member[], { signKey }: Member): boolean {
+  return members.some((member) => sameBytes(member.signKey, signKey));
 }
 
 /** @throws QuorateError RECEIPT_INVALID */
@@ -99,12 +112,6 @@ export function chainWith({ crypto, chain }: Pick<Trust, "crypto" | "chain">, li
   return longer;
 }
 
-/** A view ends at the agreed time of the batch in its link. */
-export function isAfterItsView(crypto: Crypto, note: Note, chain: ViewChain): boolean {
-  const link = chain.linkFrom(note.view);
-  return link !== undefined && note.timeMs > decodeBatch(crypto, link.batch).timestampMs;
-}
-
 /** Signatures of other keys are ignored, as signed notes demand. */
 function signersOf({ crypto, genesis }: Trust, view: View, { text, signatures }: SignedNote): Member[] {
   const bytes = utf8(text);
@@ -112,7 +119,7 @@ function signersOf({ crypto, genesis }: Trust, view: View, { text, signatures }:
   for (const member of view.members) {
     const { name, keyId } = noteKey(crypto, genesis, member);
     for (const line of signatures.filter((other) => other.name === name && other.keyId === keyId)) {
-      if (signers.some(({ signKey }) => sameBytes(signKey, member.signKey))) {
+      if (isAmong(signers, member)) {
         throw refusal("SIGNATURE", `the key of replica ${member.id} has signed twice`);
       }
       if (!crypto.verify(member.signKey, bytes, line.signature)) {

@@ -6,8 +6,7 @@
 import { sameBytes } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decidedBy, type Link, type ViewChain } from "../../protocol/membership/view-chain.ts";
-import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import { decidedBy, timeOfLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { snapshotInvalid } from "./file.ts";
@@ -22,11 +21,6 @@ export type Standing = "current" | "former" | "unproven";
 export interface RootHolder {
   readonly replica: ReplicaId;
   readonly instance: number;
-}
-
-/** The agreed time of the batch that ended a view. */
-export function timeOfLink(crypto: Crypto, link: Link): number {
-  return decodeBatch(crypto, link.batch).timestampMs;
 }
 
 /** The longer chain. @throws QuorateError SNAPSHOT_INVALID if the two disagree on how a view ended */

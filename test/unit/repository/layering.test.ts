@@ -111,6 +111,7 @@ const subFolders: Record<string, readonly string[]> = {
     "commands",
     "mirror",
     "ui",
+    "receipt",
     "party",
     "proposal",
     "import",

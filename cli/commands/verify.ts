@@ -1,0 +1,39 @@
+/** `kv verify`: checks receipts and evidence from the cluster file alone (docs/reference/receipts.md). */
+import { Command } from "commander";
+import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import type { Io } from "../terminal/io.ts";
+
+export function verifyCommand(io: Io): Command {
+  return new Command("verify")
+    .description("check receipts or evidence, and show what they prove; needs no running cluster")
+    .argument("<file...>", "a receipt, a saved answer of a mirror, or evidence; - for stdin")
+    .option("--current", "refuse a file that rests on keys that have been replaced")
+    .option("--evidence <file>", "if receipts contradict each other, write the evidence to this new file")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The command needs only the cluster file, and no key. It also reads CLUSTER.views, so that replaced keys cannot sign for a\n" +
+          "later time, and takes names from charter.json. It compares the receipts with each other, and names the replicas that\n" +
+          "signed a contradiction. The exit code is 4 if a file is not valid, or if two receipts contradict each other.\n" +
+          "A receipt speaks only of its own time: the keys may have changed since.",
+        json:
+          '{"valid":true,"cluster","knownView":0,"files":[{"file","valid":true,"type":"receipt","current":true,"kind":"keys",' +
+          '"revision":"3","timeMs","after":null,"ranges":[{"from":{"text","hex"},"to"}],"entries":[{"type":"put","key","revision",' +
+          '"timeMs","writer","writerName","value","valueHash","createRevision","version"}],"view":0,"newestView":0,"signers":' +
+          '[{"replica":0,"signKey","current":true,"name"}]}],"contradictions":[{"between":[0,1],"why","current","culprits":[],' +
+          '"dissenters":[]}]}; a file that is not valid has "reason" and "message"; one of the type "contradiction" has "contradictions"',
+        examples: [
+          "kv verify greeting.receipt --cluster cluster.json",
+          "kv verify greeting.receipt --current -o json",
+          "kv verify mine.receipt theirs.receipt --evidence liars.evidence",
+        ],
+      }),
+    )
+    .action(async (paths: string[], options: { current?: true; evidence?: string }, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json"]);
+      const { verifyFiles } = await import("../receipt/verify-files.ts");
+      await verifyFiles(io, { ...options, paths, format, cluster: chooseCluster(globals) });
+    });
+}

@@ -1,0 +1,30 @@
+/** The names that a verifier knows without a connection: those of the charter beside the cluster file. */
+import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { CHARTER_FILE } from "../../protocol/governance/charter.ts";
+import { isName } from "../../protocol/governance/names.ts";
+import { partyNamedKeys, verifiedParty } from "../../protocol/governance/party-file.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { readCharter } from "../../server/snapshot/charter-state.ts";
+import type { ClusterChoice } from "../input/globals.ts";
+
+/** By signing key or client id, in hexadecimal digits. */
+export type Names = ReadonlyMap<string, string>;
+
+/** Empty without a charter whose hash is in the cluster file. They are the names at the founding. */
+export function charterNames({ path, file }: ClusterChoice, warn: (text: string) => void): Names {
+  const charter = readCharter(nodeCrypto, {
+    cluster: clusterOf(nodeCrypto, file),
+    clusterFile: file,
+    clusterPath: path,
+  });
+  if (charter instanceof QuorateError) warn(`no names are shown: ${charter.message}`);
+  if (charter === null || charter instanceof QuorateError) return new Map();
+  const kept = (charter.kept?.names ?? []).filter(({ name }) => isName(name));
+  const parties = charter.parties.map((party) => verifiedParty(nodeCrypto, party, CHARTER_FILE));
+  return new Map([
+    ...kept.map(({ key, name }) => [key, name] as const),
+    ...parties.flatMap((party) => partyNamedKeys(nodeCrypto, party).map((key) => [hex(key), party.name] as const)),
+  ]);
+}

@@ -1,0 +1,115 @@
+/** What `kv verify` says about a file, in words. Keys and values are quoted, so none can pass for a line of its own. */
+import { quoted, quotedBytes, timeText } from "../../client/base/text.ts";
+import type { Contradicted, Signer, Verdict } from "../../client/proofs/judge-files.ts";
+import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "../../client/proofs/verified-receipt.ts";
+import { latin1, prefixEnd } from "../../protocol/base/bytes.ts";
+import { assertNever } from "../../protocol/base/errors.ts";
+import { shownName } from "../../protocol/governance/names.ts";
+import type { Names } from "./charter-names.ts";
+
+/** A label, and the lines beside it. */
+export type Row = readonly [label: string, ...lines: string[]];
+
+const LABEL_WIDTH = 11;
+
+export function rowsText(headline: string, rows: readonly Row[]): string {
+  const lines = rows.flatMap(([label, ...texts]) =>
+    texts.map((text, at) => (at === 0 ? label : "").padEnd(LABEL_WIDTH) + text),
+  );
+  return [headline, ...lines, ""].join("\n");
+}
+
+export function verdictText(path: string, verdict: Verdict, names: Names): string {
+  switch (verdict.type) {
+    case "receipt":
+      return receiptText(path, verdict, names);
+    case "contradiction":
+      return rowsText(
+        `${path} is valid evidence: its notes contradict each other`,
+        verdict.contradictions.flatMap((found) => contradictionRows(found, names)),
+      );
+    case "refused":
+      return `${path} is NOT valid: ${verdict.message}\n`;
+    default:
+      return assertNever(verdict);
+  }
+}
+
+function receiptText(path: string, { receipt, signers }: Extract<Verdict, { type: "receipt" }>, names: Names): string {
+  const { current, revision, timeMs, view, newestView, entries } = receipt;
+  const ended = view === newestView ? "" : `, which has ended; the newest known is ${newestView}`;
+  return rowsText(`${path} is valid${current ? "" : ", but only by former keys"}`, [
+    ["proves", ...claimsOf(receipt)],
+    ["as of", `${timeText(timeMs)}, when the store was at revision ${revision}`],
+    ...entries.map((entry) => entryRow(receipt, entry, names)),
+    ["signed by", ...signers.map((signer) => signerText(signer, names))],
+    ["view", `${view}${ended}`],
+  ]);
+}
+
+function claimsOf({ ranges, entries, after, revision }: VerifiedReceipt): string[] {
+  if (ranges.length === 0) return ["nothing about any key: it is a head without a proof"];
+  const keys = entries.map(({ keyBytes }) => latin1(keyBytes));
+  return ranges.map((range) => {
+    const [from, to] = [latin1(range.from), range.to && latin1(range.to)];
+    const count = keys.filter((key) => key >= from && (to === null || key < to)).length;
+    const key = to === `${from}\0` ? `the key ${quotedBytes(range.from)}` : null;
+    if (after !== null) {
+      const changes = count === 0 ? "no change" : `exactly ${counted(count, "change")}`;
+      const span = after + 1n === revision ? `in revision ${revision}` : `after revision ${after}, up to ${revision}`;
+      return `${changes} of ${key ?? `keys ${rangeText(range)}`} ${span}`;
+    }
+    if (key !== null) return `${key} ${count === 0 ? "did not exist" : "existed"}`;
+    return `${count === 0 ? "no key" : `exactly ${counted(count, "key")}`} existed ${rangeText(range)}`;
+  });
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+function rangeText({ from, to }: ReceiptRange): string {
+  const end = to && latin1(to);
+  if (end === prefixEnd(latin1(from)))
+    return from.length === 0 ? "in the whole store" : `with the prefix ${quotedBytes(from)}`;
+  if (to === null) return `from ${quotedBytes(from)} on`;
+  const last =
+    to.at(-1) === 0 ? `up to and including ${quotedBytes(to.subarray(0, -1))}` : `to before ${quotedBytes(to)}`;
+  return `from ${quotedBytes(from)} ${last}`;
+}
+
+function entryRow({ kind }: VerifiedReceipt, entry: ReceiptEntry, names: Names): Row {
+  const { keyBytes, modRevision, timeMs, writer } = entry;
+  const name = writer === null ? undefined : names.get(writer);
+  const by = writer === null ? "by the end of its lease" : `by client ${writer}${name ? ` (${name})` : ""}`;
+  const made = `${entry.type === "put" ? "written" : "deleted"} in revision ${modRevision}`;
+  const stamp =
+    timeMs === null ? [`${made}; writer and time were not recorded`] : [`${made} at ${timeText(timeMs)}`, by];
+  if (entry.type === "delete") return ["delete", quotedBytes(keyBytes), ...stamp];
+  return [kind === "changes" ? "put" : "key", `${quotedBytes(keyBytes)} = ${valueText(entry)}`, ...stamp];
+}
+
+const SHOWN_VALUE_BYTES = 1024;
+
+function valueText({ value, valueBytes, valueHash }: ReceiptPut): string {
+  if (valueBytes === null) return `a value that is not in the file, with SHA-256 ${valueHash}`;
+  if (value !== null && valueBytes.length <= SHOWN_VALUE_BYTES) return quoted(value);
+  return `${valueBytes.length} bytes (-o json shows them) with SHA-256 ${valueHash}`;
+}
+
+export function signerText({ replica, signKey, current }: Signer, names: Names): string {
+  return `replica ${replica}, ${current ? "key" : "former key"} ${shownName(names.get(signKey), signKey)}`;
+}
+
+export function contradictionRows({ why, culprits, dissenters }: Contradicted, names: Names): Row[] {
+  const faulty = [
+    ...culprits.map((signer) => `${signerText(signer, names)}: signed both notes`),
+    ...dissenters.map(
+      (signer) => `${signerText(signer, names)}: signed against a quorum (unless that whole quorum lies)`,
+    ),
+  ];
+  return [
+    ["because", why],
+    ["faulty", ...(faulty.length > 0 ? faulty : ["some of the signers, but no key has signed both notes"])],
+  ];
+}

@@ -1,0 +1,93 @@
+/**
+ * Finds notes that cannot both be true, and the members that are faulty because of them (protocol section 12, "Evidence
+ * from notes").
+ *
+ * Invariants:
+ * 1. Two notes that correct replicas of one cluster signed never contradict each other, whatever their views.
+ * 2. A culprit's one key has signed both notes. So it is faulty, however many other members lie.
+ * 3. A dissenter is faulty unless a whole quorum has signed a false note. Between two quorums nobody is a dissenter.
+ */
+import type { Crypto } from "../crypto/contract.ts";
+import type { Member } from "../ordering/view.ts";
+import { entryLine, inRanges, type Note, type NoteEntry, quotedKey } from "./note.ts";
+import { type CheckedNote, checkNote, isAmong, type LinkedNote, quorumFault, type Trust } from "./verify.ts";
+
+export interface Contradiction {
+  /** In words. It is printable ASCII. */
+  readonly why: string;
+  /** The members that signed both notes. */
+  readonly culprits: readonly Member[];
+  /** The other members that signed against a quorum. */
+  readonly dissenters: readonly Member[];
+}
+
+/** Why two notes of one cluster cannot both be true, or null. */
+export function contradiction(a: Note, b: Note): string | null {
+  const [low, high] = a.revision <= b.revision ? [a, b] : [b, a];
+  if (low.revision < high.revision && low.timeMs > high.timeMs) {
+    return `revision ${low.revision} has a later time than revision ${high.revision}`;
+  }
+  if (a.kind === "changes" && b.kind === "changes") {
+    const after = Math.max(a.after, b.after);
+    const odd = differing(a, b, ({ modRevision }) => modRevision > after && modRevision <= low.revision);
+    return odd && `they differ about the change of ${quotedKey(odd.key)} in revision ${odd.modRevision}`;
+  }
+  if (a.revision !== b.revision) return null;
+  if (a.kind === "keys" && b.kind === "keys") {
+    const odd = differing(a, b, () => true);
+    return odd && `they differ about the key ${quotedKey(odd.key)} at revision ${a.revision}`;
+  }
+  if (a.kind !== "tree" || b.kind !== "tree" || a.root === b.root) return null;
+  const [own, other] = [a.ranges[0], b.ranges[0]];
+  const isSameTree = own?.from === other?.from && own?.to === other?.to;
+  return isSameTree ? `they have different roots for the same keys at revision ${a.revision}` : null;
+}
+
+type Listing = Extract<Note, { entries: unknown }>;
+
+/** An entry that one note has and the other one lacks, although both speak of it. */
+function differing(a: Listing, b: Listing, inBoth: (entry: NoteEntry) => boolean): NoteEntry | null {
+  const lacking = (one: Listing, other: Listing): NoteEntry | undefined => {
+    const shared = one.entries.filter((entry) => inRanges(other.ranges, entry.key) && inBoth(entry));
+    if (shared.length === 0) return undefined;
+    const lines = new Set(other.entries.map(entryLine));
+    return shared.find((entry) => !lines.has(entryLine(entry)));
+  };
+  return lacking(a, b) ?? lacking(b, a) ?? null;
+}
+
+/** Null if the notes do not contradict each other. @throws QuorateError RECEIPT_INVALID if one does not verify */
+export function culprits(trust: Trust, a: LinkedNote, b: LinkedNote): Contradiction | null {
+  return blamed(trust.crypto, checkNote(trust, a), checkNote(trust, b));
+}
+
+function blamed(crypto: Crypto, a: CheckedNote, b: CheckedNote): Contradiction | null {
+  // Anybody can write a note that no member has signed.
+  const why = a.signers.length > 0 && b.signers.length > 0 ? contradiction(a.note, b.note) : null;
+  if (why === null) return null;
+  const both = a.signers.filter((member) => isAmong(b.signers, member));
+  const [weak, alsoWeak] = [a, b].filter((note) => quorumFault(crypto, note) !== null);
+  const dissenters = weak && !alsoWeak ? weak.signers.filter((member) => !isAmong(both, member)) : [];
+  return { why, culprits: both, dissenters };
+}
+
+export interface Finding extends Contradiction {
+  /** The positions of the two notes. */
+  readonly between: readonly [number, number];
+}
+
+/** The first contradiction among the notes, and each further one that adds a culprit or a dissenter. */
+export function findingsAmong(crypto: Crypto, notes: readonly CheckedNote[]): Finding[] {
+  const findings: Finding[] = [];
+  const adds = (found: Contradiction, kind: "culprits" | "dissenters"): boolean =>
+    found[kind].some((member) => !findings.some((earlier) => isAmong(earlier[kind], member)));
+  for (const [second, b] of notes.entries()) {
+    for (const [first, a] of notes.slice(0, second).entries()) {
+      const found = blamed(crypto, a, b);
+      if (found && (findings.length === 0 || adds(found, "culprits") || adds(found, "dissenters"))) {
+        findings.push({ ...found, between: [first, second] });
+      }
+    }
+  }
+  return findings;
+}

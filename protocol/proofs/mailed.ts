@@ -1,0 +1,115 @@
+/**
+ * Undoes what editors and mail programs do to a receipt or to evidence. It needs no trust: the strict parsers and the
+ * signatures judge its result. A text that was not damaged stays as it is.
+ */
+import { fileText } from "../config/file-text.ts";
+import { NOTE_FIRST_LINE } from "./note.ts";
+import { SIGNATURE_MARK } from "./receipt.ts";
+import { isRefusal, type RefusalReason, refusal } from "./refusal.ts";
+
+/** Room for the largest receipt in UTF-16. */
+export const SAVED_BYTES_MAX = 20 * 1024 * 1024;
+/** Room for the largest receipt in lines of 64 characters. */
+const LINES_MAX = 150_000;
+
+const FIRST_LINE = /^([> \t]{0,40})quorate\/[a-z-]{1,32}\/\d{1,4}$/;
+/** The dash may have become anything but a word, or nothing. */
+const MEMBER_SIGNS = /^(?:(?![a-z]{3})\S{1,12} )?(quorate\/[0-9a-f]{16}\/\d{1,5}(?: |$).*)/s;
+/** What follows a wrap is a key, a number, a digest, base64 or "end". */
+const BEGINS_LINE = new RegExp(`^(?:(?!end$)[a-z][a-z-]{2,15}(?: |$)|${NOTE_FIRST_LINE}$|${SIGNATURE_MARK} )`);
+const ENDS_IN_BASE64 = new RegExp(`^(?:link|value|proof|${SIGNATURE_MARK} \\S+) \\S`);
+/** Each signature ends in "=", which quoted-printable writes as "=3D". No undamaged line ends so. */
+const QUOTED_PRINTABLE = /=3D(?:=20|=0D){0,4}$/m;
+
+const AS_ATTACHMENT = "ask for the file as an attachment";
+
+/**
+ * Calls `check` with the repaired text of a file. If that is refused after a repair that may have failed, the message
+ * names the damage.
+ * @throws QuorateError RECEIPT_INVALID
+ */
+export function withRepaired<T>(saved: string | Uint8Array, check: (text: string) => T): T {
+  if (saved.length > SAVED_BYTES_MAX) throw refusal("TOO_LARGE", "the file is larger than any receipt (8 MiB)");
+  const { text, damage } = repaired(typeof saved === "string" ? saved : fileText(saved));
+  try {
+    return check(text);
+  } catch (error) {
+    if (damage === null || !isRefusal(error)) throw error;
+    const reason = error.detail.reason as RefusalReason;
+    const mayBeDamage = ["FORM", "SIGNATURE", "LINK", "VALUE", "PROOF"].includes(reason);
+    throw mayBeDamage ? refusal(reason, `${error.message}; ${damage}, so ${AS_ATTACHMENT}`) : error;
+  }
+}
+
+function repaired(saved: string): { text: string; damage: string | null } {
+  const plain = saved
+    .replace(/\r\n?/g, "\n")
+    .replaceAll("\u00a0", " ")
+    .replace(/[\u201c-\u201e]/g, '"');
+  const isEncoded = QUOTED_PRINTABLE.test(plain);
+  const lines = unquoted(isEncoded ? decodedPrintable(plain) : plain).map((line) => {
+    const signature = MEMBER_SIGNS.exec(line)?.[1];
+    return signature === undefined ? line : `${SIGNATURE_MARK} ${signature}`;
+  });
+  const whole = unwrapped(lines);
+  const last = whole.findLastIndex((line) => line.startsWith(SIGNATURE_MARK));
+  const damages = [
+    last >= 0 &&
+      (last < whole.length - 1 || /= ?\S/.test(whole[last] ?? "")) &&
+      "other text follows the last signature",
+    whole.length < lines.length && "lines seem to be wrapped, as mail programs do it",
+    isEncoded && "the text is in a mail's quoted-printable encoding",
+  ];
+  return { text: spaced(whole), damage: damages.find((damage) => damage !== false) ?? null };
+}
+
+/** Bytes above 127 belong to a dash, which is restored later, or to a byte-order mark. */
+function decodedPrintable(text: string): string {
+  return text
+    .replace(/^=EF=BB=BF/, "")
+    .replace(/=(\n|[0-9A-F]{2})/g, (_, code: string) =>
+      code === "\n" ? "" : String.fromCharCode(Number.parseInt(code, 16)),
+    );
+}
+
+/** The lines that are not empty, without blanks at their ends, and without the marks of a quotation. */
+function unquoted(text: string): string[] {
+  const all = text.split("\n", LINES_MAX + 1);
+  if (all.length > LINES_MAX) throw refusal("TOO_LARGE", "the file has more lines than any receipt");
+  const lines = all.map((line) => line.trim()).filter((line) => line !== "");
+  const first = lines.findIndex((line) => FIRST_LINE.test(line));
+  if (first < 0)
+    throw refusal("FORM", "the text is no receipt: it does not begin with a line such as quorate/receipt/1");
+  if (lines.slice(0, first).some((line) => /[^> ]/.test(line))) {
+    throw refusal(
+      "FORM",
+      "other text stands before the first line; keep only the lines from quorate/ to the last signature",
+    );
+  }
+  const depth = (lines[first] ?? "").split(">").length - 1;
+  const marks = new RegExp(`^(?:>[ \\t]*){0,${depth}}`);
+  return lines.map((line) => line.replace(marks, "")).filter((line) => line !== "");
+}
+
+/** A wrap took the place of a blank, unless it is inside base64. */
+function unwrapped(lines: readonly string[]): string[] {
+  const whole: string[][] = [];
+  for (const line of lines) {
+    const pieces = whole.at(-1);
+    if (pieces === undefined || BEGINS_LINE.test(line)) whole.push([line]);
+    else pieces.push(line);
+  }
+  return whole.map(([first = "", second, ...rest]) => {
+    if (second === undefined) return first;
+    const begun = ENDS_IN_BASE64.test(first) ? first + second : `${first} ${second}`;
+    return [begun, ...rest].join(ENDS_IN_BASE64.test(begun) ? "" : " ");
+  });
+}
+
+/** An empty line stands before each note, and before its signatures. */
+function spaced(lines: readonly string[]): string {
+  const signs = (line = ""): boolean => line.startsWith(SIGNATURE_MARK);
+  const begins = (line: string, at: number): boolean =>
+    at > 0 && (line === NOTE_FIRST_LINE || (signs(line) && !signs(lines[at - 1])));
+  return lines.map((line, at) => `${begins(line, at) ? "\n" : ""}${line}\n`).join("");
+}
