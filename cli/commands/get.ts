@@ -3,8 +3,9 @@
 import { Command, Option } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { deletedOf } from "../../client/base/results.ts";
-import { withKv } from "../cluster/session.ts";
+import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
+import { namer } from "../cluster/writer-names.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { type Globals, globalsOf, helpTail } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelete } from "../input/keys.ts";
@@ -12,16 +13,22 @@ import { parseRevision } from "../input/numbers.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { deletedRangeText, deletedText, entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
+import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
 
 interface GetOptions extends ArgumentForm {
   readonly consistency: Consistency;
   readonly revision?: bigint;
+  readonly stamps?: true;
 }
 
 export function consistencyOption(): Option {
   const text = "linearizable: ask a quorum; local: ask one replica, whose answer may be old or false";
   return new Option("--consistency <how>", text).choices(["linearizable", "local"]).default("linearizable");
+}
+
+export function stampsOption(): Option {
+  return new Option("--stamps", "also show when and by which client it was written (from level 6 on)");
 }
 
 export function revisionOption(): Option {
@@ -34,18 +41,21 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addOption(consistencyOption())
     .addOption(revisionOption())
+    .addOption(stampsOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
       helpTail({
         notes:
           "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. A terminal shows control\n" +
-          "characters as \\x1b and so on; a file or a pipe gets them unchanged.",
+          "characters as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints revision, time and writer in a line before\n" +
+          "the value.",
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          "keyBase64 and valueBase64 for bytes that are not UTF-8",
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; from level 6 on also ${STAMP_FIELDS}`,
         examples: [
           "kv get greeting",
+          "kv get greeting --stamps",
           "kv get readme -o raw > copy-of-readme",
           "kv get greeting -o json",
           "kv get greeting --revision 12",
@@ -56,17 +66,30 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);
       const { consistency, revision } = options;
-      const entry = await withKv(globals, io, (kv) => kv.get(keyBytes, { revision }), { consistency });
-      if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes });
+      if (options.stamps && globals.output === "raw")
+        throw usageError("-o raw writes only the value; leave out --stamps");
+      const stamps = options.stamps ?? globals.output === "json";
+      const read = async (kv: BytesKv) => {
+        const found = await kv.get(keyBytes, { revision, stamps });
+        return found && stamps ? await namer(kv)(found) : found;
+      };
+      const entry = await withKv(globals, io, read, { consistency });
+      if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps });
       if (globals.output === "json") await writeOut(io, "null\n");
       io.stderr.write(`kv: not found: ${printable(keyBytes)}\n`);
       end(EXIT.NOT_FOUND);
     });
 }
 
-async function writeEntry(io: Io, format: Format, entry: ShownEntry & { value: Uint8Array }): Promise<void> {
+async function writeEntry(
+  io: Io,
+  format: Format,
+  entry: ShownEntry & { value: Uint8Array },
+  { stamps = false } = {},
+): Promise<void> {
   if (format === "json") return await writeOut(io, `${entryJson(entry)}\n`);
-  if (format === "table") return await writeOut(io, entryTable([entry]));
+  if (format === "table") return await writeOut(io, entryTable([entry], { stamps }));
+  if (stamps) await writeOut(io, `${[entry.modRevision, ...stampCells(entry)].join("\t")}\n`);
   await writeOut(io, entry.value);
   if (format === "simple") await writeOut(io, "\n");
 }

@@ -3,8 +3,9 @@ import { Argument, Command, Option } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { refusal } from "../../client/base/results.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withKv } from "../cluster/session.ts";
+import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
+import { named } from "../cluster/writer-names.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
@@ -12,14 +13,16 @@ import { integerIn, parseRevision } from "../input/numbers.ts";
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
+import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
-import { consistencyOption, revisionOption } from "./get.ts";
+import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
 import { type RangeBounds, rangeOf, writeLines } from "./range.ts";
 
 interface HistoryCommandOptions extends ArgumentForm {
   readonly limit?: number;
   readonly before?: bigint;
   readonly keysOnly?: true;
+  readonly stamps?: true;
   readonly consistency: Consistency;
 }
 
@@ -34,6 +37,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
     )
     .addOption(new Option("--before <revision>", "only versions below this revision").argParser(parseRevision))
     .option("--keys-only", "without the values")
+    .addOption(stampsOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addHelpText(
@@ -41,11 +45,12 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
       helpTail({
         notes:
           "Exit code 1 if no version is kept. -o simple prints revision, put or delete, key and value, with tabs between them and control\n" +
-          "characters escaped.",
+          "characters escaped. --stamps adds time and writer after the revision.",
         json:
           'a line per version, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
-          '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8',
-        examples: ["kv history greeting", "kv history greeting --limit 10 -o table"],
+          '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
+          `from level 6 on also ${STAMP_FIELDS}`,
+        examples: ["kv history greeting", "kv history greeting --stamps", "kv history greeting --limit 10 -o table"],
       }),
     )
     .action(async (key: string, options: HistoryCommandOptions, command: Command) => {
@@ -53,10 +58,10 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
       const format = requireFormat(globals, ["simple", "json", "table"]);
       const keyBytes = keyArgument(key, options);
       const { limit, before, keysOnly, consistency } = options;
-      const how = { limit, before, keysOnly, consistency };
-      const count = await withKv(globals, io, (kv) => writeVersions(io, format, kv.history(keyBytes, how)), {
-        consistency,
-      });
+      const stamps = options.stamps ?? format === "json";
+      const how = { limit, before, keysOnly, consistency, stamps };
+      const list = (kv: BytesKv) => writeVersions(io, format, named(kv, kv.history(keyBytes, how)), { stamps });
+      const count = await withKv(globals, io, list, { consistency });
       if (count > 0) return;
       io.stderr.write(`kv: not found: no version of ${printable(keyBytes)} is kept\n`);
       end(EXIT.NOT_FOUND);
@@ -68,22 +73,26 @@ export async function writeVersions(
   io: Io,
   format: "simple" | "json" | "table",
   versions: AsyncIterable<ShownChange>,
+  { stamps = false } = {},
 ): Promise<number> {
-  if (format !== "table") return await writeLines(io, versions, format === "json" ? changeJson : changeLine);
+  if (format === "json") return await writeLines(io, versions, changeJson);
+  if (format === "simple") return await writeLines(io, versions, (version) => changeLine(version, { stamps }));
   const rows: string[][] = [];
-  for await (const version of versions) rows.push(rowOf(version));
+  for await (const version of versions) {
+    rows.push([String(version.revision), ...(stamps ? stampCells(version) : []), ...rowOf(version)]);
+  }
   if (rows.length > 0) {
-    await writeOut(io, tableText(["REVISION", "CHANGE", "CREATED", "VERSION", "LEASE", "VALUE"], rows));
+    const headings = ["REVISION", ...(stamps ? STAMP_HEADINGS : []), "CHANGE", "CREATED", "VERSION", "LEASE", "VALUE"];
+    await writeOut(io, tableText(headings, rows));
   }
   return rows.length;
 }
 
 function rowOf(change: ShownChange): string[] {
   const { type } = change;
-  const revision = String(change.revision);
-  if (change.type === "delete") return [revision, type];
+  if (change.type === "delete") return [type];
   const { createRevision, version, lease } = change;
-  return [revision, type, String(createRevision), String(version), lease ?? "", ...shownValue(change)];
+  return [type, String(createRevision), String(version), lease ?? "", ...shownValue(change)];
 }
 
 interface CountCommandOptions extends RangeBounds {

@@ -2,6 +2,7 @@
 import { Command, Option } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
+import { named } from "../cluster/writer-names.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
@@ -9,8 +10,9 @@ import { integerIn } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
+import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
-import { consistencyOption, revisionOption } from "./get.ts";
+import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
 
 export interface RangeBounds extends ArgumentForm {
   readonly prefix?: string;
@@ -22,6 +24,7 @@ export interface RangeOptions extends RangeBounds {
   readonly limit?: number;
   readonly reverse?: true;
   readonly keysOnly?: true;
+  readonly stamps?: true;
   readonly consistency: Consistency;
   readonly revision?: bigint;
 }
@@ -56,6 +59,7 @@ export function rangeCommand(io: Io): Command {
     )
     .option("--reverse", "from the last key to the first")
     .option("--keys-only", "without the values")
+    .addOption(stampsOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addOption(revisionOption())
@@ -65,10 +69,10 @@ export function rangeCommand(io: Io): Command {
         notes:
           "Without --prefix, --from and --to the command lists every key. All entries belong to one revision. In a cluster below level 2\n" +
           "(kv status shows the level), the list may contain only some of the writes that happen meanwhile. -o simple prints key, tab and\n" +
-          "value, with control characters escaped.",
+          "value, with control characters escaped. --stamps adds time and writer after the key.",
         json:
           'a line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
-          "keyBase64 and valueBase64 for bytes that are not UTF-8",
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; with --stamps also ${STAMP_FIELDS}`,
         examples: [
           "kv range --prefix user/",
           "kv range --from a --to b --limit 10 -o table",
@@ -81,11 +85,11 @@ export function rangeCommand(io: Io): Command {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json", "table"]);
       const range = rangeOf(options);
-      const { consistency } = options;
+      const { consistency, stamps = false } = options;
       const list = async (kv: BytesKv): Promise<void> => {
         const entries = scan(kv, range, options);
-        if (format === "table") await writeTable(io, entries);
-        else await writeLines(io, entries, format === "json" ? entryJson : simpleLine);
+        if (format === "table") await writeTable(io, entries, stamps);
+        else await writeLines(io, entries, format === "json" ? entryJson : (entry) => simpleLine(entry, stamps));
       };
       await withKv(globals, io, list, { consistency });
     });
@@ -96,7 +100,7 @@ async function* scan(
   range: ReturnType<typeof rangeOf>,
   options: RangeOptions,
 ): AsyncGenerator<ShownEntry> {
-  const { limit, reverse, keysOnly, consistency, revision } = options;
+  const { limit, reverse, keysOnly, consistency, revision, stamps } = options;
   const how = {
     consistency,
     revision,
@@ -104,20 +108,22 @@ async function* scan(
     ...(reverse ? { reverse } : {}),
     ...(keysOnly ? { keysOnly } : {}),
   };
-  for await (const entry of kv.range({ ...range, ...how })) {
+  const entries = kv.range({ ...range, ...how, stamps });
+  for await (const entry of stamps ? named(kv, entries) : entries) {
     yield { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
   }
 }
 
 /** Holds all entries in memory, for the widths of the columns. */
-async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>): Promise<void> {
+async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>, stamps: boolean): Promise<void> {
   const collected: ShownEntry[] = [];
   for await (const entry of entries) collected.push(entry);
-  await writeOut(io, entryTable(collected));
+  await writeOut(io, entryTable(collected, { stamps }));
 }
 
-function simpleLine(entry: ShownEntry): string {
-  return entry.value === null ? printable(entry.key) : `${printable(entry.key)}\t${printable(entry.value)}`;
+function simpleLine(entry: ShownEntry, stamps: boolean): string {
+  const start = stamps ? [printable(entry.key), ...stampCells(entry)].join("\t") : printable(entry.key);
+  return entry.value === null ? start : `${start}\t${printable(entry.value)}`;
 }
 
 /** Buffered, and with backpressure. Returns the number of lines. */

@@ -199,7 +199,7 @@ function dumpCommand(io: Io): Command {
           'the same lines, in this order: {"type":"setting","name","value"}, {"type":"member","id","host","signKey"}, ' +
           '{"type":"administrator","signKey"}, {"type":"client","id","state":"granted","keys","read","write","expires"} (state ' +
           '"founding" or "revoked": only the id), {"type":"name","of","name"}, {"type":"key","key","value","createRevision",' +
-          '"modRevision","version","lease"}, with keyBase64 and valueBase64 for bytes that are not UTF-8',
+          '"modRevision","version","lease","timeMs","writer"}, with keyBase64 and valueBase64 for bytes that are not UTF-8',
         examples: ["kv snapshot dump backup.qsnap --cluster cluster.json > backup.jsonl"],
       }),
     )

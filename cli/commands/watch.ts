@@ -8,6 +8,7 @@ import { Command, Option } from "commander";
 import { onAbort } from "../../client/base/cancelling.ts";
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
+import { named } from "../cluster/writer-names.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
@@ -18,11 +19,14 @@ import { changeJson, changeLine, type ShownChange } from "../terminal/change-tex
 import { EXIT, usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, type OutputStream, writeOut } from "../terminal/io.ts";
+import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { terminalText } from "../terminal/text.ts";
+import { stampsOption } from "./get.ts";
 
 interface WatchCommandOptions extends ArgumentForm {
   readonly prefix?: string;
   readonly fromRevision?: bigint;
+  readonly stamps?: true;
 }
 
 interface Wanted {
@@ -48,19 +52,22 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
         "begin with the changes of this revision (default: what happens from now on)",
       ).argParser(parseRevision),
     )
+    .addOption(stampsOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
       helpTail({
         notes:
           "The watch lasts until Ctrl-C, which ends it with exit code 0. It prints revision, put or delete, key and value, with tabs between\n" +
-          "them and control characters escaped.\n" +
+          "them and control characters escaped. --stamps adds time and writer after the revision.\n" +
           "COMMAND gets the value on standard input, and these variables: KV_CHANGE (put or delete), KV_KEY, KV_KEY_BASE64, KV_REVISION, and\n" +
-          "for a put KV_CREATE_REVISION and KV_VERSION. The next change waits until COMMAND has ended. If COMMAND fails, the watch ends with\n" +
-          "its exit code. To continue, give the revision of that change to --from-revision.",
+          "for a put KV_CREATE_REVISION and KV_VERSION. With --stamps it also gets KV_TIME_MS, KV_WRITER and KV_WRITER_NAME, as far as the\n" +
+          "change has them. The next change waits until COMMAND has ended. If COMMAND fails, the watch ends with its exit code.\n" +
+          "To continue, give the revision of that change to --from-revision.",
         json:
           'a line per change, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
-          '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8',
+          '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
+          `from level 6 on also ${STAMP_FIELDS}`,
         examples: [
           "kv watch --prefix user/",
           "kv watch greeting --from-revision 12 -o json",
@@ -75,15 +82,17 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
       if (own.length > 1) throw usageError("too many arguments; write -- before the command to run");
       const wanted = wantedOf(own[0], options);
       if (words?.length === 0) throw usageError("the command to run is missing; write it after --");
+      const stamps = options.stamps ?? (format === "json" && words === null);
       const handle: Handler =
         words !== null
           ? (change, asked) => runFor(change, { words, io, globals, asked })
           : async (change) => {
-              await writeOut(io, `${format === "json" ? changeJson(change) : changeLine(change)}\n`);
+              await writeOut(io, `${format === "json" ? changeJson(change) : changeLine(change, { stamps })}\n`);
               return EXIT.OK;
             };
       const code = await withLastingKv(globals, io, (kv, { asked }) => {
-        const handled = handleChanges(kv, { io, wanted, handle, asked });
+        const watcher: Watcher = stamps ? { watch: (how) => named(kv, kv.watch({ ...how, stamps }), asked) } : kv;
+        const handled = handleChanges(watcher, { io, wanted, handle, asked });
         // The output may wait for a reader that reads nothing.
         return words ? handled : Promise.race([handled, whenAsked(asked).then(() => EXIT.OK)]);
       });
@@ -135,6 +144,9 @@ export async function runFor(change: ShownChange, { words, io, globals, asked }:
     KV_REVISION: String(change.revision),
     KV_CREATE_REVISION: isPut ? String(change.createRevision) : undefined,
     KV_VERSION: isPut ? String(change.version) : undefined,
+    KV_TIME_MS: change.timeMs?.toString(),
+    KV_WRITER: change.writer ?? undefined,
+    KV_WRITER_NAME: change.writerName ?? undefined,
   });
   const { stdout, stderr } = io;
   const stdio = ["pipe", stdout.isTTY ? "pipe" : "inherit", stderr.isTTY ? "pipe" : "inherit"] as const;

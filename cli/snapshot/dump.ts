@@ -31,6 +31,7 @@ function* recordsOf({ summary: { level, view }, contents }: VerifiedSnapshot): G
     yield { type: "name", of: hex(bytesOf(key)), name: contents.names.get(key) };
   }
   for (const [key, version] of contents.keys()) {
+    const stamp = version.stamp?.();
     yield {
       type: "key",
       ...bytesField("key", bytesOf(key)),
@@ -39,6 +40,8 @@ function* recordsOf({ summary: { level, view }, contents }: VerifiedSnapshot): G
       modRevision: String(version.modRevision),
       version: version.version,
       lease: version.lease === "" ? undefined : hex(bytesOf(version.lease)),
+      timeMs: stamp?.timeMs,
+      writer: stamp?.writer ? hex(stamp.writer) : undefined,
     };
   }
 }

@@ -2,10 +2,11 @@
 import type { DeletedRange } from "../../client/base/kv-types.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import type { Format } from "./io.ts";
+import { type ShownStamp, STAMP_HEADINGS, stampCells, stampFields } from "./stamp-text.ts";
 import { printable, tableText } from "./text.ts";
 
 /** `value` is null when only keys were requested. */
-export interface ShownEntry {
+export interface ShownEntry extends ShownStamp {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
   readonly createRevision: bigint;
@@ -21,18 +22,20 @@ export function entryJson(entry: ShownEntry): string {
     createRevision: String(entry.createRevision),
     modRevision: String(entry.modRevision),
     version: Number(entry.version),
+    ...stampFields(entry),
   });
 }
 
-export function entryTable(entries: readonly ShownEntry[]): string {
+export function entryTable(entries: readonly ShownEntry[], { stamps = false } = {}): string {
   const rows = entries.map((entry) => [
     printable(entry.key),
     String(entry.createRevision),
     String(entry.modRevision),
     String(entry.version),
+    ...(stamps ? stampCells(entry) : []),
     entry.value === null ? "" : printable(entry.value),
   ]);
-  return tableText(["KEY", "CREATED", "MODIFIED", "VERSION", "VALUE"], rows);
+  return tableText(["KEY", "CREATED", "MODIFIED", "VERSION", ...(stamps ? STAMP_HEADINGS : []), "VALUE"], rows);
 }
 
 interface Written {

@@ -1,7 +1,6 @@
 /** `Kv.watch`: reads the options, and converts proven changes for the caller (docs/internals/store.md, "Watches"). */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { conditionOf } from "../base/arguments.ts";
@@ -9,13 +8,12 @@ import { aborted, onAbort } from "../base/cancelling.ts";
 import { guarded } from "../base/quorum-news.ts";
 import { refusal, unexpected } from "../base/results.ts";
 import { compacted } from "../watch/ending.ts";
-import type { Proven } from "../watch/proof.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
 import { withJson } from "./entries.ts";
-import { levelOf } from "./history.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { readStamped, withStamp } from "./stamps.ts";
+import { hasStamps, WatchSource } from "./watch-source.ts";
 import type { Change, WatchOptions } from "./watch-types.ts";
 
 /** `previous` reads so many entries at once, because each may be large. */
@@ -26,37 +24,26 @@ export async function* watch<T, O extends WatchOptions>(
   scope: Scope<T>,
   options: O,
 ): AsyncGenerator<Change<T, O>, void, undefined> {
-  const { puts = true, deletes = true, keysOnly = false, progress = false, fromRevision, signal } = options;
+  const {
+    puts = true,
+    deletes = true,
+    keysOnly = false,
+    stamps = false,
+    progress = false,
+    fromRevision,
+    signal,
+  } = options;
   if (!puts && !deletes)
     throw new QuorateError("INVALID_ARGUMENT", "the watch would tell nothing: puts and deletes are false");
   const range = rangeOf(scope, options);
   const after = fromRevision === undefined ? await newest(commands, range, signal) : before(fromRevision);
-  const hasStamps = async (timeoutMs?: number) =>
-    (await levelOf(commands, { ...LINEARIZABLE, timeoutMs, signal })) >= HARDENING_LEVEL;
-  let stamps = options.stamps ? await hasStamps() : false;
-  const open = (from: number) => commands.service.watch({ ranges: [range], puts, deletes, keysOnly, stamps }, from);
-  let { feed, close } = open(after);
-  let reached = after;
-  const next = async (): Promise<Proven> => {
-    const proven = await feed.next();
-    // If the level was raised during the watch, these changes may have stamps. So they are fetched again.
-    if (options.stamps && !stamps && proven.changes.length > 0 && (await hasStamps(Number.POSITIVE_INFINITY))) {
-      if (ending) throw ending.error;
-      stamps = true;
-      close();
-      ({ feed, close } = open(reached));
-      return next();
-    }
-    reached = proven.upTo;
-    return proven;
-  };
-  let ending: { readonly error: unknown } | null = null;
-  // The reader may never ask again, so the watch ends at the replicas at once.
-  const end = (error: unknown): void => {
-    ending = { error };
-    feed.fail(error, { atOnce: true });
-    close();
-  };
+  const awaitsStamps = stamps && !(await hasStamps(commands, { signal }));
+  const source = new WatchSource(
+    commands,
+    { ranges: [range], puts, deletes, keysOnly, stamps },
+    { after, awaitsStamps },
+  );
+  const end = (error: unknown): void => source.end(error);
   const forget = onAbort(signal, () => end(aborted(signal)));
   const deafen = commands.service.onQuorum(guarded(options.onQuorum, end));
   // The compiler cannot derive the type of a change from the options.
@@ -64,7 +51,7 @@ export async function* watch<T, O extends WatchOptions>(
   try {
     if (progress) yield told(progressAt(after));
     for (;;) {
-      const { upTo, changes } = await next();
+      const { upTo, changes } = await source.next();
       const deleted = deletedPuts(options.previous ? changes : []);
       for (let at = 0; at < changes.length; at += TOLD_AT_ONCE) {
         const some = changes.slice(at, at + TOLD_AT_ONCE);
@@ -92,7 +79,7 @@ export async function* watch<T, O extends WatchOptions>(
   } finally {
     forget();
     deafen();
-    close();
+    source.close();
   }
 }
 

@@ -82,7 +82,7 @@ export class ReplicatedState {
     assert(group, "a group became durable that was not taken");
     if (this.#cache.isEmpty) return;
     for (const [key, value] of group) {
-      // Of the other entries only those of the record are read from here, and these never change.
+      // The only other entries that are read from here are those of the record, which never change.
       if (!key.startsWith(SERVICE_SPACE) && !isStoreEntry(key) && !key.startsWith(NAME_SPACE)) continue;
       if (value) this.#cache.refresh(key, value);
       else this.#cache.delete(key);

@@ -1,0 +1,66 @@
+/**
+ * The proven changes for one call of `Kv.watch`. Below level 6 the replicas cannot send stamps, and no change has one. So a
+ * watch that wants them begins without, and asks for the level before it passes changes on.
+ */
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import type { CallOptions } from "../base/kv-types.ts";
+import type { Proven } from "../watch/proof.ts";
+import type { Wanted } from "../watch/stream.ts";
+import type { Subscription } from "../watch/watches.ts";
+import type { Commands } from "./commands.ts";
+import { levelOf } from "./history.ts";
+
+export async function hasStamps(commands: Commands, options: CallOptions): Promise<boolean> {
+  return (await levelOf(commands, { ...options, consistency: "linearizable" })) >= HARDENING_LEVEL;
+}
+
+export class WatchSource {
+  readonly #commands: Commands;
+  readonly #wanted: Wanted;
+  readonly #ended = new AbortController();
+  #subscription: Subscription;
+  #after: number;
+  #awaitsStamps: boolean;
+
+  /** `awaitsStamps`: `wanted` has stamps, and the cluster has none yet. */
+  constructor(commands: Commands, wanted: Wanted, { after, awaitsStamps }: { after: number; awaitsStamps: boolean }) {
+    this.#commands = commands;
+    this.#wanted = wanted;
+    this.#after = after;
+    this.#awaitsStamps = awaitsStamps;
+    this.#subscription = commands.service.watch(awaitsStamps ? { ...wanted, stamps: false } : wanted, after);
+  }
+
+  /** See `Feed.next`. */
+  async next(): Promise<Proven> {
+    const proven = await this.#subscription.feed.next();
+    if (this.#awaitsStamps && proven.changes.length > 0 && (await this.#isRaised())) {
+      this.#awaitsStamps = false;
+      this.#subscription.close();
+      this.#subscription = this.#commands.service.watch(this.#wanted, this.#after);
+      return this.#subscription.feed.next();
+    }
+    this.#after = proven.upTo;
+    return proven;
+  }
+
+  /** `next` throws the error. The reader may never ask again, so the watch ends at the replicas at once. */
+  end(error: unknown): void {
+    this.#ended.abort(error);
+    this.#subscription.feed.fail(error, { atOnce: true });
+    this.close();
+  }
+
+  close(): void {
+    this.#subscription.close();
+  }
+
+  async #isRaised(): Promise<boolean> {
+    const { signal } = this.#ended;
+    try {
+      return await hasStamps(this.#commands, { timeoutMs: Number.POSITIVE_INFINITY, signal });
+    } finally {
+      signal.throwIfAborted();
+    }
+  }
+}
