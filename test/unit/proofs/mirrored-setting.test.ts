@@ -1,0 +1,108 @@
+/** The setting `mirrored`: who writes it, what is refused, and how `kv status` and the metrics show the trees. */
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { parseStatus } from "../../../cli/cluster/replica-status.ts";
+import { statusJson, statusTable } from "../../../cli/cluster/status-text.ts";
+import { loadServerConfig, parseNodeFile } from "../../../server/config.ts";
+import { Metrics } from "../../../server/network/admin/metrics.ts";
+import { Parties } from "../cli/party/parties.ts";
+import { kv, temporaryFolder } from "../cli/streams.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+beforeEach(() => {
+  folder = temporaryFolder();
+});
+afterEach(() => folder.remove());
+
+const init = (...options: string[]) => kv(["init", "--dir", folder.in("c"), "--replicas", "1", ...options]);
+const nodeFile = (): string => folder.in("c/replica-0/node.yaml");
+const mirroredIn = (file: string, env = {}) => loadServerConfig(file, { env }).mirrored;
+
+describe("the setting", () => {
+  test("is written by kv init, and can be replaced by its variable", async () => {
+    expect((await init("--mirrored", "pub/", "--mirrored", "12")).code).toBe(0);
+    expect(mirroredIn(nodeFile())).toEqual(["pub/", "12"]);
+    const from = (text: string) => mirroredIn(nodeFile(), { QUORATE_MIRRORED: text });
+    expect(["a/, b/,", '["a,b", " c"]', "[]"].map(from)).toEqual([["a/", "b/"], ["a,b", " c"], []]);
+    expect(() => from("a,ab")).toThrow('QUORATE_MIRRORED: "ab" begins with "a"');
+    for (const text of ["[pub/]", "[1]"]) expect(() => from(text)).toThrow(/^QUORATE_MIRRORED: must be of type/);
+  });
+
+  test("is left out unless asked for, because earlier releases refuse it; kv dev then does not pretend", async () => {
+    await init();
+    expect(readFileSync(nodeFile(), "utf8")).not.toContain("mirrored");
+    const dev = await kv(["dev", "--dir", folder.in("c"), "--mirrored", "pub/"]);
+    expect(dev).toMatchObject({ code: 2, err: expect.stringContaining('write mirrored: ["pub/"] into each') });
+  });
+
+  test.each([
+    ["pub/", "must be of type array"],
+    ["[pub/, pub/]", '"pub/" is named twice'],
+    ["[pub/a, x, pub/]", '"pub/a" begins with "pub/"'],
+    ['["", a]', '"a" begins with ""'],
+    ["[12]", "must be of type string"],
+    ['["\\ud800"]', "is not Unicode text"],
+    [`[${"é".repeat(2049)}]`, "at most 4096 bytes"],
+    [`[${[..."abcdefghijklmnopq"]}]`, "at most 16 prefixes"],
+  ])("refuses bad prefixes, case %#", (value, cause) => {
+    const text = `{ format: 1, replica: 0, cluster: c, keyFile: k, dataDir: d, mirrored: ${value} }`;
+    expect(() => parseNodeFile(text, "node.yaml")).toThrow(cause);
+  });
+
+  test("is refused in crash mode, and kv init then writes nothing", async () => {
+    for (const options of [
+      ["--mode", "cft"],
+      ["--mirrored", "p"],
+    ]) {
+      expect(await init("--mirrored", "pub/", ...options)).toMatchObject({ code: 2, out: "" });
+    }
+    expect(existsSync(folder.in("c"))).toBe(false);
+    await init("--mode", "cft");
+    appendFileSync(nodeFile(), "mirrored: [pub/]\n");
+    expect(() => mirroredIn(nodeFile())).toThrow("in crash mode");
+  });
+
+  test("is each party's own choice, and no part of the fingerprint", async () => {
+    const parties = await Parties.create();
+    try {
+      await parties.foundWith("alice", "--mirrored", "pub/");
+      await parties.foundWith("bob");
+      expect(await parties.fingerprint("alice")).toBe(await parties.fingerprint("bob"));
+      await parties.foundWith("alice");
+      await parties.foundWith("bob", "--mirrored", "keys/");
+      expect(["alice", "bob"].map((name) => mirroredIn(parties.of(name, "node.yaml")))).toEqual([["pub/"], ["keys/"]]);
+    } finally {
+      parties.folder.remove();
+    }
+  });
+});
+
+describe("reports", () => {
+  const tree = (prefix: string, waitingCuts = 0) => ({ prefix, keys: 5, bytes: 2048, waitingCuts, headTimeMs: null });
+
+  test("kv status shows who mirrors each prefix, and whether these are enough", () => {
+    const trees = [[tree("pub/"), tree("\x1b[2J")], [tree("pub/", 5)], undefined, [tree("pub/")]];
+    const replicas = trees.map((mirrored, replica) => {
+      const position = { view: 0, regency: 0, leader: 0, decided: 1, executed: 1, revision: 1, historyDigest: "" };
+      const status = parseStatus(JSON.stringify({ replica, cluster: "ab".repeat(32), mirrored, ...position }));
+      return { replica, host: "", adminPort: 0, status, problem: null };
+    });
+    const cluster = { mode: "bft", n: 4, f: 1, quorum: 3, rotation: 0, reachable: 4, replicas } as const;
+    expect(statusTable(cluster).match(/^mirrored.*/gm)).toEqual([
+      'mirrored "\\u001b[2J": replica 0; 5 keys, 2.0 KiB; no heads until 3 running replicas have it in their setting mirrored',
+      'mirrored "pub/": replicas 0,1,3; 5 keys, 2.0 KiB; heads are late at replica 1',
+    ]);
+    expect(JSON.parse(statusJson(cluster)).replicas[1].mirrored).toEqual(trees[1]);
+  });
+
+  test("the metrics have each prefix as a label", async () => {
+    const metrics = new Metrics();
+    metrics.trees = [tree('a"\n', 3)];
+    const text = await metrics.text().finally(() => metrics.close());
+    expect(text.match(/^quorate_tree.*/gm)).toEqual([
+      'quorate_tree_keys{prefix="a\\"\\n"} 5',
+      'quorate_tree_bytes{prefix="a\\"\\n"} 2048',
+      'quorate_tree_waiting_cuts{prefix="a\\"\\n"} 3',
+    ]);
+  });
+});
