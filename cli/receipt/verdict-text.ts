@@ -1,4 +1,4 @@
-/** What `kv verify` says about a file, in words. Keys and values are quoted, so none can pass for a line of its own. */
+/** What `kv verify` and the console say about a file, in words. Keys and values are quoted, so none can pass for a line of its own. */
 import { quoted, quotedBytes, timeText } from "../../client/base/text.ts";
 import type { Contradicted, Signer, Verdict } from "../../client/proofs/judge-files.ts";
 import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "../../client/proofs/verified-receipt.ts";
@@ -10,6 +10,11 @@ import type { Names } from "./charter-names.ts";
 /** A label, and the lines beside it. */
 export type Row = readonly [label: string, ...lines: string[]];
 
+export interface Block {
+  readonly headline: string;
+  readonly rows: readonly Row[];
+}
+
 const LABEL_WIDTH = 11;
 
 export function rowsText(headline: string, rows: readonly Row[]): string {
@@ -20,25 +25,34 @@ export function rowsText(headline: string, rows: readonly Row[]): string {
 }
 
 export function verdictText(path: string, verdict: Verdict, names: Names): string {
+  const { headline, rows } = verdictBlock(path, verdict, names);
+  return rowsText(headline, rows);
+}
+
+function block(headline: string, rows: readonly Row[]): Block {
+  return { headline, rows };
+}
+
+export function verdictBlock(path: string, verdict: Verdict, names: Names): Block {
   switch (verdict.type) {
     case "receipt":
-      return receiptText(path, verdict, names);
+      return receiptBlock(path, verdict, names);
     case "contradiction":
-      return rowsText(
+      return block(
         `${path} is valid evidence: its notes contradict each other`,
         verdict.contradictions.flatMap((found) => contradictionRows(found, names)),
       );
     case "refused":
-      return `${path} is NOT valid: ${verdict.message}\n`;
+      return block(`${path} is NOT valid: ${verdict.message}`, []);
     default:
       return assertNever(verdict);
   }
 }
 
-function receiptText(path: string, { receipt, signers }: Extract<Verdict, { type: "receipt" }>, names: Names): string {
+function receiptBlock(path: string, { receipt, signers }: Extract<Verdict, { type: "receipt" }>, names: Names): Block {
   const { current, revision, timeMs, view, newestView, entries } = receipt;
   const ended = view === newestView ? "" : `, which has ended; the newest known is ${newestView}`;
-  return rowsText(`${path} is valid${current ? "" : ", but only by former keys"}`, [
+  return block(`${path} is valid${current ? "" : ", but only by former keys"}`, [
     ["proves", ...claimsOf(receipt)],
     ["as of", `${timeText(timeMs)}, when the store was at revision ${revision}`],
     ...entries.map((entry) => entryRow(receipt, entry, names)),
@@ -94,7 +108,7 @@ const SHOWN_VALUE_BYTES = 1024;
 function valueText({ value, valueBytes, valueHash }: ReceiptPut): string {
   if (valueBytes === null) return `a value that is not in the file, with SHA-256 ${valueHash}`;
   if (value !== null && valueBytes.length <= SHOWN_VALUE_BYTES) return quoted(value);
-  return `${valueBytes.length} bytes (-o json shows them) with SHA-256 ${valueHash}`;
+  return `${valueBytes.length} bytes (kv verify -o json shows them) with SHA-256 ${valueHash}`;
 }
 
 export function signerText({ replica, signKey, current }: Signer, names: Names): string {
