@@ -21,6 +21,7 @@ import { exportCommand, importCommand } from "./commands/import.ts";
 import { initCommand } from "./commands/init.ts";
 import { leaseCommand } from "./commands/lease.ts";
 import { lockCommand } from "./commands/lock.ts";
+import { mirrorCommand } from "./commands/mirror.ts";
 import { nameCommand } from "./commands/name.ts";
 import { partyCommand } from "./commands/party.ts";
 import { proposalCommand } from "./commands/proposal.ts";
@@ -87,6 +88,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
     verifyCommand(io),
     leaseCommand(io),
     lockCommand(io, end),
+    mirrorCommand(io),
     etcdCommand(io),
     importCommand(io),
     exportCommand(io),

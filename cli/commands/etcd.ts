@@ -2,7 +2,7 @@
  * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Other machines are let in only by an
  * option, because every program that reaches the API server has all rights of its key.
  */
-import { Command, InvalidArgumentError, Option } from "commander";
+import { Command, Option } from "commander";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { isLoopback } from "../../server/ports/this-machine.ts";
@@ -12,7 +12,7 @@ import type { ApiServerOptions } from "../etcd/api-server.ts";
 import { loadEtcd } from "../etcd/load.ts";
 import type { ReplicaReport } from "../etcd/reports.ts";
 import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
-import { parseHost } from "../input/hosts.ts";
+import { type Address, addressParser } from "../input/hosts.ts";
 import { usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -22,11 +22,6 @@ const TIMEOUT_MS = 10_000;
 
 /** How long the API server waits for the report of a replica. */
 const REPORT_MS = 1_000;
-
-interface Address {
-  readonly host: string;
-  readonly port: number;
-}
 
 type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn">;
 
@@ -43,7 +38,7 @@ export function etcdCommand(io: Io): Command {
     .description("serve the API of etcd on this machine, for programs written for etcd")
     .addOption(
       new Option("--listen <host:port>", "the address for etcd's clients")
-        .argParser(parseAddress)
+        .argParser(addressParser("127.0.0.1:2379"))
         .default({ host: "127.0.0.1", port: 2379 }, "127.0.0.1:2379"),
     )
     .option("--allow-remote", "allow an address that other machines can reach")
@@ -76,15 +71,6 @@ export function etcdCommand(io: Io): Command {
         session,
       );
     });
-}
-
-/** @throws InvalidArgumentError */
-function parseAddress(text: string): Address {
-  const [, host = "", digits = ""] = /^(.*):(\d{1,5})$/.exec(text) ?? [];
-  const port = Number(digits);
-  if (digits === "" || port > 65_535)
-    throw new InvalidArgumentError("Write an address and a port, such as 127.0.0.1:2379.");
-  return { host: parseHost(host), port };
 }
 
 /** @throws CommandExit (usage) */

@@ -10,13 +10,14 @@ import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { type Globals, globalsOf, helpTail } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelete } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
+import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { deletedRangeText, deletedText, entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
 import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
 
-interface GetOptions extends ArgumentForm {
+interface GetOptions extends ArgumentForm, FromMirrors {
   readonly consistency: Consistency;
   readonly revision?: bigint;
   readonly stamps?: true;
@@ -36,7 +37,7 @@ export function revisionOption(): Option {
 }
 
 export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
-  return new Command("get")
+  return addMirrorOptions(new Command("get"), ["consistency", "revision"])
     .description("read a value")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addOption(consistencyOption())
@@ -49,7 +50,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
         notes:
           "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. A terminal shows control\n" +
           "characters as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints revision, time and writer in a line before\n" +
-          "the value.",
+          `the value.\n${MIRROR_NOTES}`,
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
           `keyBase64 and valueBase64 for bytes that are not UTF-8; from level 6 on also ${STAMP_FIELDS}`,
@@ -59,6 +60,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
           "kv get readme -o raw > copy-of-readme",
           "kv get greeting -o json",
           "kv get greeting --revision 12",
+          "kv get pub/alice --mirror http://127.0.0.1:7300",
         ],
       }),
     )
@@ -73,7 +75,11 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
         const found = await kv.get(keyBytes, { revision, stamps });
         return found && stamps ? await namer(kv)(found) : found;
       };
-      const entry = await withKv(globals, io, read, { consistency });
+      const fromMirrors = async () => {
+        const { withMirrors } = await import("../mirror/read-mirrors.ts");
+        return withMirrors(globals, io, options, (mirror) => mirror.get(keyBytes));
+      };
+      const entry = await (usesMirrors(options) ? fromMirrors() : withKv(globals, io, read, { consistency }));
       if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps });
       if (globals.output === "json") await writeOut(io, "null\n");
       io.stderr.write(`kv: not found: ${printable(keyBytes)}\n`);

@@ -1,12 +1,14 @@
 /** `kv range`: prints the entries with a prefix or between two keys, reading them page by page. */
 import { Command, Option } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
+import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { named } from "../cluster/writer-names.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
+import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
@@ -20,7 +22,7 @@ export interface RangeBounds extends ArgumentForm {
   readonly to?: string;
 }
 
-export interface RangeOptions extends RangeBounds {
+export interface RangeOptions extends RangeBounds, FromMirrors {
   readonly limit?: number;
   readonly reverse?: true;
   readonly keysOnly?: true;
@@ -47,7 +49,7 @@ export function rangeOf(options: RangeBounds): { prefix: Uint8Array } | { from?:
 }
 
 export function rangeCommand(io: Io): Command {
-  return new Command("range")
+  return addMirrorOptions(new Command("range"), ["consistency", "revision", "reverse"])
     .description("list entries in the order of their keys' bytes")
     .addOption(bytesOption("--prefix <prefix>", "keys that begin with this"))
     .addOption(bytesOption("--from <key>", "keys from this one on"))
@@ -69,7 +71,8 @@ export function rangeCommand(io: Io): Command {
         notes:
           "Without --prefix, --from and --to the command lists every key. All entries belong to one revision. In a cluster below level 2\n" +
           "(kv status shows the level), the list may contain only some of the writes that happen meanwhile. -o simple prints key, tab and\n" +
-          "value, with control characters escaped. --stamps adds time and writer after the key.",
+          "value, with control characters escaped. --stamps adds time and writer after the key.\n" +
+          `${MIRROR_NOTES} The keys must lie in the mirrored prefix, and a later page of a long list may have a newer revision.`,
         json:
           'a line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
           `keyBase64 and valueBase64 for bytes that are not UTF-8; with --stamps also ${STAMP_FIELDS}`,
@@ -78,6 +81,7 @@ export function rangeCommand(io: Io): Command {
           "kv range --from a --to b --limit 10 -o table",
           "kv range --keys-only",
           "kv range --prefix user/ --revision 12",
+          "kv range --prefix pub/ --mirror http://127.0.0.1:7300",
         ],
       }),
     )
@@ -86,12 +90,14 @@ export function rangeCommand(io: Io): Command {
       const format = requireFormat(globals, ["simple", "json", "table"]);
       const range = rangeOf(options);
       const { consistency, stamps = false } = options;
-      const list = async (kv: BytesKv): Promise<void> => {
-        const entries = scan(kv, range, options);
+      const list = async (entries: AsyncIterable<ShownEntry>): Promise<void> => {
         if (format === "table") await writeTable(io, entries, stamps);
         else await writeLines(io, entries, format === "json" ? entryJson : (entry) => simpleLine(entry, stamps));
       };
-      await withKv(globals, io, list, { consistency });
+      if (!usesMirrors(options))
+        return await withKv(globals, io, (kv) => list(scan(kv, range, options)), { consistency });
+      const { withMirrors } = await import("../mirror/read-mirrors.ts");
+      await withMirrors(globals, io, options, (mirror) => list(scanMirror(mirror, range, options)));
     });
 }
 
@@ -111,6 +117,16 @@ async function* scan(
   const entries = kv.range({ ...range, ...how, stamps });
   for await (const entry of stamps ? named(kv, entries) : entries) {
     yield { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
+  }
+}
+
+async function* scanMirror(
+  mirror: Mirror<Uint8Array>,
+  range: ReturnType<typeof rangeOf>,
+  { limit, keysOnly, stamps }: RangeOptions,
+): AsyncGenerator<ShownEntry> {
+  for await (const { keyBytes, value, writer, timeMs, ...entry } of mirror.range({ ...range, limit })) {
+    yield { ...entry, key: keyBytes, value: keysOnly ? null : value, ...(stamps ? { writer, timeMs } : {}) };
   }
 }
 

@@ -13,3 +13,19 @@ export function parseHost(text: string): string {
   if (fault !== null) throw new InvalidArgumentError(fault);
   return host;
 }
+
+export interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** For `HOST:PORT`. The message about a wrong one shows `example`. */
+export function addressParser(example: string): (text: string) => Address {
+  return (text) => {
+    const [, host = "", digits = ""] = /^(.*):(\d{1,5})$/.exec(text) ?? [];
+    const port = Number(digits);
+    if (digits === "" || port > 65_535)
+      throw new InvalidArgumentError(`Write an address and a port, such as ${example}.`);
+    return { host: parseHost(host), port };
+  };
+}

@@ -45,6 +45,8 @@ const PARTIES = `kv party init alice --host alice.example --dir q
 const PROPOSED = (options = ""): string =>
   `PROPOSAL=$(kv client limit 50000 --propose -o json ${options} | cut -d'"' -f4)`;
 const ERIN = `kv party init erin --host 127.0.0.1 --base-port $PORT --dir replica-4 --join; cp replica-4/erin.party.json .; serve 4`;
+const MIRROR = `REVISION=$(kv put pub/alice v -o raw); kv mirror --prefix pub/ --listen 127.0.0.1:$PORT --every 1s >mirror.out &
+  until grep -q ^mirror mirror.out; do sleep 0.2; done; rm mirror.out`;
 const CHANGE = { options: "--yes", place: "alone" } as const;
 
 /** The first case whose pattern fits counts. An example without a case needs nothing. */
@@ -92,6 +94,8 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
     { before: "REVISION=$(kv put greeting v -o raw)", beside: "kv put greeting w", until: /"put"/ },
   ],
   [/^kv watch/, { beside: "kv put user/1 v; kv put config/1 v", until: /(user|config)\/1/ }],
+  [/^kv mirror/, { options: "--listen 127.0.0.1:$PORT", until: /^mirror/m }],
+  [/--mirror /, { before: MIRROR, options: "--min-revision $REVISION" }],
   [/\$REVISION/, { before: "REVISION=$(kv put greeting v -o raw)" }],
   [/--identity alice/, { before: `${ALICE}; kv client grant --key-file alice.pub --read ''; kv put greeting v` }],
   [/^kv (get|history|delete) (greeting|readme)/, { before: "kv put greeting v; kv put readme v" }],
@@ -191,7 +195,7 @@ async function shell(script: string, at: { cwd: string; env: NodeJS.ProcessEnv; 
 }
 
 async function folderOfCluster(stopped?: number): Promise<TestCluster> {
-  const cluster = await TestCluster.start({ clients: "listed" });
+  const cluster = await TestCluster.start({ clients: "listed", settings: { mirrored: ["pub/"] } });
   symlinkSync(".", join(cluster.directory, ".kv"));
   if (stopped === undefined) return cluster;
   await until(async () => (await cluster.status(stopped)).executed > 0 || null, { what: "data to leave behind" });

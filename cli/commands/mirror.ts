@@ -1,0 +1,69 @@
+/** `kv mirror`: serves one prefix with proofs over HTTP (docs/operating/mirrors.md). */
+import { Command, InvalidArgumentError, Option } from "commander";
+import { mirroredFault } from "../../protocol/config/mirrored.ts";
+import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type Address, addressParser } from "../input/hosts.ts";
+import { parseDurationMs } from "../terminal/duration.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
+
+const ADDRESS = "127.0.0.1:7300";
+
+interface MirrorOptions {
+  readonly prefix: string;
+  readonly listen: Address;
+  readonly every: number;
+}
+
+export function mirrorCommand(io: Io): Command {
+  const parseAddress = addressParser(ADDRESS);
+  return new Command("mirror")
+    .description("serve the keys of a prefix over HTTP, with proofs, until Ctrl-C")
+    .requiredOption("--prefix <prefix>", 'a prefix that a quorum has under "mirrored" in node.yaml')
+    .addOption(
+      new Option("--listen <host:port>", "the address for readers; port 0 is any free one")
+        .argParser(parseAddress)
+        .default(parseAddress(ADDRESS), ADDRESS),
+    )
+    .addOption(
+      new Option("--every <duration>", "how often to fetch a new head, in whole seconds")
+        .argParser(parseIntervalMs)
+        .default(5_000, "5s"),
+    )
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "Readers check each answer against a head that a quorum has signed, so neither the mirror nor a cache before it needs trust: see\n" +
+          "kv get --mirror. Everybody who reaches the address can read the whole prefix, also through a web page. The client of the\n" +
+          "mirror needs only the right to read the prefix. The command prints its address when it has its first head.",
+        json: '{"url","prefix","revision":"15","keys":3}',
+        examples: ["kv mirror --prefix pub/", "kv mirror --prefix pub/ --listen 127.0.0.1:8080 --every 1s"],
+      }),
+    )
+    .action(async (options: MirrorOptions, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json"]);
+      const fault = mirroredFault([options.prefix]);
+      if (fault !== null) throw usageError(`--prefix: ${fault}`);
+      if (chooseCluster(globals).file.mode === "cft") {
+        const why =
+          "a cluster in crash mode has no mirrors, because its replicas trust each other, so their signatures prove nothing to readers";
+        throw new CommandExit(EXIT.REFUSED, `${why}; read from the cluster itself, or found one in the normal mode`);
+      }
+      const { runMirror } = await import("../mirror/run-mirror.ts");
+      await runMirror(globals, io, {
+        prefix: options.prefix,
+        listen: options.listen,
+        everyMs: options.every,
+        format,
+      });
+    });
+}
+
+function parseIntervalMs(text: string): number {
+  const ms = parseDurationMs(text);
+  if (ms % 1_000 !== 0)
+    throw new InvalidArgumentError("Replicas have a head for each second; write whole seconds, such as 1s.");
+  return ms;
+}

@@ -1,0 +1,230 @@
+/**
+ * Keeps the keys of a mirror at the newest head (protocol section 12, "Mirrors"). It starts a watch, loads the prefix,
+ * and then fetches a head at each interval. Guarantees:
+ * 1. Its requests depend on the clock and on the cluster, never on readers.
+ * 2. The served head never goes back, and stays through every failure.
+ * 3. If the watch ends, or the keys do not fit a head, the prefix is loaded again.
+ */
+import { pause } from "../../client/base/cancelling.ts";
+import type { Clock } from "../../client/base/ports.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import type { LeafEntry } from "../../protocol/proofs/proof-write.ts";
+import type { Head, MirroredKeys } from "./mirrored-keys.ts";
+
+const SECOND_MS = 1_000;
+/** Replicas that merge their cuts still have the heads at multiples of this. */
+const COMMON_HEAD_MS = 8_000;
+/** After the beginning of an interval, so that the agreed time has passed it too. */
+const MARGIN_MS = 30;
+/** A watch that was silent for this time has probably delivered all changes of a head. */
+const QUIET_MS = 20;
+/** Every head that is fetched now has the changes that are older than this. */
+const WAITING_MS_MAX = 30_000;
+
+export interface KeyChange {
+  readonly key: string;
+  readonly revision: number;
+  readonly timeMs: number;
+  /** Null for a deletion. */
+  readonly entry: LeafEntry | null;
+}
+
+export interface LoadedPage {
+  readonly entries: readonly (readonly [key: string, entry: LeafEntry])[];
+  readonly revision: number;
+  readonly continuation: string | null;
+}
+
+/** What a mirror asks the cluster about its prefix. */
+export interface Source {
+  now(signal: AbortSignal): Promise<{ readonly revision: number; readonly timeMs: number }>;
+  /** At the newest revision. */
+  page(continuation: string | undefined, signal: AbortSignal): Promise<LoadedPage>;
+  /** A number says that all changes up to this revision were returned. */
+  changes(after: number, signal: AbortSignal): AsyncIterable<KeyChange | number>;
+  head(timeMs: number, signal: AbortSignal): Promise<Omit<Head, "madeAt">>;
+}
+
+export interface FollowerOptions {
+  readonly source: Source;
+  readonly keys: MirroredKeys;
+  readonly clock: Clock;
+  /** A multiple of a second. */
+  readonly everyMs: number;
+  onHead(head: Head): void;
+  /** The follower tries again, unless this throws. */
+  onProblem(problem: QuorateError): void;
+}
+
+/** Runs until `signal` aborts. @throws what `onProblem` throws */
+export async function follow(options: FollowerOptions, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    const problem = await new Following(options).run(signal);
+    if (signal.aborted) return;
+    options.onProblem(problem);
+    await pause(options.clock, SECOND_MS, signal);
+  }
+}
+
+/** One watch, with the load that belongs to it. */
+class Following {
+  readonly #options: FollowerOptions;
+  readonly #stop = new AbortController();
+  /** Changes that are not staged yet, oldest first. */
+  readonly #waiting: KeyChange[] = [];
+  #received = 0;
+  /** All changes up to this revision were received. */
+  #watched = 0;
+  /** The keys have something of this revision, so no older head fits them. */
+  #floor = 0;
+  #loaded = false;
+  #ended: QuorateError | null = null;
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+  }
+
+  /** Returns why it has ended. */
+  async run(asked: AbortSignal): Promise<QuorateError> {
+    const end = (): void => this.#end(new QuorateError("ABORTED", "the mirror ends"));
+    asked.addEventListener("abort", end);
+    try {
+      // So that a prefix without heads is reported before a long load.
+      await this.#again(() => this.#fetchHead());
+      const { revision } = await this.#again(() => this.#options.source.now(this.#stop.signal));
+      this.#watched = revision;
+      await Promise.all([this.#watch(revision), this.#load().then(() => this.#serve())]);
+    } catch (error) {
+      if (error !== this.#ended) throw error;
+    } finally {
+      asked.removeEventListener("abort", end);
+      end();
+    }
+    return this.#ended as QuorateError;
+  }
+
+  #end(why: QuorateError): void {
+    this.#ended ??= why;
+    this.#stop.abort();
+  }
+
+  async #pause(ms: number): Promise<void> {
+    await pause(this.#options.clock, ms, this.#stop.signal);
+    if (this.#ended) throw this.#ended;
+  }
+
+  async #again<T>(call: () => Promise<T>): Promise<T> {
+    for (; ; await this.#pause(SECOND_MS)) {
+      try {
+        return await call();
+      } catch (error) {
+        if (!(error instanceof QuorateError)) throw error;
+        if (!this.#ended) this.#options.onProblem(error);
+      }
+    }
+  }
+
+  async #watch(after: number): Promise<void> {
+    try {
+      for await (const change of this.#options.source.changes(after, this.#stop.signal)) {
+        if (typeof change === "number") {
+          this.#watched = change;
+          continue;
+        }
+        this.#watched = change.revision - 1;
+        this.#received++;
+        this.#waiting.push(change);
+        // Without heads, the waiting changes would fill the memory.
+        const oldestMs = this.#waiting[0]?.timeMs ?? change.timeMs;
+        if (this.#loaded && change.timeMs - oldestMs > WAITING_MS_MAX + SECOND_MS) {
+          this.#stageWhile(({ timeMs }) => timeMs < change.timeMs - WAITING_MS_MAX);
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      this.#end(error);
+    }
+  }
+
+  /**
+   * Each page has its own revision, so compaction cannot end a long load. The watch has begun before the first page, and
+   * repeats every later change.
+   */
+  async #load(): Promise<void> {
+    const { source, keys } = this.#options;
+    keys.stageEmpty();
+    for (let from: string | null | undefined; from !== null; ) {
+      const continuation: string | undefined = from;
+      const page = await this.#again(() => source.page(continuation, this.#stop.signal));
+      for (const [key, entry] of page.entries) keys.stage(key, entry);
+      this.#floor = Math.max(this.#floor, page.revision);
+      from = page.continuation;
+    }
+    this.#loaded = true;
+  }
+
+  #stageWhile(isDue: (change: KeyChange) => boolean): void {
+    const first = this.#waiting.findIndex((change) => !isDue(change));
+    for (const { key, entry, revision } of this.#waiting.splice(0, first < 0 ? this.#waiting.length : first)) {
+      this.#options.keys.stage(key, entry);
+      this.#floor = Math.max(this.#floor, revision);
+    }
+  }
+
+  async #serve(): Promise<never> {
+    const { clock, everyMs, onHead } = this.#options;
+    for (;;) {
+      const head = await this.#again(() => this.#fetchHead());
+      const adopted = await this.#reach(head);
+      if (adopted) onHead(head);
+      const stepMs = adopted ? everyMs : SECOND_MS;
+      const nextAt = head.madeAt + stepMs - (head.timeMs % stepMs) + MARGIN_MS;
+      // A head can be old by more than a step: if the agreed time stands still, or the replicas have merged their cuts.
+      await this.#pause(Math.max(nextAt - clock.monotonicMs(), SECOND_MS / 4));
+    }
+  }
+
+  async #fetchHead(): Promise<Head> {
+    const { source, clock, keys } = this.#options;
+    const { signal } = this.#stop;
+    const { revision, timeMs } = await source.now(signal);
+    const nowAt = clock.monotonicMs();
+    if (keys.head !== null && revision < keys.head.revision) throw wentBack(revision, keys.head);
+    const head = await source.head(timeMs - (timeMs % SECOND_MS), signal).catch((error: unknown) => {
+      if (!(error instanceof QuorateError) || error.detail.reason !== "HEAD_GONE") throw error;
+      return source.head(timeMs - (timeMs % COMMON_HEAD_MS), signal);
+    });
+    return { ...head, madeAt: nowAt - (timeMs - head.timeMs) };
+  }
+
+  /**
+   * False if the keys are beyond this head. The watch does not say when it has passed a revision that changed other keys,
+   * so the root decides. A failed attempt costs as much as the changes, so there is none while they still flow.
+   */
+  async #reach(head: Head): Promise<boolean> {
+    const { keys } = this.#options;
+    if (keys.head !== null && (head.revision < keys.head.revision || head.timeMs < keys.head.timeMs)) return false;
+    for (let seen = this.#received, tried = -1; head.revision >= this.#floor; await this.#pause(QUIET_MS)) {
+      this.#stageWhile(({ revision }) => revision <= head.revision);
+      const complete = this.#watched >= head.revision;
+      if (complete || (seen === this.#received && tried !== seen)) {
+        if (keys.adopt(head)) return true;
+        if (complete) this.#end(otherRoot(head));
+        tried = seen;
+      }
+      seen = this.#received;
+    }
+    return false;
+  }
+}
+
+function otherRoot({ revision }: Head): QuorateError {
+  const message = `the mirror's keys do not fit the head of revision ${revision}, so it loads them again`;
+  return new QuorateError("REFUSED", message, { reason: "OTHER_ROOT" });
+}
+
+function wentBack(revision: number, served: Head): QuorateError {
+  const what = `the cluster is at revision ${revision}, although it has signed revision ${served.revision}`;
+  const message = `${what}; save an answer of this mirror as evidence, and restart it if the loss is accepted`;
+  return new QuorateError("REFUSED", message, { reason: "WENT_BACK" });
+}

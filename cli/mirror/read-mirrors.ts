@@ -1,0 +1,51 @@
+/**
+ * Reads from mirrors for a command. It needs the cluster file alone, and keeps the views that it has verified beside it,
+ * so that later commands refuse the keys of ended views.
+ */
+import { bytes } from "../../client/base/codecs.ts";
+import { Mirror } from "../../client/proofs/mirror.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { viewStoreOf } from "../cluster/session.ts";
+import { chooseCluster, type Globals } from "../input/globals.ts";
+import { damagedViewsText } from "../snapshot/text.ts";
+import { knownViews } from "../snapshot/verified.ts";
+import { usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
+import { terminalText } from "../terminal/text.ts";
+import type { FromMirrors } from "./read-options.ts";
+
+export async function withMirrors<T>(
+  globals: Globals,
+  io: Io,
+  { mirror: urls = [], maxAge, minRevision }: FromMirrors,
+  use: (mirror: Mirror<Uint8Array>) => Promise<T>,
+): Promise<T> {
+  const cluster = chooseCluster(globals);
+  const known = await knownViews(cluster);
+  if (known.damaged) throw usageError(damagedViewsText(known));
+  const { genesis } = clusterOf(nodeCrypto, cluster.file);
+  const mirror = new Mirror(
+    { crypto: nodeCrypto, genesis, chain: known.chain },
+    {
+      urls,
+      maxAgeMs: maxAge,
+      minRevision,
+      timeoutMs: globals.timeout,
+      codec: bytes,
+      onFault: ({ url, code, message }) =>
+        io.stderr.write(`kv: warning: mirror ${url}: ${terminalText(message)} [${code}]\n`),
+    },
+  );
+  const before = mirror.views;
+  try {
+    return await use(mirror);
+  } finally {
+    const { views } = mirror;
+    try {
+      if (views.length > before.length) await viewStoreOf(cluster).save(views);
+    } catch {
+      // The folder may be read-only. The views can be fetched again.
+    }
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Runs a mirror until a signal. Before its first head, a problem that needs an operator ends it. After that nothing
+ * does: it keeps serving, and reports each new kind of problem once.
+ */
+import { systemClock } from "../../client/base/clock.ts";
+import { systemCause } from "../../files/system-cause.ts";
+import { latin1, utf8 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
+import type { Globals } from "../input/globals.ts";
+import type { Address } from "../input/hosts.ts";
+import type { Io } from "../terminal/io.ts";
+import { printable, terminalText } from "../terminal/text.ts";
+import { clusterSource } from "./cluster-source.ts";
+import { type FollowerOptions, follow } from "./follower.ts";
+import { type Head, MirroredKeys } from "./mirrored-keys.ts";
+import { type PublicServer, servePublic } from "./public-server.ts";
+import { answerOf, type Served } from "./routes.ts";
+
+/** Codes and reasons of problems that can end without an operator. */
+const PASSING: ReadonlySet<string> = new Set(["COMPACTED", "HEAD_GONE", "TIME_AHEAD", "OTHER_ROOT"]);
+
+export interface MirrorSettings {
+  readonly prefix: string;
+  readonly listen: Address;
+  readonly everyMs: number;
+  readonly format: "simple" | "json";
+}
+
+/** @throws QuorateError PORT_IN_USE, NOT_PERMITTED, NOT_MIRRORED, LEVEL_TOO_LOW, and the errors of `connect` */
+export async function runMirror(globals: Globals, io: Io, settings: MirrorSettings): Promise<void> {
+  const { listen, everyMs } = settings;
+  const prefix = utf8(settings.prefix);
+  const served: Served = { keys: new MirroredKeys(nodeCrypto), prefix: latin1(prefix), everyMs, problem: null };
+  const server = await listening(listen, served, io);
+  try {
+    await withLastingKv(globals, io, (kv, { asked }) => {
+      const reports = reporter(io, served, { ...settings, url: server.url });
+      const source = clusterSource(kv, prefix);
+      return follow({ source, keys: served.keys, clock: systemClock(), everyMs, ...reports }, asked);
+    });
+  } finally {
+    await server.close();
+  }
+}
+
+async function listening(address: Address, served: Served, io: Io): Promise<PublicServer> {
+  const onError = (error: unknown): void => void io.stderr.write(`kv: ${terminalText(String(error))}\n`);
+  try {
+    return await servePublic({ ...address, answer: (target) => answerOf(served, target), onError });
+  } catch (cause) {
+    const inUse = (cause as NodeJS.ErrnoException).code === "EADDRINUSE";
+    const why = `port ${address.port} of ${address.host} ${inUse ? "is in use" : `cannot be used ${systemCause(cause)}`}`;
+    const message = `${why}; choose another address with --listen`;
+    throw new QuorateError(inUse ? "PORT_IN_USE" : "CONFIG_INVALID", message, { ...address }, cause);
+  }
+}
+
+export function reporter(
+  io: Io,
+  served: Served,
+  { prefix, format, url }: Pick<MirrorSettings, "prefix" | "format"> & { readonly url: string },
+): Pick<FollowerOptions, "onHead" | "onProblem"> {
+  let serves = false;
+  const ready = ({ revision }: Head): string => {
+    const fields = { url, prefix, revision: `${revision}`, keys: served.keys.size };
+    return format === "json" ? JSON.stringify(fields) : `mirror  ${url}`;
+  };
+  return {
+    onHead(head) {
+      if (!serves) io.stdout.write(`${ready(head)}\n`);
+      else if (served.problem !== null) io.stderr.write(`kv: the mirror is up to date, at revision ${head.revision}\n`);
+      serves = true;
+      served.problem = null;
+    },
+    onProblem(problem) {
+      const kind = typeof problem.detail.reason === "string" ? problem.detail.reason : problem.code;
+      const error = explained(kind, printable(utf8(prefix))) ?? problem;
+      if (!serves && !PASSING.has(kind) && !isNoAnswer(problem)) throw error;
+      const state = serves
+        ? `the mirror stays at revision ${served.keys.head?.revision}`
+        : "the mirror has no head yet";
+      if (served.problem !== kind) io.stderr.write(`kv: ${state}: ${terminalText(error.message)} [${error.code}]\n`);
+      served.problem = kind;
+    },
+  };
+}
+
+/** The SDK's messages speak of receipts and calls. */
+function explained(kind: string, prefix: string): QuorateError | null {
+  switch (kind) {
+    case "NOT_PERMITTED": {
+      const todo = "ask an administrator for it (kv client grant --read PREFIX)";
+      return new QuorateError(
+        kind,
+        `this client needs the right to read all keys with the prefix "${prefix}"; ${todo}`,
+      );
+    }
+    case "NOT_MIRRORED": {
+      const todo = 'add exactly this prefix to "mirrored" in node.yaml of a quorum, and restart them one at a time';
+      const why = `too few replicas keep a tree of the prefix "${prefix}" (kv status shows which do)`;
+      return new QuorateError(kind, `${why}; ${todo}`);
+    }
+    case "COMPACTED":
+      return new QuorateError(kind, "the history has lost changes that the mirror needs, so it loads the prefix again");
+    default:
+      return null;
+  }
+}
