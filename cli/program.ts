@@ -27,6 +27,7 @@ import { partyCommand } from "./commands/party.ts";
 import { proposalCommand } from "./commands/proposal.ts";
 import { casCommand, putCommand } from "./commands/put.ts";
 import { rangeCommand } from "./commands/range.ts";
+import { receiptCommand } from "./commands/receipt.ts";
 import { recoverCommand } from "./commands/recover.ts";
 import { retentionCommand } from "./commands/retention.ts";
 import { signCommand } from "./commands/sign.ts";
@@ -85,6 +86,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
     historyCommand(io, end),
     watchCommand(io, end),
     txnCommand(io, end),
+    receiptCommand(io),
     verifyCommand(io),
     leaseCommand(io),
     lockCommand(io, end),

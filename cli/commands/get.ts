@@ -16,6 +16,7 @@ import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { deletedRangeText, deletedText, entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
 import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
+import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 interface GetOptions extends ArgumentForm, FromMirrors {
   readonly consistency: Consistency;
@@ -100,7 +101,7 @@ async function writeEntry(
   if (format === "simple") await writeOut(io, "\n");
 }
 
-interface DeleteOptions extends ArgumentForm {
+interface DeleteOptions extends ArgumentForm, ReceiptOption {
   readonly ifRevision?: bigint;
   readonly prefix?: string;
 }
@@ -113,11 +114,12 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
       new Option("--if-revision <revision>", "delete only if the key is at this revision").argParser(parseRevision),
     )
     .addOption(bytesOption("--prefix <prefix>", "delete all keys that begin with this, instead of one key"))
+    .addOption(receiptOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
       helpTail({
-        notes: "Exit code 1 if the key does not exist.",
+        notes: `Exit code 1 if the key does not exist; a receipt then proves that.\n${RECEIPT_NOTE}`,
         json: '{"key","deleted":true,"revision":"16"}, for a prefix {"deleted":3,"revision":"16"}; keyBase64 for bytes that are not UTF-8',
         examples: ["kv delete greeting", "kv delete lock --if-revision 12", "kv delete --prefix session/"],
       }),
@@ -130,11 +132,19 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
       }
       const keyBytes = keyArgument(key, options);
       const condition = options.ifRevision === undefined ? {} : { ifRevision: options.ifRevision };
-      const outcome = await withKv(globals, io, (kv) => settledWrite(kv, kv.delete(keyBytes, condition), deletedOf));
-      await writeOut(io, deletedText(globals.output, { key: keyBytes, ...outcome }));
-      if (outcome.deleted) return;
-      io.stderr.write(`kv: not found: ${printable(keyBytes)}\n`);
-      end(EXIT.NOT_FOUND);
+      await writeWithReceipt(
+        { globals, io, receipt: options.receipt },
+        {
+          write: (kv) => settledWrite(kv, kv.delete(keyBytes, condition), deletedOf),
+          async report(outcome) {
+            await writeOut(io, deletedText(globals.output, { key: keyBytes, ...outcome }));
+            if (outcome.deleted) return;
+            io.stderr.write(`kv: not found: ${printable(keyBytes)}\n`);
+            end(EXIT.NOT_FOUND);
+          },
+          done: ({ revision, deleted }) => ({ type: "delete", keys: keyBytes, revision, deleted: Number(deleted) }),
+        },
+      );
     });
 }
 
@@ -147,9 +157,17 @@ async function deletePrefix(
     throw usageError("--prefix cannot be used together with KEY or --if-revision");
   }
   const prefix = prefixToDelete(argumentIn(options.prefix ?? "", options, "--prefix"));
-  const outcome = await withKv(globals, io, (kv) => kv.deletePrefix(prefix));
-  await writeOut(io, deletedRangeText(globals.output, outcome));
-  if (outcome.deleted > 0) return;
-  io.stderr.write(`kv: not found: no key begins with ${printable(prefix)}\n`);
-  end(EXIT.NOT_FOUND);
+  await writeWithReceipt(
+    { globals, io, receipt: options.receipt },
+    {
+      write: (kv) => kv.deletePrefix(prefix),
+      async report(outcome) {
+        await writeOut(io, deletedRangeText(globals.output, outcome));
+        if (outcome.deleted > 0) return;
+        io.stderr.write(`kv: not found: no key begins with ${printable(prefix)}\n`);
+        end(EXIT.NOT_FOUND);
+      },
+      done: ({ revision, deleted }) => ({ type: "delete", keys: { prefix }, revision, deleted }),
+    },
+  );
 }

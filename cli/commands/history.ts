@@ -10,13 +10,14 @@ import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { integerIn, parseRevision } from "../input/numbers.ts";
+import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
 import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
-import { type RangeBounds, rangeOf, writeLines } from "./range.ts";
+import { writeLines } from "./range.ts";
 
 interface HistoryCommandOptions extends ArgumentForm {
   readonly limit?: number;

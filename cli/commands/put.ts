@@ -12,12 +12,13 @@ import { readValue } from "../input/value-input.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { swappedText, writtenText } from "../terminal/result-text.ts";
+import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 const VALUE_NOTE =
   "VALUE is text, @FILE for the content of a file, or - for stdin. Without VALUE the command reads stdin, as in date | kv put now,\n" +
   "unless that is a file which a loop is reading. In scripts, put quotes around a VALUE that may be empty.";
 
-export interface PutOptions extends ArgumentForm {
+export interface PutOptions extends ArgumentForm, ReceiptOption {
   readonly ifRevision?: bigint;
   readonly ifAbsent?: true;
   readonly lease?: string;
@@ -43,17 +44,19 @@ export function putCommand(io: Io): Command {
     )
     .option("--if-absent", "write only if the key does not exist")
     .addOption(new Option("--lease <id>", "delete the key when this lease ends").argParser(parseLease))
+    .addOption(receiptOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
       helpTail({
-        notes: VALUE_NOTE,
+        notes: `${VALUE_NOTE}\n${RECEIPT_NOTE}`,
         json: '{"key","revision":"12","createRevision":"12","version":1}; keyBase64 for bytes that are not UTF-8',
         examples: [
           "kv put greeting hello",
           "date | kv put now",
           "kv put readme @README.md --if-absent",
           "kv put worker/7 ready --lease 00000000075bcd15",
+          "kv put greeting hello --receipt greeting.receipt",
         ],
       }),
     )
@@ -62,11 +65,14 @@ export function putCommand(io: Io): Command {
       const settings = { ...putConditions(options), lease: options.lease };
       const keyBytes = keyArgument(key, options);
       const valueBytes = await readValue(value, io, options);
-      const written = await withKv(globals, io, (kv) =>
-        settledWrite(kv, kv.put(keyBytes, valueBytes, settings), writtenOf),
+      await writeWithReceipt(
+        { globals, io, receipt: options.receipt },
+        {
+          write: (kv) => settledWrite(kv, kv.put(keyBytes, valueBytes, settings), writtenOf),
+          report: (written) => writeOut(io, writtenText(globals.output, { key: keyBytes, ...written })),
+          done: ({ revision }) => ({ type: "put", key: keyBytes, revision }),
+        },
       );
-      const { revision, createRevision, version } = written;
-      await writeOut(io, writtenText(globals.output, { key: keyBytes, revision, createRevision, version }));
     });
 }
 

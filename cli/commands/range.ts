@@ -6,21 +6,15 @@ import { type BytesKv, withKv } from "../cluster/session.ts";
 import { named } from "../cluster/writer-names.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
-import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
+import { base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
+import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
-import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
 import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
 import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
-
-export interface RangeBounds extends ArgumentForm {
-  readonly prefix?: string;
-  readonly from?: string;
-  readonly to?: string;
-}
 
 export interface RangeOptions extends RangeBounds, FromMirrors {
   readonly limit?: number;
@@ -32,21 +26,6 @@ export interface RangeOptions extends RangeBounds, FromMirrors {
 }
 
 const FLUSH_CHARACTERS = 64 * 1024;
-
-/** All keys if no bound is given. @throws CommandExit (usage) */
-export function rangeOf(options: RangeBounds): { prefix: Uint8Array } | { from?: Uint8Array; to?: Uint8Array } {
-  const { prefix, from, to } = options;
-  if (prefix !== undefined) {
-    if (from !== undefined || to !== undefined) {
-      throw usageError("--prefix cannot be used together with --from or --to");
-    }
-    return { prefix: argumentIn(prefix, options, "--prefix") };
-  }
-  return {
-    ...(from === undefined ? {} : { from: argumentIn(from, options, "--from") }),
-    ...(to === undefined ? {} : { to: argumentIn(to, options, "--to") }),
-  };
-}
 
 export function rangeCommand(io: Io): Command {
   return addMirrorOptions(new Command("range"), ["consistency", "revision", "reverse"])

@@ -4,7 +4,7 @@ import { refusal } from "../../client/base/results.ts";
 import type { NestedTxn } from "../../client/commands/txn-types.ts";
 import { exactFileText } from "../../protocol/config/file-text.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
-import { type BytesKv, withKv } from "../cluster/session.ts";
+import type { BytesKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { LINE_BYTES_MAX, LineError } from "../input/jsonl.ts";
@@ -13,10 +13,12 @@ import { type Io, readAll, writeOut } from "../terminal/io.ts";
 import { txnFrom } from "../txn/parts.ts";
 import { type Committed, committedText } from "../txn/results.ts";
 import { txnFromText } from "../txn/text.ts";
+import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
 export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
   return new Command("txn")
     .description("execute a transaction, which is read from standard input")
+    .addOption(receiptOption())
     .addHelpText(
       "after",
       helpTail({
@@ -37,7 +39,10 @@ Instead of KEY, a condition can have --prefix P: it must then hold for each key.
 JSON\\n". Lines that begin with # are ignored. Input that begins with { is the same in JSON; only there can a transaction contain others:
 {"if":[{"key":"a","target":"value","relation":"=","operand":"1"},{"key":"b","missing":true}],
  "do":[{"type":"put","key":"b","value":"1"}],"else":[{"type":"txn","if":[],"do":[]}]}
-Names with Base64 at the end, such as keyBase64, are for bytes that are not UTF-8.`,
+Names with Base64 at the end, such as keyBase64, are for bytes that are not UTF-8.
+
+A receipt shows the changes. If there are none, it shows the keys that the transaction names.
+${RECEIPT_NOTE}`,
         json: '{"succeeded":true,"revision":"12","results":[…]}, with what put, get, delete and count print with -o json, and {"entries":[…],"more":false} for a range',
         examples: [
           "echo 'put greeting hello' | kv txn",
@@ -45,18 +50,26 @@ Names with Base64 at the end, such as keyBase64, are for bytes that are not UTF-
         ],
       }),
     )
-    .action(async (_options: object, command: Command) => {
+    .action(async (options: ReceiptOption, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json", "table"]);
       if (io.stdin.isTTY) io.stderr.write("kv: reading the transaction from the terminal; end it with Ctrl-D\n");
       const input = await readAll(io.stdin, LINE_BYTES_MAX);
       if (!input) throw usageError(`the transaction is longer than ${LINE_BYTES_MAX} bytes; split it`);
       const txn = readTxn(input);
-      const committed = await withKv(globals, io, (kv) => commit(kv, txn));
-      await writeOut(io, committedText(format, txn, committed));
-      if (committed.succeeded) return;
-      io.stderr.write("kv: a condition of the transaction did not hold\n");
-      end(EXIT.REFUSED);
+      await writeWithReceipt(
+        { globals, io, receipt: options.receipt },
+        {
+          write: (kv) => commit(kv, txn),
+          async report(committed) {
+            await writeOut(io, committedText(format, txn, committed));
+            if (committed.succeeded) return;
+            io.stderr.write("kv: a condition of the transaction did not hold\n");
+            end(EXIT.REFUSED);
+          },
+          done: (committed) => ({ type: "txn", txn, committed, revision: committed.revision }),
+        },
+      );
     });
 }
 

@@ -7,7 +7,8 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeLink } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf } from "../../protocol/ordering/view.ts";
-import { entriesOf, NOTE_RANGES_MAX, type Note } from "../../protocol/proofs/note.ts";
+import { entriesOf, NOTE_RANGES_MAX } from "../../protocol/proofs/note.ts";
+import { noteEvidence } from "../../protocol/proofs/note-evidence.ts";
 import { noteKey, receiptText, type SignedNote } from "../../protocol/proofs/receipt.ts";
 import type { Question } from "../../protocol/proofs/sign.ts";
 import { joinedRanges, type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
@@ -18,7 +19,7 @@ import { refusal } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import { historyStateOf } from "../commands/history.ts";
 import type { Scope } from "../commands/scope.ts";
-import { type Collected, collectNote, type MemberSignature } from "./collect.ts";
+import { type Collected, collectNote } from "./collect.ts";
 import { declinedError } from "./declines.ts";
 import type { Receipt, ReceiptOptions } from "./receipt-types.ts";
 
@@ -92,7 +93,7 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   );
 }
 
-function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {
+export function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {
   const isBounds = typeof one === "object" && one !== null && !ArrayBuffer.isView(one);
   if (!isBounds) return rangeOfKey(latin1(scope.key(one)));
   const { from, to } = scope.range(one);
@@ -110,7 +111,7 @@ export function collectedText(crypto: Crypto, collected: Collected, proof: Uint8
 
 export function signedNoteOf(
   crypto: Crypto,
-  signed: Pick<Collected, "view" | "text"> & { readonly note: Note; readonly signatures: readonly MemberSignature[] },
+  signed: Pick<Collected, "view" | "text" | "note" | "signatures">,
 ): SignedNote {
   const { view, text, note } = signed;
   const keyOf = (replica: number) => noteKey(crypto, note.genesis, memberOf(view, replica) as Member);
@@ -118,13 +119,17 @@ export function signedNoteOf(
 }
 
 function receiptOf(crypto: Crypto, collected: Collected): Receipt {
-  const { note, signatures } = collected;
+  const { note, signatures, view, chain, differing } = collected;
+  const others = differing.map(({ text, replica, signature }) =>
+    signedNoteOf(crypto, { note, view, text, signatures: [{ replica, signature }] }),
+  );
+  const trust = { crypto, genesis: note.genesis, chain };
   return {
     text: collectedText(crypto, collected),
     revision: BigInt(note.revision),
     timeMs: note.timeMs,
     view: note.view,
     signers: signatures.map(({ replica }) => replica),
-    evidence: null,
+    evidence: others.length === 0 ? null : noteEvidence(trust, signedNoteOf(crypto, collected), others),
   };
 }

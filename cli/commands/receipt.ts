@@ -1,0 +1,110 @@
+/** `kv receipt`, and the option `--receipt` of writes. The code for receipts is loaded only when one is wanted. */
+import { Command, InvalidArgumentError, Option } from "commander";
+import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
+import { withKv } from "../cluster/session.ts";
+import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
+import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { base64Option, keyArgument } from "../input/keys.ts";
+import { parseRevision } from "../input/numbers.ts";
+import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
+import type { ReceiptedWrite, Taken } from "../receipt/taking.ts";
+import { usageError } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { timeText } from "../terminal/text.ts";
+
+interface ReceiptCommandOptions extends RangeBounds {
+  readonly revision?: bigint;
+  readonly changesAfter?: bigint;
+  readonly file?: string;
+}
+
+export function receiptCommand(io: Io): Command {
+  return new Command("receipt")
+    .description("get a text, signed by a quorum, that proves keys or changes to anybody")
+    .addArgument(bytesArgument("[key]", "one key; if it is absent, the receipt proves that"))
+    .addOption(bytesOption("--prefix <prefix>", "all keys that begin with this"))
+    .addOption(bytesOption("--from <key>", "all keys from this one on"))
+    .addOption(bytesOption("--to <key>", "all keys before this one"))
+    .addOption(new Option("--revision <revision>", "the store as it was at this revision").argParser(parseRevision))
+    .addOption(
+      new Option("--changes-after <revision>", "the changes above this revision, instead of the keys").argParser(
+        parseAfter,
+      ),
+    )
+    .option("--file <file>", "write the receipt to this file instead of stdout")
+    .addOption(base64Option())
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "kv verify checks a receipt without a connection. It shows the values to whoever gets it, and has at most 1,000 keys or changes.\n" +
+          "For the changes of a transaction at revision 12, give --changes-after 11 --revision 12. An old revision can be signed only as long\n" +
+          "as the history has it, so take the receipt with the write: put, delete and txn have --receipt FILE. If a replica signs a false\n" +
+          "note, the proof of that goes to FILE.evidence, or to receipt.evidence.",
+        json: '{"receipt":"quorate/receipt/1\\n…","file":null,"revision":"12","timeMs":1798263974724,"view":0,"signers":[0,1,2],"evidence":null}',
+        examples: [
+          "kv receipt greeting > greeting.receipt",
+          "kv receipt --prefix user/ --file users.receipt",
+          "kv receipt greeting --revision 12 -o json",
+          "kv receipt greeting --changes-after 12",
+        ],
+      }),
+    )
+    .action(async (key: string | undefined, options: ReceiptCommandOptions, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json", "raw"]);
+      const { revision, changesAfter } = options;
+      if (revision !== undefined && changesAfter !== undefined && changesAfter > revision) {
+        throw usageError("--changes-after must not be above --revision");
+      }
+      const asked = { revision, changesAfter, ...keysOf(key, options) };
+      const { receiptFileAt, take } = await import("../receipt/taking.ts");
+      const file = options.file === undefined ? null : receiptFileAt(options.file);
+      const taken = await withKv(globals, io, (kv) => take(kv, io, asked, file));
+      await writeOut(io, takenText(format, taken, options.file ?? null));
+    });
+}
+
+function parseAfter(text: string): bigint {
+  if (/^\d{1,16}$/.test(text)) return /^0+$/.test(text) ? 0n : parseRevision(text);
+  throw new InvalidArgumentError("A revision is an integer from 0.");
+}
+
+/** All keys must be asked for by name, because an unset variable would put the whole store into a file that is meant for others. */
+function keysOf(key: string | undefined, options: ReceiptCommandOptions): ReceiptOptions {
+  const hasBounds = (options.prefix ?? options.from ?? options.to) !== undefined;
+  if (key !== undefined && hasBounds) throw usageError("KEY cannot be used together with --prefix, --from or --to");
+  if (key !== undefined) return { key: keyArgument(key, options) };
+  if (hasBounds || options.changesAfter !== undefined) return rangeOf(options);
+  throw usageError("name a KEY, a --prefix ('' for all keys), or --from and --to; see kv receipt --help");
+}
+
+function takenText(format: "simple" | "json" | "raw", { receipt, evidence }: Taken, file: string | null): string {
+  const { text, timeMs, view, signers } = receipt;
+  const revision = String(receipt.revision);
+  if (format === "json")
+    return `${JSON.stringify({ receipt: text, file, revision, timeMs, view, signers, evidence })}\n`;
+  if (file === null) return text;
+  if (format === "raw") return revision;
+  return `saved ${file}: revision ${revision} at ${timeText(timeMs)}, signed by replicas ${signers.join(", ")}\n`;
+}
+
+export interface ReceiptOption {
+  readonly receipt?: string;
+}
+
+export const RECEIPT_NOTE =
+  "--receipt checks FILE before it writes. If the receipt fails afterwards, the exit code is 3, and stdout has the result of the write.";
+
+export function receiptOption(): Option {
+  return new Option("--receipt <file>", "save a receipt of this write, which kv verify checks");
+}
+
+export async function writeWithReceipt<T>(
+  { globals, io, receipt }: { readonly globals: Globals; readonly io: Io; readonly receipt: string | undefined },
+  steps: ReceiptedWrite<T>,
+): Promise<void> {
+  if (receipt === undefined) return await steps.report(await withKv(globals, io, steps.write));
+  const { writeAndTake } = await import("../receipt/taking.ts");
+  await writeAndTake(globals, io, receipt, steps);
+}

@@ -1,0 +1,92 @@
+/** Where a receipt goes. A file gets a whole receipt or nothing, and only an earlier receipt is ever replaced. */
+import {
+  accessSync,
+  closeSync,
+  constants,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readSync,
+  realpathSync,
+  rmdirSync,
+  statSync,
+} from "node:fs";
+import { rename, writeFile } from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
+import { syncPath } from "../../files/sync.ts";
+import { systemCause } from "../../files/system-cause.ts";
+import { RECEIPT_FIRST_LINE } from "../../protocol/proofs/receipt.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
+import { CommandExit, usageError } from "../terminal/exit.ts";
+
+const SCRATCH_PREFIX = ".quorate-receipt-";
+/** Devices and the open files of processes are written into, not replaced. */
+const SYSTEM_FOLDERS = /^\/(?:dev\/(?!shm\/)|proc\/)/;
+
+export interface ReceiptFile {
+  /** As the user wrote it. */
+  readonly name: string;
+  /** Without symbolic links. Null for a pipe or a device. */
+  readonly path: string | null;
+}
+
+/** Checks that the file can be written, and changes nothing. @throws CommandExit (usage) */
+export function receiptFileAt(name: string): ReceiptFile {
+  if (name === "" || name === "-") throw usageError(`the receipt needs the name of a file, not "${name}"`);
+  try {
+    const stat = statSync(name, { throwIfNoEntry: false });
+    if (stat?.isDirectory() || /[\\/]$/.test(name)) {
+      throw usageError(`${name} is a folder; name a file in it, like ${join(name, "receipt.txt")}`);
+    }
+    if (stat?.isSocket()) throw usageError(`${name} is a socket; name a file or a pipe`);
+    if (stat) accessSync(name, constants.W_OK);
+    if (stat && (!stat.isFile() || SYSTEM_FOLDERS.test(resolve(name)))) return { name, path: null };
+    if (stat && stat.size > 0 && !isReceipt(name)) {
+      throw usageError(`${name} exists and is no receipt, so it is not replaced; delete it, or name another file`);
+    }
+    const path = stat ? realpathSync(name) : resolve(name);
+    rmdirSync(mkdtempSync(join(dirname(path), SCRATCH_PREFIX)));
+    return { name, path };
+  } catch (error) {
+    throw error instanceof CommandExit ? error : unwritable(name, error);
+  }
+}
+
+function isReceipt(path: string): boolean {
+  const start = Buffer.alloc(RECEIPT_FIRST_LINE.length);
+  const file = openSync(path, "r");
+  try {
+    readSync(file, start);
+  } finally {
+    closeSync(file);
+  }
+  return start.toString("latin1") === RECEIPT_FIRST_LINE;
+}
+
+/** Syncs the file, because the history may be gone when its loss is noticed. @throws CommandExit (usage) */
+export async function saveText({ name, path }: ReceiptFile, text: string): Promise<void> {
+  try {
+    if (path === null) return await writeFile(name, text, { flag: "a" });
+    await inScratchFolder(dirname(path), SCRATCH_PREFIX, async (folder) => {
+      const whole = join(folder, "receipt");
+      await writeFile(whole, text, { mode: statSync(path, { throwIfNoEntry: false })?.mode ?? 0o666 });
+      await syncPath(whole);
+      await rename(whole, path);
+    });
+    await syncPath(dirname(path));
+  } catch (error) {
+    throw unwritable(name, error);
+  }
+}
+
+/** Beside the receipt, or else in the current folder. Earlier evidence is never replaced. */
+export function evidenceFileOf(receipt: ReceiptFile | null): ReceiptFile {
+  const base = receipt?.path ? receipt.name : "receipt";
+  let name = `${base}.evidence`;
+  for (let number = 2; existsSync(name); number++) name = `${base}.${number}.evidence`;
+  return { name, path: resolve(name) };
+}
+
+function unwritable(name: string, cause: unknown): CommandExit {
+  return usageError(`cannot write ${name} ${systemCause(cause)}`);
+}

@@ -1,0 +1,97 @@
+/**
+ * Says what the receipt of a write is about. A put shows its key. Any other write shows the changes of its revision, or, if it
+ * changed nothing, the keys that it named: its revision is then that of another client's write.
+ */
+
+import { utf8 } from "../../client/base/codecs.ts";
+import type { Bounds, Key } from "../../client/base/kv-types.ts";
+import { Scope } from "../../client/commands/scope.ts";
+import type { NestedTxn, Operation } from "../../client/commands/txn-types.ts";
+import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
+import { rangeOf } from "../../client/proofs/receipts.ts";
+import { bytesOf } from "../../protocol/base/bytes.ts";
+import { NOTE_RANGES_MAX } from "../../protocol/proofs/note.ts";
+import { joinedRanges } from "../../protocol/store/key-ranges.ts";
+import type { Committed } from "../txn/results.ts";
+
+type Keys = Key | Bounds;
+
+export type Done = { readonly revision: bigint } & (
+  | { readonly type: "put"; readonly key: Uint8Array }
+  | { readonly type: "delete"; readonly keys: Keys; readonly deleted: number }
+  | { readonly type: "txn"; readonly txn: NestedTxn<Uint8Array>; readonly committed: Committed }
+);
+
+export interface Subject {
+  readonly asked: ReceiptOptions;
+  readonly changed: boolean;
+  /** How many deletions the receipt must show. */
+  readonly deletions?: number;
+}
+
+export function subjectOf(done: Done): Subject {
+  const { revision } = done;
+  const keys = (ranges: Keys[]): ReceiptOptions => ({ ranges, revision: revision === 0n ? undefined : revision });
+  const changes = (ranges: Keys[]): ReceiptOptions => ({ ranges, revision, changesAfter: revision - 1n });
+  if (done.type === "put") return { asked: keys([done.key]), changed: true };
+  if (done.type === "delete") {
+    if (done.deleted === 0) return { asked: keys([done.keys]), changed: false };
+    return { asked: changes([done.keys]), changed: true, deletions: done.deleted };
+  }
+  const { txn, committed } = done;
+  // Without the results it is unknown what has changed. The keys at the revision show it by their stamps.
+  if (committed.results === null) return { asked: keys(namedIn(txn, committed)), changed: true };
+  const written = writtenBy(txn, committed);
+  return written.length === 0
+    ? { asked: keys(namedIn(txn, committed)), changed: false }
+    : { asked: changes(bridged(written)), changed: true };
+}
+
+function executed(
+  { success, failure }: NestedTxn<Uint8Array>,
+  { succeeded }: Committed,
+): readonly Operation<Uint8Array>[] {
+  return succeeded ? success : failure;
+}
+
+function keysOf(operation: Exclude<Operation<Uint8Array>, { type: "txn" }>): Keys {
+  if ("key" in operation) return operation.key;
+  const { prefix, from, to } = operation;
+  return { prefix, from, to };
+}
+
+function writtenBy(txn: NestedTxn<Uint8Array>, committed: Committed): Keys[] {
+  return executed(txn, committed).flatMap((operation, index) => {
+    const result = committed.results?.[index];
+    if (operation.type === "txn") return writtenBy(operation, result as Committed);
+    const hasChanged = operation.type === "put" || (result && "deleted" in result && Boolean(result.deleted));
+    return hasChanged ? [keysOf(operation)] : [];
+  });
+}
+
+function namedIn(txn: NestedTxn<Uint8Array>, committed: Committed | undefined): Keys[] {
+  const operations = committed ? executed(txn, committed) : [...txn.success, ...txn.failure];
+  const named = operations.flatMap((operation, index) =>
+    operation.type === "txn"
+      ? namedIn(operation, committed?.results?.[index] as Committed | undefined)
+      : [keysOf(operation)],
+  );
+  return [...txn.conditions.map(({ of }) => of), ...named];
+}
+
+/**
+ * Adds gaps between the ranges until a note has room for them. A gap shows nothing, because a revision has only the changes of one
+ * transaction. It does need the right to read, so neighbours with the longest common prefix come first.
+ */
+function bridged(written: readonly Keys[]): Keys[] {
+  const scope = new Scope(utf8);
+  const starts = joinedRanges(written.map((keys) => rangeOf(scope, keys))).map(({ from }) => from);
+  const gaps = starts.slice(1).map((to, index) => {
+    const from = starts[index] as string;
+    let common = 0;
+    while (common < from.length && from[common] === to[common]) common++;
+    return { from, to, common };
+  });
+  const closed = gaps.sort((a, b) => b.common - a.common).slice(0, Math.max(0, starts.length - NOTE_RANGES_MAX));
+  return [...written, ...closed.map(({ from, to }) => ({ from: bytesOf(from), to: bytesOf(to) }))];
+}

@@ -1,0 +1,103 @@
+/** Takes a receipt for `kv receipt` or for a write, and saves it together with any evidence against a member. */
+
+import { levelTooLow } from "../../client/base/results.ts";
+import { declinedError } from "../../client/proofs/declines.ts";
+import type { Receipt, ReceiptOptions } from "../../client/proofs/receipt-types.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { type BytesKv, withKv } from "../cluster/session.ts";
+import type { Globals } from "../input/globals.ts";
+import { CommandExit, EXIT, endingOf } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
+import { evidenceFileOf, type ReceiptFile, receiptFileAt, saveText } from "./receipt-file.ts";
+import { type Done, subjectOf } from "./subjects.ts";
+
+export { receiptFileAt };
+
+/** For the members that answer after a quorum has: a false note among them is evidence. */
+const GRACE_MS = 250;
+
+export interface Taken {
+  readonly receipt: Receipt;
+  /** The file with evidence against a member, if there is any. */
+  readonly evidence: string | null;
+}
+
+/** Without a file, the caller prints the receipt. */
+export async function take(kv: BytesKv, io: Io, asked: ReceiptOptions, file: ReceiptFile | null): Promise<Taken> {
+  return await saved(io, await kv.receipt({ graceMs: GRACE_MS, ...asked }), file);
+}
+
+async function saved(io: Io, receipt: Receipt, file: ReceiptFile | null): Promise<Taken> {
+  if (file) await saveText(file, receipt.text);
+  if (!receipt.evidence) return { receipt, evidence: null };
+  const { replicas, text } = receipt.evidence;
+  const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;
+  const found = `kv: the receipt is valid, but ${who} signed a note that contradicts it`;
+  const evidence = evidenceFileOf(file);
+  try {
+    await saveText(evidence, text);
+    io.stderr.write(
+      `${found}; ${evidence.name} proves that to anybody (kv verify), so give it to the administrators\n`,
+    );
+    return { receipt, evidence: evidence.name };
+  } catch (error) {
+    io.stderr.write(`${found}; the evidence is lost: ${causeOf(error)}\n`);
+    return { receipt, evidence: null };
+  }
+}
+
+export interface ReceiptedWrite<T> {
+  write(kv: BytesKv): Promise<T>;
+  /** Prints the result. That comes before the receipt, which may fail. */
+  report(result: T): Promise<void>;
+  done(result: T): Done;
+}
+
+/**
+ * Writes nothing if it is clear beforehand that there will be no receipt. A receipt that fails afterwards has exit code 3, because
+ * a script takes 2 and 4 for a write that was not made.
+ */
+export async function writeAndTake<T>(globals: Globals, io: Io, name: string, steps: ReceiptedWrite<T>): Promise<void> {
+  const file = await beforeWrite(() => receiptFileAt(name));
+  await withKv(globals, io, async (kv) => {
+    await beforeWrite(async () => {
+      if (kv.view.mode === "cft") throw declinedError("CRASH_MODE");
+      if ((await kv.level()) < HARDENING_LEVEL) throw levelTooLow(HARDENING_LEVEL);
+    });
+    const result = await steps.write(kv);
+    await steps.report(result);
+    const { asked, changed, deletions } = subjectOf(steps.done(result));
+    try {
+      const receipt = await kv.receipt({ graceMs: GRACE_MS, ...asked });
+      // A prefix with many keys is deleted at several revisions, of which the receipt would show only the last.
+      if (deletions !== undefined && receipt.text.match(/^delete /gm)?.length !== deletions) {
+        throw declinedError("NOTE_TOO_LARGE");
+      }
+      await saved(io, receipt, file);
+    } catch (error) {
+      const state = changed
+        ? `the write was made at revision ${asked.revision}, so do not repeat it`
+        : "nothing was changed";
+      const again = changed ? ` --revision ${asked.revision} can give one later` : " can give one later";
+      throw new CommandExit(
+        EXIT.UNAVAILABLE,
+        `${state}; but ${name} has no receipt of it (kv receipt${again}): ${causeOf(error)}`,
+      );
+    }
+  });
+}
+
+async function beforeWrite<T>(check: () => T | Promise<T>): Promise<T> {
+  try {
+    return await check();
+  } catch (error) {
+    throw new CommandExit(
+      endingOf(error, null).exitCode,
+      `nothing was written, because --receipt would fail: ${causeOf(error)}`,
+    );
+  }
+}
+
+function causeOf(error: unknown): string {
+  return endingOf(error, null).line.replace(/^kv: /, "");
+}

@@ -1,0 +1,199 @@
+/** `kv receipt` and `--receipt`, against fake replicas with the real store and real notaries. */
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { verifyReceipt } from "../../../../client/proofs/verify-receipt-node.ts";
+import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { crypto } from "../../client/fake-replicas.ts";
+import { declining, hidingKeys, SigningCluster, saying } from "../../client/proofs/signing-cluster.ts";
+import { kv as run, temporaryFolder } from "../streams.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+beforeEach(() => {
+  folder = temporaryFolder();
+});
+afterEach(() => folder.remove());
+
+function commands(options: { level?: number; mode?: "cft"; n?: number } = {}) {
+  const cluster = new SigningCluster({ clock: systemClock(), ...options });
+  writeFileSync(folder.in("cluster.json"), clusterFileText(cluster.file));
+  writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
+  const kv = (argv: readonly string[], stdin = "") =>
+    run(["--cluster", folder.in("cluster.json"), "--timeout", "60s", ...argv], {
+      stdin,
+      network: { transport: cluster },
+    });
+  const file = folder.in("r");
+  const proven = (text = readFileSync(file, "utf8")) => verifyReceipt(text, { cluster: cluster.file });
+  return { cluster, kv, file, proven };
+}
+
+describe("kv receipt", () => {
+  test("prints the receipt of a key, an absent key, a prefix, a range, an old revision and changes", async () => {
+    const { kv, proven } = commands();
+    for (const put of ["a/1 old", "a/1 new", "b x"]) await kv(["put", ...put.split(" ")]);
+    const shown = async (line: string) => {
+      const { code, out, err } = await kv(["receipt", ...line.split(" ")]);
+      expect([code, err]).toEqual([0, ""]);
+      return proven(out).entries.map((entry) => `${entry.key}=${entry.type === "put" && entry.value}`);
+    };
+    expect(await shown("a/1")).toEqual(["a/1=new"]);
+    expect(await shown("--base64 Yg==")).toEqual(["b=x"]);
+    expect(await shown("c")).toEqual([]);
+    expect(await shown("--prefix a/")).toEqual(["a/1=new"]);
+    expect(await shown("--from a/2 --to c")).toEqual(["b=x"]);
+    expect(await shown("a/1 --revision 1")).toEqual(["a/1=old"]);
+    expect(await shown("a/1 --changes-after 0")).toEqual(["a/1=old", "a/1=new"]);
+    expect(await shown("--changes-after 2 --revision 3")).toEqual(["b=x"]);
+  });
+
+  test("--file saves it, and -o json has its facts", async () => {
+    const { kv, file, proven } = commands();
+    await kv(["put", "a", "1"]);
+    expect((await kv(["receipt", "a", "--file", file])).out).toMatch(
+      /^saved .*: revision 1 at .*, signed by replicas \d, /,
+    );
+    const json = JSON.parse((await kv(["receipt", "a", "--file", file, "-o", "json"])).out);
+    const { timeMs, signers } = proven();
+    const receipt = readFileSync(file, "utf8");
+    expect(json).toEqual({ receipt, file, revision: "1", timeMs, view: 0, signers, evidence: null });
+  });
+
+  test.each([
+    "",
+    "a --prefix a",
+    "--prefix a --to b",
+    "--from b --to a",
+    "a --changes-after x",
+    "a --changes-after 3 --revision 2",
+  ])("refuses: %s", async (line) => {
+    const { kv, cluster } = commands();
+    expect(await kv(["receipt", ...line.split(" ").filter(Boolean)])).toMatchObject({ code: 2, out: "" });
+    expect(cluster.executed).toEqual([]);
+  });
+
+  test("a false note goes to FILE.evidence, which kv verify accepts, and earlier evidence stays", async () => {
+    const { kv, cluster, file, proven } = commands();
+    await kv(["put", "a", "1"]);
+    for (const id of [0, 1, 3]) cluster.lies.set(id, (honest) => saying(honest, { delayMs: 5 }));
+    cluster.lies.set(2, hidingKeys);
+    const { code, err } = await kv(["receipt", "a", "--file", file]);
+    expect([code, proven().signers]).toEqual([0, [0, 1, 3]]);
+    expect(err).toContain(`replica 2 signed a note that contradicts it; ${file}.evidence proves`);
+    expect((await kv(["verify", `${file}.evidence`])).out).toContain("replica 2");
+    expect((await kv(["put", "a", "2", "--receipt", file])).err).toContain(`${file}.2.evidence`);
+  });
+});
+
+describe("--receipt", () => {
+  test("a put has the receipt of its revision, with the write as the only ordered request", async () => {
+    const { kv, cluster, file, proven } = commands();
+    expect(await kv(["put", "a", "1", "--receipt", file])).toEqual({ code: 0, out: "revision 1\n", err: "" });
+    expect(proven()).toMatchObject({ kind: "keys", revision: 1n, entries: [{ key: "a", value: "1" }] });
+    expect(cluster.executed.length).toBe(1);
+    expect(readdirSync(folder.path).filter((name) => name.startsWith("."))).toEqual([]);
+  });
+
+  test("a deletion shows as a change, and that of an absent key as its absence", async () => {
+    const { kv, file, proven } = commands();
+    expect((await kv(["delete", "a", "--receipt", file])).code).toBe(1);
+    expect(proven()).toMatchObject({ kind: "keys", revision: 0n, entries: [] });
+    for (const key of ["a", "p/1", "p/2"]) await kv(["put", key, "1"]);
+    await kv(["delete", "a", "--receipt", file]);
+    expect(proven()).toMatchObject({ kind: "changes", after: 3n, entries: [{ type: "delete", key: "a" }] });
+    expect((await kv(["delete", "a", "--receipt", file])).code).toBe(1);
+    expect(proven()).toMatchObject({ kind: "keys", revision: 4n, entries: [] });
+    await kv(["delete", "--prefix", "p/", "--receipt", file]);
+    expect(proven().entries).toMatchObject([{ key: "p/1" }, { key: "p/2" }]);
+  });
+
+  test("a transaction shows its changes, also of many keys, within the prefixes that it writes", async () => {
+    const { kv, file, proven } = commands();
+    const keys = ["a/", "z/"].flatMap((prefix) => Array.from({ length: 30 }, (_, at) => `${prefix}${10 + at}`));
+    keys.push(`z/${"z".repeat(4_094)}`);
+    const { code } = await kv(
+      ["txn", "--receipt", file],
+      `get m\ndelete n\n${keys.map((key) => `put ${key} v\n`).join("")}`,
+    );
+    expect([code, proven().entries.map(({ key }) => key)]).toEqual([0, keys]);
+    expect(proven().ranges.every(({ from, to }) => from[0] === to?.[0] && from[1] === to?.[1])).toBe(true);
+    const inner = { type: "txn", do: [{ type: "delete", prefix: "a/1" }] };
+    await kv(["txn", "--receipt", file], JSON.stringify({ do: [inner] }));
+    expect(proven().entries.map(({ type }) => type)).toEqual(Array(10).fill("delete"));
+  });
+
+  test("a transaction without changes shows the keys that it names, not the change before it", async () => {
+    const { kv, file, proven } = commands();
+    await kv(["put", "a", "1"]);
+    expect((await kv(["txn", "--receipt", file], "if a missing\nput a 2\nelse\ndelete b\n")).code).toBe(4);
+    expect(proven()).toMatchObject({ kind: "keys", entries: [{ key: "a", value: "1" }] });
+    expect(proven().get("b")).toBe(null);
+  });
+
+  test("nothing is written if the file cannot be", async () => {
+    const { kv, cluster, file } = commands();
+    const causes = {
+      [folder.in("missing/r")]: "no such file or folder",
+      [folder.in("cluster.json/r")]: "is a file, not a folder",
+      [folder.path]: "is a folder",
+      [`${file}/`]: "is a folder",
+      [folder.in("client.key")]: "exists and is no receipt",
+      "-": "needs the name of a file",
+      "": "needs the name of a file",
+    };
+    for (const [name, cause] of Object.entries(causes)) {
+      for (const write of [["put", "a", "1"], ["delete", "a"], ["txn"]]) {
+        const { code, out, err } = await kv([...write, "--receipt", name], "put a 1\n");
+        expect([code, out]).toEqual([2, ""]);
+        expect(err).toMatch(new RegExp(`^kv: nothing was written.*${cause}`));
+      }
+    }
+    expect(cluster.executed).toEqual([]);
+  });
+
+  test.each([
+    [{ level: 5 }, "below level 6"],
+    [{ mode: "cft", n: 3 }, "crash mode"],
+  ] as const)("nothing is written in a cluster that signs nothing: %o", async (options, cause) => {
+    const { kv, cluster, file } = commands(options);
+    const { code, err } = await kv(["put", "a", "1", "--receipt", file]);
+    expect([code, cluster.executed, existsSync(file)]).toEqual([4, [], false]);
+    expect(err).toMatch(new RegExp(`^kv: nothing was written.*${cause}`));
+  });
+
+  test("a false condition leaves no file, and a symbolic link stays one", async () => {
+    const { kv, file, proven } = commands();
+    expect((await kv(["put", "a", "1", "--if-revision", "7", "--receipt", file])).code).toBe(4);
+    expect(existsSync(file)).toBe(false);
+    writeFileSync(file, "");
+    symlinkSync(file, folder.in("link"));
+    await kv(["put", "a", "1", "--receipt", folder.in("link")]);
+    expect([proven().revision, lstatSync(folder.in("link")).isSymbolicLink()]).toEqual([1n, true]);
+  });
+
+  test("if the replicas do not sign, or the folder vanishes, the message says that the write was made", async () => {
+    const { kv, cluster, file } = commands();
+    for (const { id } of cluster.replicas) cluster.lies.set(id, declining("NOT_PERMITTED"));
+    expect(await kv(["put", "a", "1", "--receipt", file])).toEqual({
+      code: 3,
+      out: "revision 1\n",
+      err: expect.stringMatching(/^kv: the write was made at revision 1, so do not repeat it;.*right to read/),
+    });
+    cluster.lies.clear();
+    mkdirSync(folder.in("sub"));
+    cluster.onSign = () => rmSync(folder.in("sub"), { recursive: true, force: true });
+    const { code, err } = await kv(["put", "a", "2", "--receipt", folder.in("sub/r")]);
+    expect([code, existsSync(file)]).toEqual([3, false]);
+    expect(err).toMatch(/the write was made at revision 2.*cannot write/);
+  });
+});
