@@ -68,8 +68,6 @@ interface Content {
 }
 
 export class Notary {
-  /** How many notes this replica has signed in its stage. */
-  signed = 0;
   readonly #parts: NotaryParts;
   readonly #replica: SigningReplica;
 
@@ -146,7 +144,6 @@ export class Notary {
     if (text.length > NOTE_BYTES_MAX) return { type: "declined", reason: "NOTE_TOO_LARGE", oldest: 0 };
     const areSmall = values.reduce((sum, value) => sum + value.length, 0) <= SMALL_VALUES_BYTES;
     const sendsValues = areSmall || replier === this.#parts.self || replier === EVERYBODY;
-    this.signed++;
     return { type: "note", text, signature: this.#parts.signer(text), values: sendsValues ? values : null };
   }
 }
