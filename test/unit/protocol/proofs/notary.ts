@@ -1,15 +1,19 @@
 /** A cluster that exists only as keys: it has a cluster file, changes its view, and signs any note, true or not. */
 import { type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
-import type { Identity } from "../../../../protocol/crypto/identity.ts";
+import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { type Charter, charteredClusterFile } from "../../../../protocol/governance/charter.ts";
+import { signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import { type ClusterFile, clusterOf } from "../../../../protocol/membership/cluster.ts";
 import type { Change } from "../../../../protocol/membership/reconfiguration.ts";
 import { encodeChain, encodeLink, ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import type { Mode, View } from "../../../../protocol/ordering/view.ts";
 import { type KeysNote, type Note, type NotedPut, noteText } from "../../../../protocol/proofs/note.ts";
 import { noteKey, type ReceiptParts, receiptText, type SignedNote } from "../../../../protocol/proofs/receipt.ts";
+import { isRefusal } from "../../../../protocol/proofs/refusal.ts";
 import type { Trust } from "../../../../protocol/proofs/verify.ts";
 import { rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
-import { crypto, Reconfigured } from "../view-fixture.ts";
+import { addressOf, crypto, Reconfigured } from "../view-fixture.ts";
 
 export const WRITER: Digest = crypto.sha256(utf8("a writer"));
 export const TIME_MS = 1_800_000_000_000;
@@ -42,6 +46,8 @@ export class Notary {
       ...options.file,
     };
     const { genesis, view } = clusterOf(crypto, this.file);
+    // The file may name another cluster id than the world has chosen.
+    Object.assign(this.world, { cluster: view.cluster, genesis: view });
     this.genesis = genesis;
     this.chain = ViewChain.of(view);
   }
@@ -61,7 +67,12 @@ export class Notary {
     const view = this.chain.newest;
     const instance = 100 + view.id;
     const flaws = { instance, timestampMs, statement: { notAfterMs: timestampMs } };
-    const batch = this.world.batchBytes(view, changeOf(view), flaws);
+    this.decide(this.world.batchBytes(view, changeOf(view), flaws), instance);
+  }
+
+  /** Ends the newest view with this batch. */
+  decide(batch: Uint8Array, instance: number): void {
+    const view = this.chain.newest;
     const link = this.world.link(view, batch, { instance, identities: this.world.identitiesOf(view) });
     const longer = this.chain.extended(crypto, link);
     if (longer === null) throw new Error("the change is refused");
@@ -94,5 +105,31 @@ export class Notary {
   receipt(note: Note, more: Partial<ReceiptParts> & { signers?: readonly number[] } = {}): string {
     const links = this.chain.upTo(note.view).linksFrom(0).map(encodeLink);
     return receiptText({ links, ...this.sign(note, more.signers), ...more });
+  }
+}
+
+/** A cluster that alice, bob, carol and dave have founded. */
+export function charteredNotary(): { notary: Notary; charter: Charter; clients: Identity[] } {
+  const world = new Reconfigured({ administrators: 4, threshold: 3 });
+  const clients = world.administrators.map(() => newIdentity(crypto));
+  const parties = ["alice", "bob", "carol", "dave"].map((name, id) => {
+    const keys = { replica: world.identities.get(id), admin: world.administrators[id], client: clients[id] };
+    const party = { name, level: HARDENING_LEVEL, address: addressOf(id) };
+    return signPartyFile(crypto, party, keys as Record<keyof typeof keys, Identity>);
+  });
+  const settings = { level: HARDENING_LEVEL, mode: "bft", f: 1, threshold: 3, faultModel: "plain" } as const;
+  const rights = { signedRequests: false, maxClients: 100, clients: "own" } as const;
+  const charter: Charter = { format: 1, settings: { ...settings, ...rights }, parties };
+  return { notary: new Notary({ world, file: charteredClusterFile(crypto, charter) }), charter, clients };
+}
+
+/** `REASON: message` of the refusal, or "accepted". Any other error passes. */
+export function outcomeOf(verify: () => unknown): string {
+  try {
+    verify();
+    return "accepted";
+  } catch (error) {
+    if (isRefusal(error)) return `${error.detail.reason}: ${error.message}`;
+    throw error;
   }
 }

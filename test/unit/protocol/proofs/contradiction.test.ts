@@ -1,0 +1,125 @@
+/** Notes that contradict each other, and whom they name (protocol section 12, "Evidence from notes"). */
+import { describe, expect, it } from "vitest";
+import { contradiction, culprits } from "../../../../protocol/proofs/contradiction.ts";
+import type { ChangesNote, Note, NoteEntry, TreeNote } from "../../../../protocol/proofs/note.ts";
+import { inRanges } from "../../../../protocol/proofs/note.ts";
+import { checkEvidence, evidenceText, noteEvidence, parseEvidence } from "../../../../protocol/proofs/note-evidence.ts";
+import type { SignedNote } from "../../../../protocol/proofs/receipt.ts";
+import { EVERY_KEY, rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
+import { Notary, outcomeOf, put, TIME_MS, WRITER } from "./notary.ts";
+
+const notary = new Notary();
+const red = notary.keys();
+const blue = notary.keys({ entries: [put("color", "blue")] });
+const changes = (more: Partial<ChangesNote> = {}): Note => ({ ...red, kind: "changes", after: 2, ...more });
+const head = (more: Partial<TreeNote> = {}): Note => ({ ...notary.header(), kind: "tree", root: WRITER, ...more });
+
+function named(a: SignedNote, b: SignedNote, trust = notary.trust()) {
+  const found = culprits(trust, a, b);
+  return found && { culprits: found.culprits.map(({ id }) => id), dissenters: found.dissenters.map(({ id }) => id) };
+}
+
+describe("two notes", () => {
+  it.each<[string, Note, Note]>([
+    ["another value", red, blue],
+    ["another writer", red, notary.keys({ entries: [put("color", "red", { writer: null })] })],
+    ["a key that one lacks", red, notary.keys({ entries: [] })],
+    ["a key in the overlap of other ranges", red, notary.keys({ ranges: [EVERY_KEY], entries: [put("a", "v")] })],
+    ["a change that one lacks", changes(), changes({ after: 1, revision: 9, entries: [] })],
+    ["another root", head(), head({ root: notary.genesis })],
+    [
+      "an earlier time of the higher revision",
+      red,
+      head({ revision: 6, timeMs: TIME_MS - 1, ranges: [rangeOfKey("z")] }),
+    ],
+  ])("contradict each other by %s", (_, a, b) => {
+    expect([contradiction(a, b), contradiction(b, a)]).toEqual([expect.any(String), expect.any(String)]);
+  });
+
+  it("of one true history never contradict each other", () => {
+    const timeOf = (revision: number): number => [0, 10, 10, 20, 30, 40][revision] as number;
+    const change = (key: string, modRevision: number) => ({ key, modRevision, timeMs: timeOf(modRevision) });
+    const written = (key: string, at: number): NoteEntry =>
+      put(key, `${at}`, { ...change(key, at), createRevision: 1 });
+    const gone: NoteEntry = { type: "delete", ...change("a", 3), writer: null };
+    const history = [written("a", 1), written("b", 2), gone, written("b", 4)];
+    const notes: Note[] = [];
+    for (const ranges of [[EVERY_KEY], [rangeOfKey("a")], [rangeOfKey("b")]]) {
+      for (let revision = 0; revision <= 4; revision++) {
+        const past = history.filter(({ key, modRevision }) => modRevision <= revision && inRanges(ranges, key));
+        const entries = [...new Map(past.map((entry) => [entry.key, entry])).values()].filter(
+          (last) => last.type === "put",
+        );
+        for (const timeMs of [timeOf(revision), timeOf(revision + 1)]) {
+          const header = { ranges, revision, timeMs, view: timeMs % 3 };
+          notes.push(notary.keys({ ...header, entries }), head({ ...header, root: JSON.stringify(entries) }));
+          for (let after = 0; after <= revision; after++) {
+            notes.push(changes({ ...header, after, entries: past.filter(({ modRevision }) => modRevision > after) }));
+          }
+        }
+      }
+    }
+    expect(notes).toHaveLength(150);
+    expect(notes.flatMap((a) => notes.flatMap((b) => contradiction(a, b) ?? []))).toEqual([]);
+  });
+});
+
+describe("culprits", () => {
+  it("of two quorums are the W members that signed both, and nobody else", () => {
+    const found = named(notary.sign(red, [0, 1, 2]), notary.sign(blue, [1, 2, 3]));
+    expect(found).toEqual({ culprits: [1, 2], dissenters: [] });
+  });
+
+  it("include who signed against a quorum, but nobody of two small groups", () => {
+    expect(named(notary.sign(blue, [2, 3]), notary.sign(red))).toEqual({ culprits: [2], dissenters: [3] });
+    expect(named(notary.sign(red, [0, 1]), notary.sign(blue, [3]))).toEqual({ culprits: [], dissenters: [] });
+  });
+
+  it("are never named by a signature that they did not make", () => {
+    const moved = { ...notary.sign(red, [3]), text: notary.sign(blue).text };
+    expect(outcomeOf(() => named(notary.sign(red), moved))).toMatch(/^SIGNATURE/);
+    expect(named(notary.sign(red), notary.sign(blue, []))).toBeNull();
+  });
+
+  it("are named by key: who has a member's old keys cannot blame its new one", () => {
+    const rotated = new Notary();
+    rotated.change((view) => rotated.world.rotating(view, 0));
+    const forged = rotated.sign(rotated.keys({ view: 0, entries: [], timeMs: TIME_MS + 1 }), [0, 2, 3]);
+    const own = rotated.sign(rotated.keys(), [0, 1]);
+    expect(named(forged, own, rotated.trust(1))).toEqual({ culprits: [], dissenters: [] });
+  });
+
+  it("all operators, with older disks: cannot sign a lower revision with a later time without giving evidence", () => {
+    const before = notary.sign(notary.keys({ revision: 9 }), [0, 1, 2]);
+    const other = { ranges: [rangeOfKey("size")], entries: [] };
+    const after = notary.sign(notary.keys({ ...other, revision: 4, timeMs: TIME_MS + 1 }), [1, 2, 3]);
+    const evidence = noteEvidence(notary.trust(), before, [after]);
+    expect(evidence?.replicas).toEqual([1, 2]);
+    expect(checkEvidence(notary.trust(), evidence?.text ?? "").findings).toMatchObject([
+      { why: "revision 4 has a later time than revision 9", culprits: [{ id: 1 }, { id: 2 }] },
+    ]);
+  });
+});
+
+describe("a file of evidence", () => {
+  it("names every liar from the cluster file alone, and leaves out notes that prove nothing", () => {
+    const large = new Notary({ n: 7 });
+    large.change((view) => large.world.rotating(view, 6));
+    const lie = (value: string, id: number) => large.sign(large.keys({ entries: [put("color", value)] }), [id]);
+    const useless = [large.sign(large.keys(), [5], "quorate/note/1\n"), large.sign(large.keys({ timeMs: 1 }), [4])];
+    const evidence = noteEvidence(large.trust(1), large.sign(large.keys()), [...useless, lie("a", 6), lie("b", 5)]);
+    expect(evidence?.replicas).toEqual([5, 6]);
+    const { notes, findings } = checkEvidence(large.trust(0), evidence?.text ?? "");
+    expect(notes).toHaveLength(3);
+    expect(findings).toMatchObject([{ dissenters: [{ id: 6 }] }, { dissenters: [{ id: 5 }] }]);
+    expect(noteEvidence(large.trust(1), large.sign(large.keys()), useless)).toBeNull();
+  });
+
+  it("is refused without a contradiction, with one note, and with too many", () => {
+    const of = (count: number): string => evidenceText({ links: [], notes: Array(count).fill(notary.sign(red)) });
+    expect(outcomeOf(() => checkEvidence(notary.trust(), of(2)))).toMatch(/^NO_CONTRADICTION/);
+    expect(outcomeOf(() => parseEvidence(of(1)))).toMatch(/^FORM/);
+    expect(parseEvidence(of(22)).notes).toHaveLength(22);
+    expect(outcomeOf(() => parseEvidence(of(23)))).toMatch(/^TOO_LARGE/);
+  });
+});

@@ -1,0 +1,84 @@
+/** A file that was mailed or saved otherwise verifies, or the message names the cause. */
+import { describe, expect, it } from "vitest";
+import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
+import { verifyReceipt } from "../../../../client/proofs/verify-receipt-node.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { withRepaired } from "../../../../protocol/proofs/mailed.ts";
+import { noteEvidence } from "../../../../protocol/proofs/note-evidence.ts";
+import { Notary, outcomeOf, put } from "./notary.ts";
+
+const notary = new Notary();
+notary.change((view) => notary.world.rotating(view, 0));
+const entries = [put("a=3D>", "x".repeat(200)), put("b", "", { writer: null })];
+const note = notary.keys({ ranges: [{ from: "a".repeat(70), to: null }], entries: entries.slice(1) });
+const wide = notary.keys({ ranges: [{ from: "", to: null }], entries });
+const receipt = notary.receipt(wide, { values: [utf8("x".repeat(200)), utf8("")] });
+const evidence =
+  noteEvidence(notary.trust(1), notary.sign(note), [notary.sign({ ...note, entries: [] }, [3])])?.text ?? "";
+
+const crlf = (text: string): string => text.replaceAll("\n", "\r\n");
+const quote = (text: string): string => text.replace(/^(?=.)/gms, "> ");
+const dash = (by: string) => (text: string) => text.replaceAll("\u2014", by);
+const atBlanks = (text: string): string => text.replace(/(?=.{73})(.{1,72}) /g, "$1\n");
+const anywhere = (text: string): string => text.replace(/.{76}(?=.)/g, "$&\n");
+
+function printable(text: string): string {
+  const escaped = Buffer.from(text)
+    .toString("latin1")
+    .replace(/[=\x80-\xff]/g, (byte) => `=${byte.charCodeAt(0).toString(16).toUpperCase()}`);
+  return crlf(escaped.replace(/(?=.{77}).{71}[^=\n]{2}/g, "$&=\n"));
+}
+
+const DAMAGES: [string, (text: string) => string | Uint8Array][] = [
+  ["CRLF", crlf],
+  ["CR", (text) => text.replaceAll("\n", "\r")],
+  ["CRLF, converted twice", (text) => Buffer.from(crlf(crlf(text)))],
+  ["a byte-order mark in a string", (text) => `\ufeff${text}`],
+  ["a byte-order mark in bytes", (text) => Buffer.from(`\ufeff${text}`)],
+  ["UTF-16", (text) => Buffer.from(`\ufeff${crlf(text)}`, "utf16le")],
+  ["UTF-16, big-endian without a mark", (text) => Buffer.from(text, "utf16le").swap16()],
+  ["no last newline", (text) => text.trimEnd()],
+  ["empty lines around it", (text) => `\n\n${text}\n\n`],
+  ["no empty lines", (text) => text.replaceAll("\n\n", "\n")],
+  ["trailing blanks", (text) => text.replaceAll("\n", " \t\n")],
+  ["indentation", (text) => text.replace(/^/gm, "    ")],
+  ["no-break spaces and curly quotes", (text) => text.replaceAll(" ", "\u00a0").replace(/"(.*?)"/g, "\u201c$1\u201d")],
+  ["Windows-1252", (text) => Buffer.from(dash("\x97")(text), "latin1")],
+  ["UTF-8 read as Latin-1", (text) => Buffer.from(text).toString("latin1")],
+  ...["-", "--", "\u2013", "???", "\u00e2\u20ac\u201d", "&mdash;", ""].map((by): [string, (text: string) => string] => [
+    `"${by}" for the dash`,
+    dash(by),
+  ]),
+  ["quoted-printable", printable],
+  ["quoted-printable with a byte-order mark", (text) => printable(`\ufeff${text}`)],
+  ["quotation marks of a reply", quote],
+  ["those of two replies", (text) => quote(quote(text)).replaceAll("> >", ">>")],
+  ["lines wrapped at blanks", atBlanks],
+  ["base64 wrapped anywhere", (text) => text.replace(/^(?:link|value|\u2014) .*/gm, anywhere)],
+  ["all that a mail can do", (text) => printable(quote(atBlanks(text)))],
+];
+
+describe("a saved file", () => {
+  it.each(DAMAGES)("is restored after: %s", (_, damaged) => {
+    for (const text of [receipt, evidence]) expect(withRepaired(damaged(text), (found) => found)).toBe(text);
+    expect(verifyReceipt(damaged(receipt), { cluster: notary.file }).entries).toHaveLength(2);
+    expect(judgeFiles(notary.trust(1), [damaged(evidence)]).verdicts).toMatchObject([{ type: "contradiction" }]);
+  });
+
+  it.each<[string, string | Uint8Array]>([
+    ["lines seem to be wrapped", anywhere(receipt)],
+    ["other text stands before the first line", `Hello,\nhere it is:\n\n${receipt}`],
+    ["other text follows the last signature", `${receipt}\n-- \nAlice\n`],
+    ["other text follows the last signature", `${receipt}\nbest regards\n`],
+    ["quoted-printable", printable(receipt).replace("revision 5", "revision 6")],
+    ["was it cut?", receipt.slice(0, 1500)],
+    ["was the receipt cut", receipt.slice(0, -10)],
+    ["more than two empty lines", receipt + receipt],
+    ["no receipt", ""],
+    ["no receipt", Buffer.from(receipt).toString("base64")],
+    ["larger than any receipt", new Uint8Array(21 * 2 ** 20)],
+    ["more lines than any receipt", receipt + "\n".repeat(200_000)],
+  ])("is refused with the cause: %s", (cause, saved) => {
+    expect(outcomeOf(() => verifyReceipt(saved, { cluster: notary.file }))).toContain(cause);
+  });
+});
