@@ -6,7 +6,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { encodeReply, type Reply } from "../../protocol/gateway/client-frames.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -39,6 +39,8 @@ export interface MachineWatcher {
   effects(machine: Machine, effects: readonly Effect[]): void;
   executed(machine: Machine, event: Parameters<Executor["execute"]>[0], digest: string, root: string): void;
   voted(machine: Machine, message: Message): void;
+  /** Also of a machine that is not correct. */
+  signed(machine: Machine, data: Uint8Array, signature: Uint8Array): void;
   /** What another replica promised reached one that may use it. */
   promised(to: Machine, from: ReplicaId, message: MessageOf<"STOPDATA">): void;
   regency(machine: Machine, installed: { regency: number; leader: ReplicaId }): void;
@@ -106,6 +108,8 @@ export class Machine {
   found: HostParts["found"];
   /** So long after each batch its service wants the next one. Null: it wants none. */
   wakeAfterMs: number | null = null;
+  /** Changes each replica of a Byzantine machine before it runs. `sign` has its key. */
+  corruptReplica: ((replica: Driver, sign: Signer) => void) | null = null;
   /** Milliseconds its wall clock is ahead. */
   skewMs = 0;
   /** How fast its monotonic clock runs. */
@@ -195,7 +199,7 @@ export class Machine {
       cluster,
       self,
       identityOf: (view) => this.#identityIn(view),
-      crypto,
+      crypto: { ...crypto, signer: (seed) => this.#signer(seed) },
       openStorage: (founding) => this.#open(founding),
       openLinks: async (listener) => this.#links(process, listener),
       openGateway: async (replica, view) => this.#openGateway(process, replica, view),
@@ -245,6 +249,15 @@ export class Machine {
     if (process !== this.#process) return;
     this.#state = "up";
     if (this.attacker) this.#every(process, ATTACKER_IDLE_US, () => this.#post(this.#idle()));
+  }
+
+  #signer(seed: Uint8Array): Signer {
+    const sign = this.parts.crypto.signer(seed);
+    return (data) => {
+      const signature = sign(data);
+      this.parts.watcher.signed(this, data, signature);
+      return signature;
+    };
   }
 
   get #wakeMs(): number | null {
@@ -586,6 +599,7 @@ export class Machine {
     const service = this.#service;
     const { instance: executedInstance } = executor.applied;
     watcher.started(this, { newestInstance: replica.newestAtStart, executedInstance });
+    this.corruptReplica?.(replica, this.#signer(this.#identityIn(executor.view).signSeed));
     const step = core.step.bind(core);
     core.step = (input) => {
       if (input.type === "message" && input.message.type === "STOPDATA") {

@@ -10,6 +10,7 @@ import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";
 import { type LeasePlan, withLeaseTrouble } from "./leases/plan.ts";
 import { CALM, type Profile } from "./network.ts";
+import { type ProofsPlan, withProofs } from "./proofs/plan.ts";
 import { type Random, seeded } from "./random.ts";
 import { RELEASE_CONSENSUS, RELEASE_PERIODS } from "./release.ts";
 
@@ -87,6 +88,8 @@ export interface Plan {
   /** How many sessions of one client replicas remember. Null: as many as in a release. */
   readonly sessionsMax: number | null;
   readonly leases?: LeasePlan;
+  /** Do clients ask for receipts and heads? */
+  readonly proofs?: ProofsPlan;
   /** Are approved steps sent in any order and many times? */
   readonly steps?: StepsPlan;
   /** Does one client lie as well? */
@@ -132,7 +135,7 @@ export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
   const plan = withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
-  const drawn = withSteps(withLeaseTrouble(plan, seed), seed);
+  const drawn = withProofs(withSteps(withLeaseTrouble(plan, seed), seed), seed);
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
     ? drawn

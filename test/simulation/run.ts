@@ -8,7 +8,9 @@ import { type ExecutorOptions, foundingOf } from "../../server/service/executor.
 import { ApprovedSteps } from "./approved-steps.ts";
 import type { Character } from "./byzantine/attacker.ts";
 import { Checkers } from "./checkers/all.ts";
+import { DecidedStore } from "./checkers/decided-store.ts";
 import type { RunObserver } from "./checkers/events.ts";
+import { NOTES_JUDGED } from "./checkers/notes.ts";
 import { assertLinearizable } from "./checkers/wire-history.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
 import { CROWDING_ENDPOINTS, Crowding } from "./crowding.ts";
@@ -20,11 +22,13 @@ import { liars, lyingOnce } from "./liars.ts";
 import type { Machine } from "./machine.ts";
 import { MALLORY_ENDPOINTS, Mallory } from "./mallory.ts";
 import { drawPlan, type Plan } from "./plan.ts";
+import { Askers } from "./proofs/askers.ts";
+import { MIRRORED } from "./proofs/plan.ts";
 import { Reconfigurer } from "./reconfigurer.ts";
 import { REGISTRAR_ENDPOINTS, Registrar } from "./registrar.ts";
 import { drawServicePlan, isServiceSeed, judgeService, kindsOfService, serviceWorld } from "./service/judge.ts";
 import { STRANGERS_AT_ONCE, Strangers } from "./strangers.ts";
-import { SEEDS_BY } from "./totals.ts";
+import { SEEDS_BY, WITH_NOTES } from "./totals.ts";
 import { Upgrader } from "./upgrader.ts";
 import { VISITORS_AT_ONCE, Visitors } from "./visitors.ts";
 import { type AttackerParts, World } from "./world.ts";
@@ -88,6 +92,7 @@ export async function runSeed(options: RunOptions): Promise<Report> {
   if (!options.plan && !options.attackers && isServiceSeed(seed)) return runService(options);
   const plan = options.plan ?? drawPlan(seed);
   const { n, f, mode, clients, workload, consensus, checkpointPeriod, signedRequests, rights, rotation } = plan;
+  const store = new DecidedStore();
   const world = new World({
     seed: plan.seed,
     n,
@@ -104,10 +109,11 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     joining: plan.joining,
     released: plan.released,
     store: plan.storeUs !== null,
+    ...(plan.proofs ? { mirrored: MIRRORED } : {}),
     clientLimits: limitsOf(plan),
     extraEndpoints: endpointsOf(plan).end - clients,
     ...(listener ? { listener } : {}),
-    observers: (made) => [checkersFor(made, plan), ...(options.observers?.(made) ?? [])],
+    observers: (made) => [checkersFor(made, plan, store), ...(options.observers?.(made) ?? [])],
   });
   const tactics = new Set<string>();
   const drawn = ({ rates }: Character): void => rates.forEach((_, name) => void tactics.add(name));
@@ -124,7 +130,11 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     const make = timeLies ? () => timeLiar(world.machines[self] as Machine, random) : random.pick(attackers);
     world.corrupt(self, (parts) => lyingOnce(begun, make(parts)));
   }
-  return reportOf(seed, world, { run: () => phases(world, plan), kinds: () => kindsOf(plan, world.level, tactics) });
+  const askers = plan.proofs ? new Askers(world, plan.proofs, store) : null;
+  return reportOf(seed, world, {
+    run: () => phases(world, plan, askers),
+    kinds: () => kindsOf(plan, world.level, tactics),
+  });
 }
 
 function runService({ seed, listener }: RunOptions): Promise<Report> {
@@ -150,6 +160,7 @@ async function reportOf(
     failure = failureOf(error);
     world.trace.event("note", -1, failure.exit, 0, () => `FAILED: ${failure?.message}`);
   }
+  if (world.trace.counts.has(NOTES_JUDGED)) world.trace.count(WITH_NOTES);
   for (const kind of kinds()) world.trace.count(`${SEEDS_BY}${kind}`);
   return {
     seed,
@@ -199,7 +210,7 @@ function sorted(world: World): Record<string, number> {
 }
 
 /** @returns the virtual time that the second phase took */
-async function phases(world: World, plan: Plan): Promise<number> {
+async function phases(world: World, plan: Plan, askers: Askers | null): Promise<number> {
   const faults = new Faults(world, plan);
   const endpoints = endpointsOf(plan);
   const mallory = plan.mallory ? new Mallory(world) : null;
@@ -220,6 +231,7 @@ async function phases(world: World, plan: Plan): Promise<number> {
   leases?.start();
   reconfigurer?.start();
   steps?.start();
+  askers?.start(plan.safetyUs);
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
   // So the clients use level 2 during all faults. In the other worlds with level 2 there are faults while the level rises.
@@ -259,11 +271,12 @@ async function phases(world: World, plan: Plan): Promise<number> {
     client.finish();
   }
   for (const user of world.storeUsers) user.finish();
+  askers?.finish();
   const healedUs = world.nowUs;
   const untilUs = healedUs + LIVENESS_US;
-  const done = (): boolean => world.finished && world.converged(live());
+  const done = (): boolean => world.finished && askers?.finished !== false && world.converged(live());
   await world.run({ untilUs, done });
-  if (!done()) throw stall(world, live());
+  if (!done()) throw stall(world, live(), askers);
   const recoveryUs = world.nowUs - healedUs;
   await settle(world, live, untilUs + LIVENESS_US);
   world.tell((observer) => observer.ended?.({ nowUs: world.nowUs }));
@@ -313,8 +326,9 @@ async function settle(world: World, live: () => readonly Machine[], untilUs: num
   throw stall(world, live());
 }
 
-function stall(world: World, live: readonly Machine[]): Stall {
+function stall(world: World, live: readonly Machine[], askers: Askers | null = null): Stall {
   const waiting = [
+    ...(askers?.finished === false ? [askers.standing] : []),
     ...world.clients.flatMap((client, number) => (client.finished ? [] : [`client ${number}`])),
     ...world.storeUsers.flatMap((user, number) => (user.finished ? [] : [`client ${number} (${user.standing})`])),
   ];
@@ -324,9 +338,11 @@ function stall(world: World, live: readonly Machine[]): Stall {
   return new Stall(`${who}; ${view}; ${live.map((machine) => world.standing(machine)).join("; ")}`);
 }
 
-function checkersFor(world: World, plan: Plan): Checkers {
+function checkersFor(world: World, plan: Plan, store: DecidedStore): Checkers {
   const { checkpointPeriod, storeUs } = plan;
   const { crypto, cluster } = world;
+  const count = (what: string): void => world.trace.count(what);
+  const isCorrect = (replica: number): boolean => world.machines[replica]?.trusted === true;
   return new Checkers({
     crypto,
     cluster: cluster.id,
@@ -345,7 +361,9 @@ function checkersFor(world: World, plan: Plan): Checkers {
     },
     livenessUs: LIVENESS_US,
     trueTime: { nowUs: () => world.nowUs, calm: plan.leases?.calm === true, drift: plan.drift },
-    count: (what) => world.trace.count(what),
+    count,
+    proofs: { crypto, genesis: cluster.genesis, chain: () => world.chain, isCorrect, count },
+    ...(plan.proofs ? { store } : {}),
   });
 }
 

@@ -1,8 +1,11 @@
 /** What many runs add up to, in words for whoever started them. */
+import { NAMED_BY_NOTES, NAMED_BY_VOTES } from "./checkers/accusations.ts";
+import { HEADS_JUDGED, NOTES_JUDGED } from "./checkers/notes.ts";
 import type { Report } from "./run.ts";
 
 /** A count with this before its name says what kind of world a seed was. */
 export const SEEDS_BY = "seeds by ";
+export const WITH_NOTES = `${SEEDS_BY}proofs: with notes`;
 
 export class Totals {
   readonly failures: Report[] = [];
@@ -39,6 +42,7 @@ export class Totals {
     const virtualSeconds = this.#virtualUs / 1_000_000;
     const counts = [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
     const kinds = counts.filter(([name]) => name.startsWith(SEEDS_BY));
+    const sum = (name: string): number => this.#counts.get(name) ?? 0;
     return [
       `${this.#seeds} seeds, ${(this.#seeds / realSeconds).toFixed(1)} seeds per second`,
       `virtual to real time ${Math.round(virtualSeconds / realSeconds)} to 1 (${Math.round(virtualSeconds)} s in ${realSeconds.toFixed(1)} s)`,
@@ -46,6 +50,8 @@ export class Totals {
       `everything finished ${seconds(this.#recoveriesUs / this.#seeds)} s after healing on average, ${seconds(this.#slowestUs)} s at most (virtual)`,
       ...counts.filter((entry) => !kinds.includes(entry)).map(([name, count]) => `  ${name}: ${count}`),
       ...kinds.map(([name, count]) => `${name}: ${count} (${((100 * count) / this.#seeds).toFixed(0)} %)`),
+      `${sum(WITH_NOTES)} seeds with notes: ${sum(NOTES_JUDGED)} notes and ${sum(HEADS_JUDGED)} heads of correct replicas judged`,
+      `liars named: ${sum(NAMED_BY_VOTES)} by their votes, ${sum(NAMED_BY_NOTES)} by their notes`,
       `${this.failures.length} failures`,
     ];
   }

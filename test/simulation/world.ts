@@ -3,7 +3,7 @@
  * `faults.ts` steers it through what is public here.
  */
 import type { Clock, Transport } from "../../client/base/ports.ts";
-import { concat, copyOf, type Digest, hex, utf8 } from "../../protocol/base/bytes.ts";
+import { concat, copyOf, type Digest, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { CLIENTS_DEFAULT } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -13,6 +13,7 @@ import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/member
 import { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Mode, ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { NOTE_FIRST_LINE } from "../../protocol/proofs/note.ts";
 import type { ConsensusOptions, Effect } from "../../server/consensus/state/contract.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { type CallRecord, SimulatedClient, simulatedClientId, type Workload } from "./client.ts";
@@ -78,6 +79,8 @@ const MAX_CLIENTS = 1_000;
 const START_US = 1_000_000;
 const SAMPLE_US = 500_000;
 const READING_US_MAX = 10_000_000;
+const NOTE_START = utf8(NOTE_FIRST_LINE);
+const WRITE_START = utf8("\x0fquorate/write/1");
 
 export class World {
   readonly options: WorldOptions;
@@ -240,6 +243,12 @@ export class World {
     machine.attacker = make({ self: id, cluster, identity, crypto, random: scheduler.random });
   }
 
+  setClocksBack(byMs: number): void {
+    for (const each of [...this.machines, ...this.clients]) each.skewMs -= byMs;
+    this.trace.count("fault: all clocks set back");
+    this.trace.event("fault", -1, 0, byMs, () => `all clocks are set back by ${byMs} ms`);
+  }
+
   start(): void {
     for (const machine of this.machines) machine.start();
     for (const client of this.clients) client.start();
@@ -387,6 +396,7 @@ export class World {
         this.#told((observer) => observer.executed?.({ replica: machine.self, instance, digest, root }));
       },
       voted: (machine, message) => this.#told((observer) => observer.voted?.({ replica: machine.self, message })),
+      signed: (machine, data, signature) => this.#signed(machine, data, signature),
       promised: (_, from, { view, regency }) =>
         this.#told((observer) => observer.promised?.({ replica: from, view, regency })),
       wrote: (machine) => this.onWrote(machine),
@@ -421,11 +431,20 @@ export class World {
     };
   }
 
+  #signed({ self: replica, trusted, forgetful, aware }: Machine, data: Uint8Array, signature: Uint8Array): void {
+    const begins = (start: Uint8Array): boolean => start.every((byte, at) => data[at] === byte);
+    if (begins(NOTE_START)) this.#told((observer) => observer.signedNote?.({ replica, text: latin1(data), signature }));
+    if (!trusted || !begins(WRITE_START)) return;
+    this.#told((observer) => observer.signedWrite?.({ replica, statement: data, forgetful: forgetful && !aware }));
+  }
+
   #effects(machine: Machine, effects: readonly Effect[]): void {
     this.onEffects(machine, effects);
     for (const effect of effects) {
       if (effect.type === "decide") this.#decided(machine, effect);
       else if (effect.type === "mustSign") this.trace.count("a client must sign");
+      else if (effect.type === "equivocated" && machine.trusted)
+        this.#told((observer) => observer.accused?.(effect.equivocation));
       else if (effect.type === "suspect")
         this.trace.event(
           "note",

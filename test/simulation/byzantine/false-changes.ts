@@ -39,6 +39,7 @@ export function falseChanges(history: StoreHistory, liar: Liar): StoreHistory {
       yield* lie(told, liar);
     },
     changesOf: (key, below) => history.changesOf(key, below),
+    timeOf: (revision) => history.timeOf?.(revision) ?? null,
     scanAll: (range, at) => history.scanAll(range, at),
   };
 }

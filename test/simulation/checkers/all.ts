@@ -3,13 +3,23 @@
  * reported is the first thing that went wrong.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { Equivocation, Message } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
+import { AccusationsChecker } from "./accusations.ts";
 import { AgreementChecker } from "./agreement.ts";
 import { CallsOnceChecker } from "./calls-once.ts";
+import type { DecidedStore } from "./decided-store.ts";
 import { DurabilityChecker } from "./durability.ts";
-import type { Acknowledged, Called, Pending, RunObserver, Watched } from "./events.ts";
+import type {
+  Acknowledged,
+  Called,
+  Pending,
+  RunObserver,
+  SignedNoteEvent,
+  SignedWriteEvent,
+  Watched,
+} from "./events.ts";
 import { ExactlyOnceChecker } from "./exactly-once.ts";
 import { ImagesChecker } from "./images.ts";
 import { LeaseOwnersChecker } from "./lease-owners.ts";
@@ -18,6 +28,7 @@ import { LeasesChecker } from "./leases.ts";
 import { LivenessChecker } from "./liveness.ts";
 import { MemoryChecker } from "./memory.ts";
 import { MultiKeyChecker } from "./multi-key.ts";
+import { NotesChecker, type ProofsOptions } from "./notes.ts";
 import { type DecidedInstance, Replay, type ReplayOptions } from "./replay.ts";
 import { RightsChecker } from "./rights.ts";
 import { StateRootsChecker } from "./state-roots.ts";
@@ -37,6 +48,9 @@ export interface CheckersOptions extends ReplayOptions {
   /** Virtual time within which a call finishes once the world is healed. */
   readonly livenessUs: number;
   readonly trueTime?: TrueTime;
+  readonly proofs?: ProofsOptions;
+  /** Where clients ask for notes. It is filled from the log. */
+  readonly store?: DecidedStore;
   /** Counts what happened in a run, for its report. */
   readonly count?: (what: string) => void;
 }
@@ -67,7 +81,8 @@ export class Checkers implements RunObserver {
     this.#replay.listen(new LeaseOwnersChecker());
     this.#replay.listen(new TransactionsChecker());
     this.#replay.listen(new StatementsChecker(options));
-    const { cluster, founding } = options;
+    const { cluster, founding, proofs, store } = options;
+    if (store) this.#replay.listen(store);
     if (founding) this.#replay.listen(new RightsChecker({ crypto, cluster, ...founding }));
     this.#all = [
       this.agreement,
@@ -82,6 +97,8 @@ export class Checkers implements RunObserver {
       this.liveness,
       watches,
       new MultiKeyChecker(options),
+      ...(proofs && store ? [new NotesChecker(proofs, store)] : []),
+      ...(proofs ? [new AccusationsChecker(proofs)] : []),
       ...(leaseTimes ? [leaseTimes] : []),
     ];
   }
@@ -130,6 +147,18 @@ export class Checkers implements RunObserver {
 
   unnoticed(event: { readonly replica: ReplicaId }): void {
     for (const checker of this.#all) checker.unnoticed?.(event);
+  }
+
+  signedNote(event: SignedNoteEvent): void {
+    for (const checker of this.#all) checker.signedNote?.(event);
+  }
+
+  signedWrite(event: SignedWriteEvent): void {
+    for (const checker of this.#all) checker.signedWrite?.(event);
+  }
+
+  accused(equivocation: Equivocation): void {
+    for (const checker of this.#all) checker.accused?.(equivocation);
   }
 
   called(event: Called): void {

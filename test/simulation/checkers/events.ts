@@ -3,6 +3,7 @@
  * time passes. Every method is optional; a checker listens to what its rule needs.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { Equivocation } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { SimulationObserver } from "../contract.ts";
 
@@ -49,6 +50,21 @@ export interface Watched {
   readonly changes: readonly WatchedChange[];
 }
 
+/** The key of a replica, correct or not, signs a note. */
+export interface SignedNoteEvent {
+  readonly replica: ReplicaId;
+  readonly text: string;
+  readonly signature: Uint8Array;
+}
+
+/** The key of a correct replica signs a WRITE, which may never be sent. */
+export interface SignedWriteEvent {
+  readonly replica: ReplicaId;
+  readonly statement: Uint8Array;
+  /** Its disk went back, and it does not know that. */
+  readonly forgetful: boolean;
+}
+
 export interface RunObserver extends SimulationObserver {
   /**
    * A correct replica runs again, after a crash, a clean stop or a transfer. `newestInstance`: the newest instance that its
@@ -65,6 +81,10 @@ export interface RunObserver extends SimulationObserver {
   promised?(event: { readonly replica: ReplicaId; readonly view: number; readonly regency: number }): void;
   /** An older disk was put back without the replica ever noticing, and by now its forgotten votes cannot matter. */
   unnoticed?(event: { readonly replica: ReplicaId }): void;
+  signedNote?(event: SignedNoteEvent): void;
+  signedWrite?(event: SignedWriteEvent): void;
+  /** A correct replica would write this evidence to a file. */
+  accused?(equivocation: Equivocation): void;
   called?(event: Called): void;
   /** The SDK told the caller that this call was not executed, and never will be. */
   notExecuted?(event: Called): void;

@@ -28,7 +28,8 @@ export class LeaseTrouble {
     const { scheduler } = this.#world;
     const { setBackMs, safetyUs } = this.#plan;
     this.#programs.start();
-    if (setBackMs > 0) scheduler.after(scheduler.between(0, SET_BACK_US_MAX), () => this.#setBack());
+    if (setBackMs > 0)
+      scheduler.after(scheduler.between(0, SET_BACK_US_MAX), () => this.#world.setClocksBack(setBackMs));
     if (this.#plan.restore) scheduler.after(scheduler.between(0, safetyUs / 2), () => this.#takeSnapshot());
   }
 
@@ -43,14 +44,6 @@ export class LeaseTrouble {
       await restore(this.#world, this.#snapshot, ids);
       this.#world.trace.count("restores");
     }
-  }
-
-  #setBack(): void {
-    const { machines, clients, trace } = this.#world;
-    const { setBackMs } = this.#plan;
-    for (const each of [...machines, ...clients]) each.skewMs -= setBackMs;
-    trace.count("fault: all clocks set back");
-    trace.event("fault", -1, 0, setBackMs, () => `all clocks are set back by ${setBackMs} ms`);
   }
 
   /** There is none if a fault strikes the chosen replica, or if the cluster has not reached its level yet. */
