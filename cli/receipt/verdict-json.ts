@@ -21,6 +21,10 @@ export function verdictJson(file: string, verdict: Verdict, names: Names): objec
     }
     case "contradiction":
       return { ...valid, contradictions: verdict.contradictions.map((found) => contradictionJson(found, names)) };
+    case "votes": {
+      const { signer, view, regency, instance, keyKnown } = verdict;
+      return { ...valid, culprit: signerJson(signer, names), view, regency, instance, keyKnown };
+    }
     default:
       return assertNever(verdict);
   }

@@ -1,6 +1,6 @@
 /** What `kv verify` and the console say about a file, in words. Keys and values are quoted, so none can pass for a line of its own. */
 import { quoted, quotedBytes, timeText } from "../../client/base/text.ts";
-import type { Contradicted, Signer, Verdict } from "../../client/proofs/judge-files.ts";
+import type { Contradicted, DoubleVote, Signer, Verdict } from "../../client/proofs/judge-files.ts";
 import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "../../client/proofs/verified-receipt.ts";
 import { latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
@@ -42,6 +42,8 @@ export function verdictBlock(path: string, verdict: Verdict, names: Names): Bloc
         `${path} is valid evidence: its notes contradict each other`,
         verdict.contradictions.flatMap((found) => contradictionRows(found, names)),
       );
+    case "votes":
+      return rowsText(`${path} is valid evidence: one key has signed two different votes`, voteRows(verdict, names));
     case "refused":
       return block(`${path} is NOT valid: ${verdict.message}`, []);
     default:
@@ -125,5 +127,14 @@ export function contradictionRows({ why, culprits, dissenters }: Contradicted, n
   return [
     ["because", why],
     ["faulty", ...(faulty.length > 0 ? faulty : ["some of the signers, but no key has signed both notes"])],
+  ];
+}
+
+function voteRows({ signer, view, regency, instance, keyKnown }: DoubleVote, names: Names): Row[] {
+  const unknown = "only the view links in the file say that this is its key; compare it with kv view show";
+  return [
+    ["faulty", signerText(signer, names), ...(keyKnown ? [] : [unknown])],
+    ["ballot", `view ${view}, regency ${regency}, instance ${instance}`],
+    ["cause", "a lie, or an accident: a restored or lost disk, or a second process with this key"],
   ];
 }

@@ -17,6 +17,7 @@ import {
   quorumFault,
   type Trust,
 } from "../../protocol/proofs/verify.ts";
+import { checkVoteEvidence, VOTES_FIRST_LINE } from "../../protocol/proofs/vote-evidence.ts";
 import { receiptOf, type VerifiedReceipt } from "./verified-receipt.ts";
 
 export interface Signer {
@@ -39,9 +40,20 @@ export interface Contradicted {
   readonly current: boolean;
 }
 
+/** Two different WRITEs of one member for one ballot. */
+export interface DoubleVote {
+  readonly signer: Signer;
+  readonly view: number;
+  readonly regency: number;
+  readonly instance: number;
+  /** The known views have this key as the member's. Otherwise only the view links in the file say so. */
+  readonly keyKnown: boolean;
+}
+
 export type Verdict =
   | { readonly type: "receipt"; readonly receipt: VerifiedReceipt; readonly signers: readonly Signer[] }
   | { readonly type: "contradiction"; readonly contradictions: readonly Contradicted[] }
+  | ({ readonly type: "votes" } & DoubleVote)
   | { readonly type: "refused"; readonly reason: RefusalReason; readonly message: string };
 
 export interface Judgement {
@@ -95,6 +107,11 @@ function verdictOn(trust: Trust, text: string, onNote: (note: Omit<SeenNote, "fi
       const { notes, findings } = checkEvidence(trust, text);
       return { type: "contradiction", contradictions: findings.map((found) => contradicted(trust, notes, found)) };
     }
+    case VOTES_FIRST_LINE: {
+      const { member, view, regency, instance, current, known } = checkVoteEvidence(trust, text);
+      const signer = { replica: member.id, signKey: hex(member.signKey), current };
+      return { type: "votes", signer, view: view.id, regency, instance, keyKnown: known };
+    }
     default:
       throw refusal("FORM", "its first line names a kind of file that this release does not know");
   }
@@ -131,5 +148,6 @@ function evidenceOf(trust: Trust, involved: readonly SeenNote[]): string | null 
 
 /** Whether the file rests on no key that was given up. */
 export function isVerdictCurrent(verdict: Exclude<Verdict, { type: "refused" }>): boolean {
+  if (verdict.type === "votes") return verdict.signer.current;
   return verdict.type === "receipt" ? verdict.receipt.current : verdict.contradictions.every(({ current }) => current);
 }

@@ -17,7 +17,7 @@ const FIRST_LINE = /^([> \t]{0,40})quorate\/[a-z-]{1,32}\/\d{1,4}$/;
 const MEMBER_SIGNS = /^(?:(?![a-z]{3})\S{1,12} )?(quorate\/[0-9a-f]{16}\/\d{1,5}(?: |$).*)/s;
 /** What follows a wrap is a key, a number, a digest, base64 or "end". */
 const BEGINS_LINE = new RegExp(`^(?:(?!end$)[a-z][a-z-]{2,15}(?: |$)|${NOTE_FIRST_LINE}$|${SIGNATURE_MARK} )`);
-const ENDS_IN_BASE64 = new RegExp(`^(?:link|value|proof|${SIGNATURE_MARK} \\S+) \\S`);
+const ENDS_IN_BASE64 = new RegExp(`^(?:link|value|proof|signature|${SIGNATURE_MARK} \\S+) \\S`);
 /** Each signature ends in "=", which quoted-printable writes as "=3D". No undamaged line ends so. */
 const QUOTED_PRINTABLE = /=3D(?:=20|=0D){0,4}$/m;
 
