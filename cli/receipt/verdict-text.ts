@@ -43,7 +43,7 @@ export function verdictBlock(path: string, verdict: Verdict, names: Names): Bloc
         verdict.contradictions.flatMap((found) => contradictionRows(found, names)),
       );
     case "votes":
-      return rowsText(`${path} is valid evidence: one key has signed two different votes`, voteRows(verdict, names));
+      return block(`${path} is valid evidence: one key has signed two different votes`, voteRows(verdict, names));
     case "refused":
       return block(`${path} is NOT valid: ${verdict.message}`, []);
     default:

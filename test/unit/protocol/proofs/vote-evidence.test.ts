@@ -1,5 +1,6 @@
 /** The file with two WRITEs of one ballot: whom it names, and that nothing else names anybody (protocol section 12). */
 import { describe, expect, it } from "vitest";
+import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
 import { type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import type { Identity } from "../../../../protocol/crypto/identity.ts";
 import { acceptStatement, type WriteStatement, writeStatement } from "../../../../protocol/ordering/messages.ts";
@@ -132,5 +133,22 @@ describe("the checker", () => {
       const changed = text.slice(0, at) + piece + text.slice(at + random.below(3));
       if (changed !== text) expect(verdict(notary.trust(), changed), changed).toBeTypeOf("string");
     }
+  });
+});
+
+describe("a copy names the same member", () => {
+  const lines = (change: (line: string) => string): string => inSecondView.replace(/^.+$/gm, change);
+  const inPieces = (line: string, between: string): string => line.match(/.{1,72}/g)?.join(between) ?? "";
+  it.each<[string, string | Uint8Array]>([
+    ["with CRLF", inSecondView.replaceAll("\n", "\r\n")],
+    ["with a byte-order mark", utf8(`\ufeff${inSecondView}`)],
+    ["in UTF-16", Buffer.from(`\ufeff${inSecondView}`, "utf16le")],
+    ["without its last newline", inSecondView.trimEnd()],
+    ["quoted in a mail", lines((line) => `> ${line} `)],
+    ["wrapped at blanks", lines((line) => (line.length > 72 ? line.replace(" ", "\n") : line))],
+    ["wrapped at a column", lines((line) => inPieces(line, "\n"))],
+    ["as quoted-printable", lines((line) => inPieces(line, "\0").replaceAll("=", "=3D").replaceAll("\0", "=\n"))],
+  ])("%s", (_, copy) => {
+    expect(judgeFiles(notary.trust(), [copy]).verdicts).toMatchObject([{ type: "votes", signer: { replica: 2 } }]);
   });
 });
