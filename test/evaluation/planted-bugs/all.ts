@@ -28,6 +28,7 @@ import { SEALED_REQUEST_BUGS } from "./sealed-requests.ts";
 import { SERVICE_BUGS } from "./service.ts";
 import { SHARE_BUGS } from "./shares.ts";
 import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
+import { SIMULATED_PROOF_BUGS } from "./simulated-proofs.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
 import { SNAPSHOT_BUGS } from "./snapshots.ts";
 import { STORAGE_BUGS } from "./storage.ts";
@@ -57,6 +58,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...SHARE_BUGS,
   ...STORE_BUGS,
   ...SIMULATED_CLIENT_BUGS,
+  ...SIMULATED_PROOF_BUGS,
   ...SIMULATED_STORE_BUGS,
   ...CRASH_MODE_BUGS,
   ...CONSOLE_BUGS,

@@ -87,14 +87,12 @@ describe("a correct replica is not named by", () => {
     const identity = notary.world.identitiesOf(notary.world.genesis).get(2) as Identity;
     const signKey = hex(identity.signKey);
     const members = notary.file.members.map((member) => (member.id === 3 ? { ...member, signKey } : member));
-    const twins = new Notary({ world: notary.world, file: { members } });
+    const twins = new Notary({ file: { members } });
     expect(verdict(twins.trust(), votesOf(twins, { identity }))).toBe("NO_CONTRADICTION");
   });
 
   it("a file for another cluster file, or in crash mode", () => {
-    expect(verdict(new Notary({ world: notary.world, file: { maxClients: 7 } }).trust(), inFirstView)).toBe(
-      "OTHER_CLUSTER",
-    );
+    expect(verdict({ ...notary.trust(), genesis: A }, inFirstView)).toBe("OTHER_CLUSTER");
     expect(verdict(new Notary({ mode: "cft" }).trust(), inFirstView)).toBe("CRASH_MODE");
   });
 
