@@ -18,7 +18,10 @@ interface Question {
 
 async function built(): Promise<string> {
   const program = join(temporaryFolder(), "verifier");
-  await promisify(execFile)("go", ["build", "-buildvcs=false", "-o", program, "."], { cwd: SOURCES });
+  const inSources = (command: string, ...args: string[]) => promisify(execFile)(command, args, { cwd: SOURCES });
+  await inSources("go", "build", "-buildvcs=false", "-o", program, ".");
+  await inSources("go", "vet", ".");
+  expect((await inSources("gofmt", "-d", ".")).stdout).toBe("");
   return program;
 }
 
@@ -33,7 +36,9 @@ function judge(program: string, members: object, questions: readonly Question[])
 function withAlteredNote(receipt: string): string[] {
   const [unsigned, text = "", signatures = ""] = receipt.split("\n\n");
   const lines = text.split("\n");
-  const texts = lines.map((line, at) => lines.with(at, line.slice(0, -1) + (line.endsWith("0") ? "1" : "0")).join("\n"));
+  const texts = lines.map((line, at) =>
+    lines.with(at, line.slice(0, -1) + (line.endsWith("0") ? "1" : "0")).join("\n"),
+  );
   const [first, second] = signatures.split("\n");
   return [
     ...texts.map((altered) => [unsigned, altered, signatures].join("\n\n")),
