@@ -45,8 +45,8 @@ export function checkNote(trust: Trust, signed: LinkedNote): CheckedNote {
   refuseCrashMode(trust.chain.genesis);
   const note = parseNote(signed.text);
   if (note.genesis !== trust.genesis) {
-    const [its, own] = [note.genesis, trust.genesis].map((digest) => hex(digest).slice(0, 16));
-    throw refusal("OTHER_CLUSTER", `the note is of another cluster: its genesis digest begins with ${its}, not ${own}`);
+    const todo = "check it with the cluster file that has this genesis digest, if you trust that cluster";
+    throw refusal("OTHER_CLUSTER", `the note is of another cluster, ${hex(note.genesis)}; ${todo}`);
   }
   const chain = chainWith(trust, signed.links ?? []);
   const view = chain.of(note.view);

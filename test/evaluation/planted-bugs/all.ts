@@ -38,6 +38,7 @@ import { SYNCHRONIZATION_BUGS } from "./synchronization.ts";
 import { TIME_BUGS } from "./time.ts";
 import { TRANSACTION_BUGS } from "./transactions.ts";
 import { TURN_BUGS } from "./turns.ts";
+import { VERIFIER_BUGS } from "./verifier.ts";
 import { VIEW_BUGS } from "./views.ts";
 import { VOTING_BUGS } from "./voting.ts";
 import { VOUCHING_BUGS } from "./vouching.ts";
@@ -65,6 +66,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...LOAD_BUGS,
   ...ROOM_BUGS,
   ...RECORD_BUGS,
+  ...VERIFIER_BUGS,
   ...VIEW_BUGS,
   ...REMOVED_MEMBER_BUGS,
   ...TIME_BUGS,

@@ -53,6 +53,13 @@ const CHANGE = { options: "--yes", place: "alone" } as const;
 const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv dev.*--base-port/, { place: "empty", until: /Ctrl-C stops/ }],
   [/^kv dev/, { place: "empty", options: "--base-port $PORT", until: /Ctrl-C stops/ }],
+  [
+    /^kv verify/,
+    {
+      before:
+        "rm -f *.receipt; kv put greeting v; for name in greeting mine theirs; do kv receipt greeting >$name.receipt; done",
+    },
+  ],
   [/^kv party found.*--from-snapshot/, { place: "alone", before: `${PARTIES}; kv snapshot save backup.qsnap` }],
   [/^kv party found/, { place: "empty", before: PARTIES }],
   [/^kv party init.*--join/, { place: "alone" }],

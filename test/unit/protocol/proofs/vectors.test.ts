@@ -1,0 +1,58 @@
+/** The frozen files of docs/reference/receipts.md have the results that its table states. Real replicas signed the true ones. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { isVerdictCurrent, judgeFiles, type Verdict } from "../../../../client/proofs/judge-files.ts";
+import { trustOf } from "../../../../client/proofs/trust.ts";
+import { verifyReceipt } from "../../../../client/proofs/verify-receipt.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { noteText, parseNote } from "../../../../protocol/proofs/note.ts";
+import { parseReceipt, receiptText, verifierKey } from "../../../../protocol/proofs/receipt.ts";
+
+const root = join(import.meta.dirname, "../../../..");
+const folder = join(root, "test/vectors/receipts");
+const textOf = (name: string): string => readFileSync(join(folder, name), "utf8");
+const page = readFileSync(join(root, "docs/reference/receipts.md"), "utf8");
+const rows = [...page.matchAll(/^\| `([\w-]+\.(?:receipt|evidence))` \|.*\| `?(.*?)`? \| `?(.*?)`? \|$/gm)].map((row) =>
+  row.slice(1),
+);
+const cluster = textOf("cluster.json");
+const alone = trustOf(nodeCrypto, { cluster });
+const withViews = trustOf(nodeCrypto, { cluster, views: readFileSync(join(folder, "cluster.json.views")) });
+
+function resultOf(verdict: Verdict): string {
+  if (verdict.type === "refused") return verdict.reason;
+  return isVerdictCurrent(verdict) ? "current" : "not current";
+}
+
+describe("test vectors", () => {
+  it("are all on the page, whose example is one of them", () => {
+    const files = readdirSync(folder).filter((name) => /\.(?:receipt|evidence)$/.test(name));
+    expect(rows.map(([name]) => name).sort()).toEqual(files.sort());
+    expect(page).toContain(textOf("key.receipt"));
+  });
+
+  it.each(rows)("%s is %s alone, and %s with the views", (name, ...results) => {
+    const verdicts = [alone, withViews].flatMap((trust) => judgeFiles(trust, [textOf(name)]).verdicts);
+    expect(verdicts.map(resultOf)).toEqual(results);
+  });
+
+  it.each([
+    ["key", "alice/house", { value: "Elm Street 4", modRevision: 1n }],
+    ["absent", "alice/boat", null],
+    ["prefix", 'alice/"größe" 100%', { value: "" }],
+    ["changes", "alice/house", { type: "delete", modRevision: 8n }],
+    ["head", "pub/bob", { value: "key of bob" }],
+    ["view-2", "bob/house", { value: "Elm Street 4", modRevision: 8n }],
+  ])("%s.receipt proves %s in a browser, and is written again byte for byte", (name, key, entry) => {
+    const text = textOf(`${name}.receipt`);
+    expect(verifyReceipt(text, { cluster }).get(key)).toEqual(entry && expect.objectContaining(entry));
+    const parts = parseReceipt(text);
+    expect(receiptText({ ...parts, text: noteText(parseNote(parts.text)) })).toBe(text);
+  });
+
+  it.each([0, 2])("have the verifier keys of view %i", (id) => {
+    const keys = withViews.chain.of(id)?.members.map((member) => `${verifierKey(nodeCrypto, alone.genesis, member)}\n`);
+    expect(keys?.join("")).toBe(textOf(`view-${id}.keys`));
+  });
+});
