@@ -30,7 +30,7 @@ test("the file names the liar to an outsider, and the alarm lasts as long as the
   const kept = join(cluster.folder, "kept");
   renameSync(join(folder, "0-3"), kept);
   await until(async () => ((await alarm()) === null ? true : null), { what: "the end of the alarm" });
-  const verify = ["verify", kept, "--cluster", join(cluster.folder, "cluster.json")];
+  const verify = ["verify", kept, "--cluster", join(cluster.directory, "cluster.json")];
   const { code, stdout } = await run(compiled("cli/main"), verify);
   expect(stdout).toMatch(/is valid evidence.*\nfaulty +replica 3, key /);
   expect(code).toBe(0);
