@@ -3,12 +3,14 @@
  *
  * 1. The tree, then the changes of the waiting cuts in order, then the open changes give the state of the prefix.
  * 2. A root is taken only when the tree has all changes up to its cut, and no later one.
- * 3. A change or a cut takes a time that does not depend on the tree. At most `CUTS_MAX` cuts wait.
+ * 3. Only `work` touches the tree, so its depth delays neither a start nor a batch. At most `CUTS_MAX` cuts wait.
  */
 import { type Digest, prefixEnd } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import { Tree } from "../../protocol/proofs/tree.ts";
 import type { Hasher } from "../../protocol/proofs/tree-hashes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
+import { type LeafChange, LoadedChanges } from "./loaded-changes.ts";
 
 export const HEADS_KEPT = 64;
 /** If more cuts wait, only those with a multiple of `MERGED_MS` get a head. Late replicas still have these in common. */
@@ -20,8 +22,6 @@ const MERGED_AGE_MS_MAX = 64_000;
 /** One call of `work` passes about this many nodes, or hashes that many. Either takes well under a millisecond. */
 const UNIT_STEPS = 4_096;
 const UNIT_HASHES = 256;
-/** A start puts changes directly into the tree until they have passed more than this many nodes on average. */
-const LOADING_STEPS_MAX = 128;
 /** An entry of a Map, and its hash. */
 const CHANGE_BYTES = 100;
 
@@ -36,24 +36,22 @@ export interface Head extends Span {
   readonly root: Digest;
 }
 
-/** By key, the hash of its leaf, or null if it was deleted. */
-type Changes = Map<string, Digest | null>;
-
 interface Cut {
   /** Null if the cut gets no head. */
   span: Span | null;
+  /** Of its Map. */
   readonly size: number;
-  readonly changes: Iterator<[string, Digest | null]>;
+  readonly changes: Iterator<LeafChange>;
 }
 
 export class PrefixTree {
   readonly range: KeyRange;
   readonly #tree: Tree;
-  #open: Changes = new Map();
-  readonly #waiting: Cut[] = [];
+  readonly #loaded = new LoadedChanges();
+  /** The changes since the last cut; null while the state is loaded. */
+  #open: Map<string, Digest | null> | null = null;
+  readonly #waiting: Cut[] = [{ span: null, size: 0, changes: this.#loaded.take() }];
   readonly #heads: Head[] = [];
-  /** Up to this count of `Tree.steps`, changes go directly into the tree. -1 once they do not. */
-  #loadingSteps = UNIT_STEPS;
 
   constructor(hasher: Hasher, prefix: string) {
     this.range = { from: prefix, to: prefixEnd(prefix) };
@@ -73,28 +71,24 @@ export class PrefixTree {
   }
 
   get memoryBytes(): Tree["memoryBytes"] {
-    const { heap, arrays } = this.#tree.memoryBytes;
-    const changes = this.#waiting.reduce((sum, { size }) => sum + size, this.#open.size);
-    return { heap: heap + CHANGE_BYTES * changes, arrays };
+    const [tree, loaded] = [this.#tree.memoryBytes, this.#loaded.memoryBytes];
+    const changes = this.#waiting.reduce((sum, { size }) => sum + size, this.#open?.size ?? 0);
+    return { heap: tree.heap + loaded.heap + CHANGE_BYTES * changes, arrays: tree.arrays + loaded.arrays };
   }
 
   changed(key: string, hash: Digest | null): void {
-    if (this.#tree.steps > this.#loadingSteps) this.#open.set(key, hash);
-    else {
-      this.#loadingSteps += LOADING_STEPS_MAX;
-      this.#apply(key, hash);
-    }
+    if (this.#open === null) this.#loaded.add(key, hash);
+    else this.#open.set(key, hash);
   }
 
-  /** From now on, only `work` changes the tree. */
+  /** Must come before `cut` and `work`. */
   loaded(): void {
-    if (this.#loadingSteps < 0) return;
-    this.#loadingSteps = -1;
-    this.cut(null);
+    this.#open ??= new Map();
   }
 
   /** Closes the open changes, unless too many cuts wait. */
   cut(span: Span | null): void {
+    assert(this.#open !== null, "a tree is cut only after its state is loaded");
     if (this.#waiting.length > CUTS_BEFORE_MERGING) {
       const oldestMs = (span?.toMs ?? 0) - MERGED_AGE_MS_MAX;
       for (const cut of this.#waiting) if (!isCommon(cut.span) || cut.span.toMs < oldestMs) cut.span = null;
@@ -111,7 +105,9 @@ export class PrefixTree {
     if (cut === undefined) return !tree.rehash(UNIT_HASHES);
     const end = tree.steps + UNIT_STEPS;
     for (let change = cut.changes.next(); !change.done; change = cut.changes.next()) {
-      this.#apply(change.value[0], change.value[1]);
+      const [key, hash] = change.value;
+      if (hash === null) tree.delete(key);
+      else tree.set(key, hash);
       if (tree.steps >= end) return true;
     }
     if (cut.span !== null) {
@@ -127,11 +123,6 @@ export class PrefixTree {
   headAt(timeMs: number): Head | "waiting" | null {
     const holds = (span: Span | null): boolean => span !== null && span.fromMs <= timeMs && timeMs <= span.toMs;
     return this.#heads.find(holds) ?? (this.#waiting.some(({ span }) => holds(span)) ? "waiting" : null);
-  }
-
-  #apply(key: string, hash: Digest | null): void {
-    if (hash === null) this.#tree.delete(key);
-    else this.#tree.set(key, hash);
   }
 }
 

@@ -274,13 +274,13 @@ describe("writer under a mirrored prefix", () => {
     expect(replica.head(1000)).toEqual(deep);
   });
 
-  it("cannot make a start wait for a deep tree, while an ordinary one is built at once", () => {
+  it("cannot make a start wait for a tree", () => {
     const replica = new Replica();
-    const ordinary = Array.from({ length: 600 }, (_, index) => put(`keys/${index}`, "v"));
-    replica.batch(500, ...chain(600), ...ordinary, remove("keys/7"), put("pub/z", "1"), put("pub/z", "2"));
+    const ordinary = Array.from({ length: 1100 }, (_, index) => put(`keys/${index}`, "v"));
+    replica.batch(500, ...ordinary.splice(0, 600));
+    replica.batch(500, ...chain(300), ...ordinary, remove("keys/7"), put("pub/z", "1"), put("pub/z", "2"));
     replica.restart();
-    const [deep, shallow] = replica.trees.status.map(({ keys }) => keys);
-    expect([Number(deep) < 400, shallow]).toEqual([true, 599]);
+    expect(replica.trees.status.map(({ keys }) => keys)).toEqual([0, 0]);
     replica.batch(1000);
     replica.slices();
     for (const prefix of PREFIXES) expect(replica.head(1000, prefix)).toEqual(replica.stored(prefix));

@@ -1,0 +1,44 @@
+/**
+ * The changes that a start has loaded for one tree, in their order. Putting them into the tree at once would make the
+ * start half as long again, and a Map would fill the heap.
+ */
+import { bufferOver, type Digest, latin1Slice } from "../../protocol/base/bytes.ts";
+import { HASH_BYTES, writeText } from "../../protocol/proofs/tree-hashes.ts";
+
+/** A key with the hash of its leaf, or with null if it was deleted. */
+export type LeafChange = [key: string, hash: Digest | null];
+
+const PAGE_CHANGES = 1_024;
+/** The hash, and a byte that is 1 if there is one. */
+const CHANGE_BYTES = HASH_BYTES + 1;
+/** A key's place in an array, with the spare room of a growing one. */
+const POINTER_BYTES = 12;
+
+export class LoadedChanges {
+  readonly #pages: { readonly keys: string[]; readonly hashes: Uint8Array }[] = [];
+
+  get memoryBytes(): { readonly heap: number; readonly arrays: number } {
+    const changes = this.#pages.length * PAGE_CHANGES;
+    return { heap: POINTER_BYTES * changes, arrays: CHANGE_BYTES * changes };
+  }
+
+  add(key: string, hash: Digest | null): void {
+    let page = this.#pages[this.#pages.length - 1];
+    if (page === undefined || page.keys.length === PAGE_CHANGES) {
+      page = { keys: [], hashes: bufferOver(new Uint8Array(CHANGE_BYTES * PAGE_CHANGES)) };
+      this.#pages.push(page);
+    }
+    if (hash !== null) page.hashes[writeText(page.hashes, CHANGE_BYTES * page.keys.length, hash)] = 1;
+    page.keys.push(key);
+  }
+
+  /** Forgets each page when it has given its changes. */
+  *take(): Generator<LeafChange> {
+    for (let page = this.#pages.shift(); page !== undefined; page = this.#pages.shift()) {
+      for (const [index, key] of page.keys.entries()) {
+        const end = CHANGE_BYTES * index + HASH_BYTES;
+        yield [key, page.hashes[end] === 1 ? latin1Slice(page.hashes, end - HASH_BYTES, end) : null];
+      }
+    }
+  }
+}
