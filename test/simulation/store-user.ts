@@ -56,12 +56,14 @@ export class StoreUser {
     const { seed, number, scheduler, trace, observer, client } = parts;
     this.#parts = parts;
     this.#random = seeded(seed + number);
+    const stamps = number % 2 === 1;
     this.#watchers = PREFIXES.filter(() => this.#random.chance(0.6)).map((prefix) => {
       const random = seeded(this.#random.below(2 ** 31));
       const connected = (): Promise<Kv<string>> => this.#connected();
       const count = (what: string): void => trace.count(`store: ${what}`);
       return new StoreWatcher({
         ...{ scheduler, random, prefix, connected, count },
+        stamps,
         told: (watched) => observer.watched?.({ ...watched, client: client.id }),
       });
     });
@@ -80,9 +82,9 @@ export class StoreUser {
       (kv) => kv.delete(this.#key()),
       (kv) => kv.cas(this.#key(), { expect: "absent", value: this.#value() }),
       (kv) => kv.get(this.#key()),
-      (kv) => kv.get(this.#key(), { revision: this.#earlier() }),
-      (kv) => kv.page({ prefix: this.#prefix(), revision: this.#earlier(), limit: 1 + this.#random.below(4) }),
-      (kv) => kv.getMany([this.#key(), this.#key()]),
+      (kv) => kv.get(this.#key(), { revision: this.#earlier(), stamps }),
+      (kv) => kv.page({ prefix: this.#prefix(), revision: this.#earlier(), limit: 1 + this.#random.below(4), stamps }),
+      (kv) => kv.getMany([this.#key(), this.#key()], { stamps }),
       (kv) => kv.count({ prefix: this.#prefix() }),
       (kv) => kv.deletePrefix(this.#prefix()),
       (kv) => this.#all(kv),

@@ -4,8 +4,10 @@
  */
 
 import type { Kv } from "../../client/kv/kv.ts";
+import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Watched, WatchedChange } from "./checkers/events.ts";
+import { stampText } from "./checkers/stamps.ts";
 import type { Random } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -18,6 +20,7 @@ export interface WatcherParts {
   readonly scheduler: Scheduler;
   readonly random: Random;
   readonly prefix: string;
+  readonly stamps: boolean;
   /** The newest connection. */
   connected(): Promise<Kv<string>>;
   count(what: string): void;
@@ -74,18 +77,26 @@ export class StoreWatcher {
   }
 
   async #watch(kv: Kv<string>): Promise<void> {
-    const { scheduler, random, prefix, count } = this.#parts;
+    const { scheduler, random, prefix, stamps, count } = this.#parts;
     const { signal } = this.#ended;
     const from = this.#after === null ? {} : { fromRevision: BigInt(Math.max(this.#newest, this.#upTo)) + 1n };
-    for await (const change of kv.watch({ prefix, progress: true, signal, ...from })) {
+    for await (const change of kv.watch({ prefix, stamps, progress: true, signal, ...from })) {
       const revision = Number(change.revision);
       if (change.type === "progress") {
         this.#after ??= revision;
         this.#upTo = Math.max(this.#upTo, revision);
       } else {
-        const { type, key } = change;
+        const { type, key, timeMs, writer } = change;
+        const stamp = timeMs ? { timeMs, writer: writer ? latin1(fromHex(writer)) : null } : null;
         const [value, version] = type === "put" ? [change.value, Number(change.version)] : [null, 0];
-        this.#changes.push({ key, revision, value, version, atUs: scheduler.nowUs });
+        this.#changes.push({
+          key,
+          revision,
+          value,
+          version,
+          stamp: stamps ? stampText(stamp) : undefined,
+          atUs: scheduler.nowUs,
+        });
         this.#newest = revision;
         this.#upTo = Math.max(this.#upTo, revision - 1);
         count("watch: changes");

@@ -31,6 +31,7 @@ import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
 import { SIMULATED_PROOF_BUGS } from "./simulated-proofs.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
 import { SNAPSHOT_BUGS } from "./snapshots.ts";
+import { STAMP_BUGS } from "./stamps.ts";
 import { STORAGE_BUGS } from "./storage.ts";
 import { STORE_BUGS } from "./store.ts";
 import { STORE_CLIENT_BUGS } from "./store-clients.ts";
@@ -80,6 +81,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...ONE_ANSWER_BUGS,
   ...STORAGE_BUGS,
   ...SNAPSHOT_BUGS,
+  ...STAMP_BUGS,
   ...FOUNDING_BUGS,
   ...LEVEL_BUGS,
   ...TRANSACTION_BUGS,

@@ -1,5 +1,5 @@
 /**
- * A Byzantine replica's lies to watches: it omits and invents changes, alters values, and swaps two keys. Its state
+ * A Byzantine replica's lies to watches: it omits and invents changes, alters values and stamps, and swaps two keys. Its state
  * stays right, and its answers are authentic, because correct code makes them from this history.
  */
 import { utf8 } from "../../../protocol/base/bytes.ts";
@@ -8,7 +8,7 @@ import { type Random, seeded } from "../random.ts";
 
 const LIE_CHANCE = 0.2;
 
-const LIES = Object.entries({ omitted, invented, altered, reordered });
+const LIES = Object.entries({ omitted, invented, altered, reordered, misattributed });
 
 interface Liar {
   readonly liar: number;
@@ -69,6 +69,10 @@ function invented(changes: readonly StoredChange[]): readonly StoredChange[] {
 
 function altered(changes: readonly StoredChange[]): readonly StoredChange[] {
   return changes.map((change) => ({ ...change, version: change.version ? null : versionAt(change.revision) }));
+}
+
+function misattributed(changes: readonly StoredChange[]): readonly StoredChange[] {
+  return changes.map((change) => ({ ...change, stamp: () => ({ timeMs: 1, writer: "a lie".padEnd(32) }) }));
 }
 
 function reordered(changes: readonly StoredChange[]): readonly StoredChange[] {

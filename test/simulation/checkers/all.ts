@@ -31,6 +31,7 @@ import { MultiKeyChecker } from "./multi-key.ts";
 import { NotesChecker, type ProofsOptions } from "./notes.ts";
 import { type DecidedInstance, Replay, type ReplayOptions } from "./replay.ts";
 import { RightsChecker } from "./rights.ts";
+import { StampsChecker } from "./stamps.ts";
 import { StateRootsChecker } from "./state-roots.ts";
 import { StatementsChecker } from "./statements.ts";
 import { TransactionsChecker } from "./transactions.ts";
@@ -80,6 +81,7 @@ export class Checkers implements RunObserver {
     this.#replay.listen(new LeasesChecker(options.count, leaseTimes));
     this.#replay.listen(new LeaseOwnersChecker());
     this.#replay.listen(new TransactionsChecker());
+    this.#replay.listen(new StampsChecker());
     this.#replay.listen(new StatementsChecker(options));
     const { cluster, founding, proofs, store } = options;
     if (store) this.#replay.listen(store);

@@ -37,6 +37,8 @@ export interface WatchedChange {
   readonly revision: number;
   readonly value: string | null;
   readonly version: number;
+  /** `stampText`, if the watch asked for stamps. */
+  readonly stamp?: string | undefined;
   readonly atUs: number;
 }
 

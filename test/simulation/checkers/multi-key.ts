@@ -168,7 +168,8 @@ class LogIndex {
   }
 
   placingOf(call: Call): Placing {
-    const { decodedCommand: command, decodedResult: result } = call;
+    const { decodedCommand, decodedResult: result } = call;
+    const command = decodedCommand.type === "stamped" ? decodedCommand.command : decodedCommand;
     switch (result.type) {
       case "written":
         return this.#mutation(call, result.modRevision);
@@ -348,6 +349,9 @@ function revisionRead({ decodedCommand: command, decodedResult: result }: Call):
     case "counted":
     case "entryAt":
     case "versions":
+    case "stampedPageAt":
+    case "stampedEntryAt":
+    case "stampedVersions":
     case "history":
       return result.revision;
     case "found":

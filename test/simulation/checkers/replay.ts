@@ -12,7 +12,7 @@ import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../.
 import type { ExecutionContext, Service, ServiceState } from "../../../server/service/contract.ts";
 import { Executor, type ExecutorOptions, type Founding, type OrderedReply } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
-import type { Version } from "../../../server/service/store/contract.ts";
+import type { StoredChange, Version } from "../../../server/service/store/contract.ts";
 import { Violation } from "../contract.ts";
 import { coreView } from "../core-replica.ts";
 
@@ -61,7 +61,7 @@ export interface ExecutedCommand {
 }
 
 /** A key as a command, or the end of a lease, left it. */
-export interface ExecutedChange {
+export interface ExecutedChange extends Pick<StoredChange, "stamp"> {
   readonly key: string;
   readonly revision: number;
   /** Null: it is gone. */

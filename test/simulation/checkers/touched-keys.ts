@@ -35,6 +35,8 @@ export function touchedBy(command: StoreCommand, known: ReadonlySet<string>): To
     case "rangeAt":
     case "count":
       return { reads: keysIn(command, known), writes: [] };
+    case "stamped":
+      return touchedBy(command.command, known);
     case "deleteRange":
       return { reads: [], writes: keysIn(command, known) };
     case "compact":

@@ -6,6 +6,7 @@ import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { Violation } from "../contract.ts";
 import type { RunObserver, Watched, WatchedChange } from "./events.ts";
 import type { ExecutedChange, ReplayListener } from "./replay.ts";
+import { stampText } from "./stamps.ts";
 
 type Change = Omit<WatchedChange, "atUs">;
 
@@ -13,10 +14,11 @@ export class WatchesChecker implements RunObserver, ReplayListener {
   readonly #changes: Change[] = [];
   readonly #watched: Watched[] = [];
 
-  changed({ key, revision, version }: ExecutedChange): void {
+  changed(change: ExecutedChange): void {
+    const { key, revision, version } = change;
     // Values are read now: the log forgets old ones.
     const value = version && latin1(version.value());
-    this.#changes.push({ key, revision, value, version: version?.version ?? 0 });
+    this.#changes.push({ key, revision, value, version: version?.version ?? 0, stamp: stampText(change.stamp?.()) });
   }
 
   watched(event: Watched): void {
@@ -32,6 +34,12 @@ export class WatchesChecker implements RunObserver, ReplayListener {
     const who = `a watch of client ${hex(client).slice(0, 8)} on "${prefix}" above ${after}`;
     for (const [at, told] of changes.entries()) {
       const now = expected[at];
+      if (now && told.stamp !== undefined && told.stamp !== now.stamp) {
+        throw new Violation(
+          "watches",
+          `${who} was told "${describe(told)}" by ${told.stamp} where the log has ${now.stamp}`,
+        );
+      }
       if (now && describe(now) === describe(told)) continue;
       throw new Violation("watches", `${who} was told "${describe(told)}" where the log has "${describe(now)}"`);
     }

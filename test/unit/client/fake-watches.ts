@@ -1,5 +1,6 @@
 /** Serves watches for fake replicas. Every replica tells the same. */
 import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { encodeResults } from "../../../protocol/store/commands.ts";
 import {
   decodeStoreCommand,
@@ -7,11 +8,14 @@ import {
   type StoreCommandOf,
   type StoreResult,
 } from "../../../protocol/store/store-commands.ts";
+import { filterOf } from "../../../server/requests/watches/filter.ts";
+import { Reports } from "../../../server/requests/watches/reports.ts";
 import type { StoreHistory } from "../../../server/service/store/contract.ts";
 import type { FakeCluster, Unordered } from "./fake-replicas.ts";
 
 interface Cursor extends Unordered {
   readonly command: StoreCommandOf<"watch">;
+  readonly stamps: boolean;
   told: number;
 }
 
@@ -30,6 +34,14 @@ export function serveWatches(cluster: FakeCluster, history: () => StoreHistory):
     }
     // The watch begins in the future.
     if (told > upTo) return;
+    if (cursor.stamps) {
+      const filter = filterOf(nodeCrypto, { ...command, stamps: true });
+      const report = new Reports(nodeCrypto).next(history(), filter, { told, clean: told });
+      if (report.size === 0) return;
+      cursor.told = report.upTo;
+      cursor.answer({ status: "OK", body: "full", position: report.upTo, result: report.answer.result });
+      return;
+    }
     const changes = [...history().changes(told)].flatMap(({ key, revision, version }) => {
       const isWatched = command.ranges.some(({ from, to }) => key >= latin1(from) && (!to || key < latin1(to)));
       if (!isWatched || !(version ? command.puts : command.deletes)) return [];
@@ -45,9 +57,11 @@ export function serveWatches(cluster: FakeCluster, history: () => StoreHistory):
   };
   cluster.onUnordered = (unordered) => {
     const { replica, request } = unordered;
-    const [command] = request.commands.map(decodeStoreCommand);
+    const [sent] = request.commands.map(decodeStoreCommand);
+    const stamps = sent?.type === "stamped";
+    const command = stamps ? sent.command : sent;
     if (command?.type === "watch") {
-      const cursor = { ...unordered, command, told: command.after };
+      const cursor = { ...unordered, command, stamps, told: command.after };
       cursors.push(cursor);
       cluster.clock.turnEnd(() => tell(cursor));
       return true;

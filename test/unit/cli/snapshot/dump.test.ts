@@ -67,9 +67,18 @@ test("settings, grants, revocations, names and keys, with every byte", async () 
       { type: "name", of: hex(id), name: "bob/app" },
     ]),
   );
+  const stamp = (second: number) => ({ timeMs: START_MS + 1_000 * second, writer: founder });
   expect(records.filter(({ type }) => type === "key")).toEqual([
-    { type: "key", key: "text", value: "", createRevision: "1", modRevision: "3", version: 2 },
-    { type: "key", keyBase64: "/wA=", valueBase64: "gA==", createRevision: "2", modRevision: "2", version: 1 },
+    { type: "key", key: "text", value: "", createRevision: "1", modRevision: "3", version: 2, ...stamp(3) },
+    {
+      type: "key",
+      keyBase64: "/wA=",
+      valueBase64: "gA==",
+      createRevision: "2",
+      modRevision: "2",
+      version: 1,
+      ...stamp(2),
+    },
   ]);
   expect(readdirSync(folder.path).sort()).toEqual(["c", "s.qsnap"]);
 });

@@ -90,6 +90,7 @@ export class WatchedStore {
   /** The time of the last commit. */
   agreedMs = 0;
   answersReads = true;
+  level = 6;
   /** Whether the service has a history. */
   hasHistory = true;
   rights: Rights | null = ALL_RIGHTS;
@@ -109,7 +110,9 @@ export class WatchedStore {
           get history() {
             return bench.hasHistory ? bench.history : null;
           },
-          level: 6,
+          get level() {
+            return bench.level;
+          },
           rightsOf: () => this.rights,
           get applied() {
             return { instance: 0, digest: cluster.genesis, timestampMs: bench.agreedMs };

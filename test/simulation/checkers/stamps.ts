@@ -1,0 +1,40 @@
+/** From level 6 on, each change bears the time of its batch and the client of its command (protocol section 12, "Stamps"). */
+import { hex } from "../../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import type { Stamp } from "../../../protocol/store/stamp.ts";
+import { Violation } from "../contract.ts";
+import type { ExecutedBatch, ExecutedChange, ReplayListener } from "./replay.ts";
+
+export function stampText(stamp: Stamp | null | undefined): string {
+  return stamp ? `${stamp.writer ? hex(stamp.writer) : "the store"} at ${stamp.timeMs}` : "nobody";
+}
+
+export class StampsChecker implements ReplayListener {
+  #changes: { readonly change: ExecutedChange; readonly stamp: string }[] = [];
+
+  changed(change: ExecutedChange): void {
+    this.#changes.push({ change, stamp: stampText(change.stamp?.()) });
+  }
+
+  administered({ level, executor: { applied, history } }: ExecutedBatch): void {
+    const { timestampMs: timeMs, instance } = applied;
+    const stamps = level >= HARDENING_LEVEL;
+    const changes = this.#changes;
+    this.#changes = [];
+    for (const { change, stamp } of changes) {
+      const expected = stampText(stamps ? { timeMs, writer: change.by?.client ?? null } : null);
+      if (stamp === expected) continue;
+      throw new Violation(
+        "replay",
+        `"${change.key}" at revision ${change.revision} is by ${stamp}, not by ${expected}`,
+      );
+    }
+    if (!stamps || !history?.timeOf) return;
+    const newestMs = history.timeOf(history.revision);
+    if (newestMs !== null && (changes.length > 0 ? newestMs === timeMs : newestMs <= timeMs)) return;
+    throw new Violation(
+      "replay",
+      `after instance ${instance}, at ${timeMs}, the newest revision has the time ${newestMs}`,
+    );
+  }
+}
