@@ -1,0 +1,462 @@
+/** What a replica signs, and what it refuses (protocol section 12, "Signing notes"). The store and the executor are the real ones. */
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { bytesOf, EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { Writer } from "../../../protocol/base/layout.ts";
+import { HARDENING_LEVEL, LEVEL_ENTRY } from "../../../protocol/base/levels.ts";
+import { KEY_COST, READ_BYTES_PER_COST, REQUEST_COST } from "../../../protocol/base/limits.ts";
+import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
+import { decodeGatewayFrame } from "../../../protocol/gateway/client-frames.ts";
+import { ALL_RIGHTS, type Rights } from "../../../protocol/ordering/grants.ts";
+import { EVERYBODY } from "../../../protocol/ordering/request.ts";
+import { entriesOf, type Note, parseNote } from "../../../protocol/proofs/note.ts";
+import {
+  decodeSign,
+  decodeSignAnswer,
+  encodeSign,
+  NOTE_LOOKS_MAX,
+  type Question,
+} from "../../../protocol/proofs/sign.ts";
+import { decodeResults, NO_COMMAND } from "../../../protocol/store/commands.ts";
+import { EVERY_KEY, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
+import {
+  decodeStoreCommand,
+  decodeStoreResult,
+  encodeStoreCommand,
+  type StoreCommand,
+} from "../../../protocol/store/store-commands.ts";
+import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
+import { type Heads, Notary } from "../../../server/proofs/notary.ts";
+import { Authenticity } from "../../../server/requests/authenticity.ts";
+import { Intake } from "../../../server/requests/intake.ts";
+import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
+import { KvService } from "../../../server/service/kv-service.ts";
+import { searched } from "../../long.ts";
+import { identityOf } from "../archive/fixture.ts";
+import { cluster, EVERYBODY_KNOWN, SELF, TestClient, TestConnection } from "../requests/intake-requests.ts";
+import { ALICE, Bench, request } from "../service/fixtures.ts";
+
+const START_MS = 1_790_000_000_000;
+const ROOT = crypto.sha256(utf8("a root"));
+
+const put = (key: string, value = "v"): StoreCommand => ({
+  type: "put",
+  key: bytesOf(key),
+  value: bytesOf(value),
+  ifRevision: null,
+});
+const remove = (key: string): StoreCommand => ({ type: "delete", key: bytesOf(key), ifRevision: null });
+const txn = (...operations: StoreCommand[]): StoreCommand => ({
+  type: "txn",
+  conditions: [],
+  success: operations.map(encodeStoreCommand),
+  failure: [],
+});
+
+const keys = (revision: number, timeMs: number | null = null, ranges = [EVERY_KEY]): Question => ({
+  kind: "keys",
+  ranges,
+  revision,
+  timeMs,
+});
+const changes = (after: number, revision: number, ranges = [EVERY_KEY]): Question => ({
+  kind: "changes",
+  ranges,
+  after,
+  revision,
+  timeMs: null,
+});
+const head = (timeMs: number, range = { from: "p", to: "q" }): Question => ({ kind: "tree", ranges: [range], timeMs });
+
+/** A replica whose circumstances a test sets. */
+class Replica {
+  level = HARDENING_LEVEL;
+  rights: Rights | null = ALL_RIGHTS;
+  view = cluster.view;
+  executedView = cluster.view;
+  self = SELF;
+  answersReads = true;
+  keepsOtherHistory = false;
+  readonly core = { otherHistory: null as object | null, time: { clockCorrectionMs: 0 } };
+  /** How far its clock is behind agreed time. */
+  clockBehindMs = 0;
+  heads: Heads = { head: () => ({ revision: 1, root: ROOT }) };
+  readonly bench = new Bench({
+    store: new Map([[LEVEL_ENTRY, new Writer(4).u32(HARDENING_LEVEL).finish()]]),
+    service: (state) => new KvService(state, () => this.level),
+  });
+  #sequence = 0;
+
+  /** Executes one batch, this long after the start. */
+  at(afterMs: number, ...commands: (StoreCommand | Uint8Array)[]): readonly Uint8Array[] {
+    const encoded = [...commands, { type: "level" } as const].map((one) =>
+      ArrayBuffer.isView(one) ? one : encodeStoreCommand(one),
+    );
+    const sequence = ++this.#sequence;
+    const sent = request({ session: START_MS * 1_000, sequence, ackedBelow: sequence, commands: encoded });
+    return decodeResults(this.bench.one(sent, START_MS + afterMs).result ?? EMPTY);
+  }
+
+  get notary(): Notary {
+    const { applied, history } = this.bench.executor;
+    return new Notary(
+      {
+        crypto,
+        cluster: { genesis: cluster.genesis, view: this.view },
+        self: this.self,
+        signer: () => new Uint8Array(64),
+        executor: { applied, history, level: this.level, view: this.executedView, rightsOf: () => this.rights },
+        clock: { wallMs: () => applied.timestampMs - this.clockBehindMs },
+        heads: this.heads,
+        keepsOtherHistory: () => this.keepsOtherHistory,
+      },
+      this,
+    );
+  }
+
+  signed(question: Question, replier = EVERYBODY) {
+    return this.notary.answer({ client: ALICE, commands: [encodeSign(question)] }, replier);
+  }
+
+  /** The note, which the strict parser must accept, or why there is none. */
+  ask(question: Question): Note | string {
+    const signed = this.signed(question);
+    if (!signed?.result) return signed ? "NOT_READY" : "NO_COMMAND";
+    const answer = decodeSignAnswer(decodeResults(signed.result)[0] ?? EMPTY);
+    return answer.type === "declined" ? answer.reason : parseNote(latin1(answer.text));
+  }
+
+  /** The time of the note after the start, or why there is none. */
+  timeOf(revision: number, afterMs: number | null): number | string {
+    const note = this.ask(keys(revision, afterMs === null ? null : START_MS + afterMs));
+    return typeof note === "string" ? note : note.timeMs - START_MS;
+  }
+}
+
+/** Revision 1 is from 100 ms and revision 2 from 200 ms after the start. Agreed time is at 300 ms. */
+function written(): Replica {
+  const replica = new Replica();
+  replica.at(100, put("a", "old"));
+  replica.at(200, put("a", "new"));
+  replica.at(300);
+  return replica;
+}
+
+describe("a revision is signed only with a time at which it was the newest", () => {
+  test("not with a time before it", () => {
+    expect([99, 100, null].map((ms) => written().timeOf(1, ms))).toEqual(["WRONG_TIME", 100, 100]);
+    expect(written().timeOf(2, 199)).toBe("WRONG_TIME");
+  });
+
+  test("not with a time after the next change", () => {
+    expect([200, 201].map((ms) => written().timeOf(1, ms))).toEqual([200, "WRONG_TIME"]);
+  });
+
+  test("the newest one not with a time after agreed time, and a later one not yet", () => {
+    expect([300, 301].map((ms) => written().timeOf(2, ms))).toEqual([300, "NOT_READY"]);
+    expect(written().timeOf(3, null)).toBe("NOT_READY");
+  });
+
+  test("not with a time more than 10 s ahead of the clock, as the other members have corrected it", () => {
+    const replica = written();
+    replica.clockBehindMs = 10_001;
+    expect([replica.timeOf(2, 299), replica.timeOf(2, 300), replica.ask(head(START_MS + 300))]).toEqual([
+      299,
+      "TIME_AHEAD",
+      "TIME_AHEAD",
+    ]);
+    replica.clockBehindMs = 3_600_000;
+    expect(replica.timeOf(2, null)).toBe("TIME_AHEAD");
+    replica.core.time.clockCorrectionMs = 3_600_000;
+    expect(replica.timeOf(2, null)).toBe(200);
+  });
+
+  test("of the revisions from below level 6, only the last has a time", () => {
+    const replica = new Replica();
+    replica.level = HARDENING_LEVEL - 1;
+    replica.at(100, put("a"));
+    replica.at(200, put("b"));
+    expect(replica.timeOf(2, null)).toBe("NO_COMMAND");
+    replica.level = HARDENING_LEVEL;
+    replica.at(900);
+    expect([null, 150, 500].map((ms) => replica.timeOf(1, ms))).toEqual(Array(3).fill("BEFORE_STAMPS"));
+    expect([null, 500].map((ms) => replica.timeOf(2, ms))).toEqual([900, "WRONG_TIME"]);
+    expect(replica.ask(changes(0, 2))).toMatchObject({ entries: [{ timeMs: 0, writer: null }, { timeMs: 0 }] });
+  });
+
+  test("compaction ends old revisions, but the newest version keeps its stamp", () => {
+    const replica = written();
+    replica.at(400, put("b"), remove("b"), { type: "compact", revision: 4 });
+    replica.at(60_000);
+    expect([replica.ask(keys(3)), replica.ask(changes(3, 4))]).toEqual(["COMPACTED", "COMPACTED"]);
+    expect(replica.ask(keys(4, START_MS + 60_000))).toMatchObject({
+      entries: [{ timeMs: START_MS + 200, writer: ALICE }],
+    });
+  });
+
+  const key = fc.constantFrom("a", "b", "c");
+  const step = fc.record({
+    passMs: fc.constantFrom(0, 0, 1, 2, 40_000),
+    writes: fc.array(fc.tuple(key, fc.boolean()), { maxLength: 3 }),
+    more: fc.constantFrom("", "", "", "compact", "compact all", "raise", "restart"),
+  });
+
+  test("in random histories, each note is true, also after later changes, and the present can always be signed", () => {
+    const property = fc.property(fc.nat(3), fc.array(step, { minLength: 1, maxLength: 12 }), (upgradeAt, steps) => {
+      const replica = new Replica();
+      const made: { revision: number; timeMs: number; key: string; exists: boolean }[] = [];
+      const notes: Note[] = [];
+      let afterMs = 0;
+      for (const [index, { passMs, writes, more }] of steps.entries()) {
+        replica.level = index < upgradeAt ? HARDENING_LEVEL - 1 : HARDENING_LEVEL;
+        afterMs += passMs;
+        const timeMs = START_MS + afterMs;
+        for (const [key, exists] of writes) {
+          const before = replica.bench.executor.revision;
+          replica.at(afterMs, exists ? put(key) : remove(key));
+          if (replica.bench.executor.revision > before) made.push({ revision: before + 1, timeMs, key, exists });
+        }
+        const newest = replica.bench.executor.revision;
+        if (more.startsWith("compact"))
+          replica.at(afterMs, { type: "compact", revision: Math.max(0, newest - Number(more === "compact")) });
+        if (more === "raise") replica.at(afterMs, { type: "raiseRevision", revision: newest + 2 });
+        replica.at(afterMs);
+        if (replica.level < HARDENING_LEVEL) continue;
+        if (more === "restart") replica.bench.restart();
+        const { revision } = replica.bench.executor;
+        expect(replica.timeOf(revision, afterMs)).toBe(afterMs);
+        const times = new Set([timeMs + 1, ...made.flatMap((change) => [-1, 0, 1].map((ms) => change.timeMs + ms))]);
+        for (let asked = 0; asked <= revision + 1; asked++) {
+          const answers = [null, ...times].map((ms) => replica.ask(keys(asked, ms)));
+          notes.push(...answers.filter((answer) => typeof answer !== "string"));
+        }
+      }
+      for (const note of notes) {
+        const isFalse = ({ revision, timeMs }: (typeof made)[number]) =>
+          revision <= note.revision ? timeMs > note.timeMs : timeMs < note.timeMs;
+        const existing = [..."abc"].filter(
+          (key) => made.findLast((one) => one.key === key && one.revision <= note.revision)?.exists,
+        );
+        expect([made.filter(isFalse), entriesOf(note).map(({ key }) => key)]).toEqual([[], existing]);
+      }
+    });
+    fc.assert(property, { numRuns: searched(150), seed: 12 });
+  });
+});
+
+describe("a replica signs nothing", () => {
+  const QUESTIONS = [keys(2), changes(0, 2), head(START_MS)];
+
+  test.each<[string, Partial<Replica>, string]>([
+    ["while it answers no reads, as with a state that is not settled", { answersReads: false }, "NOT_READY"],
+    ["after it has executed the end of its view", { executedView: { ...cluster.view, id: 1 } }, "NOT_READY"],
+    ["as no member", { self: 9 }, "NOT_READY"],
+    [
+      "while members have another history",
+      { core: { otherHistory: {}, time: { clockCorrectionMs: 0 } } },
+      "OTHER_HISTORY",
+    ],
+    ["while it keeps a history that it has set aside", { keepsOtherHistory: true }, "OTHER_HISTORY"],
+    ["in crash mode", { view: { ...cluster.view, mode: "cft" } }, "CRASH_MODE"],
+    ["for a client whose rights have ended", { rights: null }, "NOT_PERMITTED"],
+    ["for a client that may only write", { rights: { read: [], write: [""] } }, "NOT_PERMITTED"],
+  ])("%s", (_, circumstances, said) => {
+    const replica = written();
+    expect(QUESTIONS.map((question) => replica.ask(question))).toMatchObject([
+      { kind: "keys" },
+      { kind: "changes" },
+      { kind: "tree" },
+    ]);
+    Object.assign(replica, circumstances);
+    expect(QUESTIONS.map((question) => replica.ask(question))).toEqual([said, said, said]);
+  });
+});
+
+describe("rights are those of a read", () => {
+  test("every range counts, and the error says nothing about the keys", () => {
+    const replica = written();
+    replica.at(400, ...Array.from({ length: 1_001 }, (_, at) => put(`secret/${at}`)));
+    replica.rights = { read: ["a"], write: [] };
+    const [own, secret] = [rangeOfKey("a"), { from: "s", to: "t" }];
+    expect(replica.ask(changes(0, 1_003, [own]))).toMatchObject({ entries: [{ key: "a" }, { key: "a" }] });
+    const forbidden = [
+      keys(1_003, null, [own, secret]),
+      keys(1_003, null, [rangeOfKey("none")]),
+      changes(0, 9_999, [secret]),
+    ];
+    expect(new Set(forbidden.map((question) => latin1(replica.signed(question)?.result ?? EMPTY))).size).toBe(1);
+    expect(replica.ask(forbidden[0] as Question)).toBe("NOT_PERMITTED");
+  });
+
+  test("a head needs the right to read the whole prefix", () => {
+    const replica = written();
+    replica.rights = { read: ["p/1"], write: [] };
+    expect(replica.ask(head(START_MS))).toBe("NOT_PERMITTED");
+    replica.rights = { read: ["p"], write: [] };
+    expect(replica.ask(head(START_MS))).toMatchObject({ kind: "tree", revision: 1, root: ROOT, timeMs: START_MS });
+    expect(replica.ask(head(START_MS + 1_000))).toBe("NOT_READY");
+  });
+});
+
+describe("the content of a note", () => {
+  test("changes are in the order of revision and key, with one line for a key that a transaction puts and deletes", () => {
+    const replica = written();
+    const deleteRange: StoreCommand = { type: "deleteRange", from: utf8("z"), to: null };
+    replica.at(400, txn(put("c"), remove("a"), txn(put("z")), put("b"), txn(deleteRange)), put("later"));
+    const note = replica.ask(changes(1, 3)) as Note;
+    expect(entriesOf(note).map(({ type, key, modRevision }) => `${modRevision} ${type} ${key}`)).toEqual([
+      "2 put a",
+      "3 delete a",
+      "3 put b",
+      "3 put c",
+      "3 delete z",
+    ]);
+  });
+
+  test("large values go only to the client that asks this replica for them", () => {
+    const replica = written();
+    replica.at(400, put("large", "v".repeat(20_000)));
+    const hasValues = (revision: number, replier: number) =>
+      (replica.signed(keys(revision), replier)?.result?.length ?? 0) > 20_000;
+    expect([hasValues(3, SELF), hasValues(3, EVERYBODY), hasValues(3, SELF + 1)]).toEqual([true, true, false]);
+  });
+});
+
+describe("the work for a note is bounded, and paid for", () => {
+  const puts = (count: number, keyOf: (at: number) => string) =>
+    Array.from({ length: count }, (_, at) => put(keyOf(at)));
+
+  test("1,000 entries", () => {
+    const replica = new Replica();
+    replica.at(0, ...puts(1_001, String));
+    expect(
+      [replica.ask(keys(1_000)), replica.ask(changes(1, 1_001))].map((note) => entriesOf(note as Note).length),
+    ).toEqual([1_000, 1_000]);
+    expect([replica.ask(keys(1_001)), replica.ask(changes(0, 1_001))]).toEqual(["NOTE_TOO_LARGE", "NOTE_TOO_LARGE"]);
+  });
+
+  test("256 KiB of text, after keys are escaped", () => {
+    const replica = new Replica();
+    replica.at(0, ...puts(22, (at) => `${at}`.padEnd(4_096, "\0")));
+    expect([replica.ask(keys(21)), replica.ask(keys(22))]).toMatchObject([{ revision: 21 }, "NOTE_TOO_LARGE"]);
+  });
+
+  test("4 MiB of values; a refusal costs what was read", () => {
+    const replica = new Replica();
+    for (const key of "abcd") replica.at(0, put(key, "v".repeat(2 ** 20)));
+    for (const key of "efghij") replica.at(0, put(key, "v".repeat(key === "e" ? 1 : 2 ** 20)));
+    expect([replica.ask(keys(4)), replica.ask(keys(5)), replica.ask(changes(0, 5))]).toMatchObject([
+      { revision: 4 },
+      "NOTE_TOO_LARGE",
+      "NOTE_TOO_LARGE",
+    ]);
+    const mibs = ((replica.signed(keys(10))?.cost ?? 0) * READ_BYTES_PER_COST) / 2 ** 20;
+    expect(Math.round(mibs)).toBe(2 * 4);
+  });
+
+  test("100,000 keys or changes that it only looks at", () => {
+    const replica = new Replica();
+    replica.at(0, put("first"));
+    for (let batch = 0; batch < 100; batch++) replica.at(0, txn(...puts(1_000, (at) => `k${batch}.${at}`)));
+    const absent = [rangeOfKey("none")];
+    expect(replica.signed(changes(1, 101, absent))?.cost).toBe(NOTE_LOOKS_MAX * KEY_COST + 2 * REQUEST_COST);
+    expect([replica.ask(changes(0, 101, absent)), replica.ask(keys(1))]).toEqual(["NOTE_TOO_LARGE", "NOTE_TOO_LARGE"]);
+  });
+});
+
+describe("the request", () => {
+  test("is no command of the store, so ordered it changes nothing", () => {
+    const replica = written();
+    const command = encodeSign(keys(2));
+    expect(isRejection(decoded(() => decodeStoreCommand(command)))).toBe(true);
+    expect(decodeStoreResult(replica.at(400, command)[0] ?? EMPTY)).toEqual(NO_COMMAND);
+    expect(replica.notary.answer({ client: ALICE, commands: [command, command] }, EVERYBODY)).toBe(null);
+  });
+
+  test.each<Question>([
+    keys(1, null, []),
+    keys(1, null, [{ from: "b", to: "b" }]),
+    keys(1, null, [rangeOfKey("b"), rangeOfKey("a")]),
+    keys(1, null, [EVERY_KEY, rangeOfKey("a")]),
+    keys(1, null, [..."abcdefghijklmnopq"].map(rangeOfKey)),
+    changes(2, 1),
+    { kind: "tree", ranges: [rangeOfKey("a"), rangeOfKey("b")], timeMs: 0 },
+  ])("is not understood if no note can answer it: %j", (question) => {
+    expect(written().ask(question)).toBe("NO_COMMAND");
+  });
+
+  test("with any byte changed, gets a refusal or a well-formed note", () => {
+    const replica = written();
+    let notes = 0;
+    for (const question of [
+      keys(1, START_MS + 150, [rangeOfKey("a"), { from: "b", to: null }]),
+      changes(1, 2),
+      head(START_MS),
+    ]) {
+      const command = encodeSign(question);
+      for (let at = 0; at < 8 * command.length; at++) {
+        const changed = command.map((byte, index) => (index === at >> 3 ? byte ^ (1 << (at & 7)) : byte));
+        const asked = decoded(() => decodeSign(changed));
+        if (isRejection(asked))
+          expect(replica.notary.answer({ client: ALICE, commands: [changed] }, EVERYBODY)).toBe(null);
+        else notes += Number(typeof replica.ask(asked) !== "string");
+      }
+    }
+    expect(notes).toBeGreaterThan(10);
+  });
+
+  test("is answered in full, and waits for the client's turn like a read of its cost", () => {
+    const replica = new Replica();
+    replica.at(0, put("a", "v".repeat(1_500_000)));
+    replica.at(0, ...Array.from({ length: 20 }, (_, at) => put(`k${at}`)));
+    const client = new TestClient("a client");
+    const connection = new TestConnection(client.id);
+    const authenticity = new Authenticity({
+      crypto,
+      cluster,
+      self: SELF,
+      identity: identityOf(SELF),
+      known: EVERYBODY_KNOWN,
+    });
+    authenticity.keysOf(client.id, client.keys);
+    const never = () => expect.unreachable();
+    const intake = new Intake(
+      {
+        crypto,
+        cluster,
+        self: SELF,
+        executor: replica.bench.executor,
+        settledFrom: 0,
+        hooks: { leaves: () => true, refusal: () => null },
+        clock: { nowUs: () => 0, wallMs: () => 0 },
+        verifier: threadPoolVerifier,
+        openIntakeStage: inThreadStage,
+        observer: { clientFault: never },
+      },
+      {
+        authenticity,
+        notary: replica.notary,
+        space: { diskFull: false, refusesGrowth: () => null },
+        core: {
+          behind: false,
+          queue: { room: () => true, askedAgain: () => false, askedHere: () => false, find: () => undefined },
+        },
+        draining: false,
+        answersReads: true,
+        wakeUp: { by: () => undefined },
+        admits: () => true,
+        input: never,
+        schedule: () => undefined,
+        guard: (work) => work(),
+        failed: never,
+      },
+    );
+    for (let count = 0; count < 10; count++) {
+      const sent = client.send({ replier: SELF + 1, fields: { kind: "unordered", commands: [encodeSign(keys(21))] } });
+      intake.receive(connection, sent.envelope, sent.request);
+    }
+    expect([connection.frames.length, intake.readsWaiting]).toEqual([2, 8]);
+    expect(decodeGatewayFrame(connection.frames[0] ?? EMPTY)).toMatchObject({ status: "OK", body: "full" });
+  });
+});
