@@ -3,7 +3,7 @@ import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX } from "../../protocol/proofs/note.ts";
-import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
+import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_LOOKS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
 import { levelTooLow } from "../base/results.ts";
 
 /** LEVEL_TOO_LOW: the replica does not know `sign`. */
@@ -31,7 +31,7 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
     case "COMPACTED":
       return new QuorateError(
         reason,
-        `the history for this receipt is not kept any more; the oldest revision that can be signed is ${oldest}`,
+        `the history for this receipt is not kept any more; the oldest revision that can be signed is ${oldest}, and the present keys always can`,
         { oldest: BigInt(oldest) },
       );
     case "BEFORE_STAMPS":
@@ -39,7 +39,10 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
         `the revision is from below level ${HARDENING_LEVEL} and has no time; ask for a later revision, or for the newest`,
       );
     case "NOTE_TOO_LARGE":
-      return new QuorateError(reason, `a receipt has at most ${SIZES}; ask for fewer keys or revisions at a time`);
+      return new QuorateError(
+        reason,
+        `a receipt has at most ${SIZES}, out of ${NOTE_LOOKS_MAX} keys or changes that are examined; ask for fewer keys or revisions at a time`,
+      );
     case "LEVEL_TOO_LOW":
       return levelTooLow(HARDENING_LEVEL);
     case "WRONG_TIME":

@@ -35,7 +35,9 @@ async function receiptInBrowser(cluster: TestCluster, key: string): Promise<stri
   const server = createServer(({ url }, response) => {
     response.setHeader("content-type", url === "/sdk.js" ? "text/javascript" : "text/html");
     response.end(
-      url === "/sdk.js" ? readFileSync(compiled("client/browser")) : "<!doctype html><title>receipt</title>",
+      url === "/sdk.js"
+        ? readFileSync(new URL("browser.js", compiled("client/index")))
+        : "<!doctype html><title>receipt</title>",
     );
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -69,7 +71,7 @@ test(
     );
 
     const key = JSON.parse((await cluster.kv(["client-key", file("bob.key"), "-o", "json"])).stdout);
-    expect(await kv(["client", "grant", key.keys, "--read", "deeds/"])).toMatchObject({ code: 0 });
+    expect(await kv(["client", "grant", "--keys", key.keys, "--read", "deeds/"])).toMatchObject({ code: 0 });
     const bob = await cluster.connect({ identity: file("bob.key"), timeoutMs: 60_000 });
     await bob.receipt({ prefix: "deeds/" });
     await expect(bob.receipt({ prefix: "deed" })).rejects.toMatchObject({ code: "NOT_PERMITTED" });
@@ -85,12 +87,13 @@ test(
       while (changing || texts.length === 0) texts.push((await sdk.receipt({ prefix: "deeds/", graceMs: 100 })).text);
       return texts;
     })();
-    await change(cluster, ["replace", `${leader}`, join(folder, "join.json")]).finally(() => {
+    const changed = change(cluster, ["replace", `${leader}`, join(folder, "join.json")]).finally(() => {
       changing = false;
     });
+    const [texts] = await Promise.all([meanwhile, changed]);
     // With the later views, the verifier also checks that no note is dated after the end of its view.
     const views = readFileSync(`${cluster.clusterPath}.views`);
-    for (const text of await meanwhile)
+    for (const text of texts)
       expect(verifyReceipt(text, { cluster: cluster.file, views }).entries).toMatchObject([{ value: "bob" }]);
 
     expect(await kv(["receipt", "deeds/elm", "--revision", "1", "--file", file("old")])).toMatchObject({ code: 0 });
@@ -131,8 +134,8 @@ test(
     });
     expect(await kv(["receipt", "unrelated", "--file", file("after")])).toMatchObject({ code: 0 });
     const { code, stdout } = await verify("before", "after");
-    console.log(stdout);
-    expect(code).toBe(4);
+    expect([code, stdout]).toEqual([4, expect.stringContaining("revision 1 has a later time than revision 2")]);
+    expect(stdout.match(/signed both notes/g)?.length).toBeGreaterThanOrEqual(2);
 
     await restart((data) => {
       mkdirSync(join(data, "aside"), { recursive: true });

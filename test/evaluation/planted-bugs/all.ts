@@ -27,6 +27,7 @@ import { ROOM_BUGS } from "./room.ts";
 import { SEALED_REQUEST_BUGS } from "./sealed-requests.ts";
 import { SERVICE_BUGS } from "./service.ts";
 import { SHARE_BUGS } from "./shares.ts";
+import { SIGNING_BUGS } from "./signing.ts";
 import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
 import { SIMULATED_PROOF_BUGS } from "./simulated-proofs.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
@@ -89,6 +90,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...CLIENT_WATCH_BUGS,
   ...ENCRYPTION_BUGS,
   ...SEALED_REQUEST_BUGS,
+  ...SIGNING_BUGS,
   ...EVIDENCE_BUGS,
   ...FOLLOWER_BUGS,
   ...GATEWAY_THREAD_BUGS,
