@@ -32,7 +32,8 @@ export interface ReceiptFile {
 
 /** Checks that the file can be written, and changes nothing. @throws CommandExit (usage) */
 export function receiptFileAt(name: string): ReceiptFile {
-  if (name === "" || name === "-") throw usageError(`the receipt needs the name of a file, not "${name}"`);
+  // stdout has the result of the command, with which a receipt would not verify.
+  if (["", "-", "/dev/stdout"].includes(name)) throw usageError(`the receipt needs the name of a file, not "${name}"`);
   try {
     const stat = statSync(name, { throwIfNoEntry: false });
     if (stat?.isDirectory() || /[\\/]$/.test(name)) {

@@ -78,11 +78,9 @@ export async function writeAndTake<T>(globals: Globals, io: Io, name: string, st
       const state = changed
         ? `the write was made at revision ${asked.revision}, so do not repeat it`
         : "nothing was changed";
-      const again = changed ? ` --revision ${asked.revision} can give one later` : " can give one later";
-      throw new CommandExit(
-        EXIT.UNAVAILABLE,
-        `${state}; but ${name} has no receipt of it (kv receipt${again}): ${causeOf(error)}`,
-      );
+      const after = asked.changesAfter === undefined ? "" : ` --changes-after ${asked.changesAfter}`;
+      const again = changed ? ` (later: kv receipt KEY${after} --revision ${asked.revision})` : "";
+      throw new CommandExit(EXIT.UNAVAILABLE, `${state}; but ${name} has no receipt of it${again}: ${causeOf(error)}`);
     }
   });
 }
