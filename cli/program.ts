@@ -9,6 +9,7 @@ import { Command } from "commander";
 import { BUILD, versionText } from "../files/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
 import { setSecure } from "./cluster/network.ts";
+import { auditCommand } from "./commands/audit.ts";
 import { benchCommand } from "./commands/bench.ts";
 import { clientCommand } from "./commands/client.ts";
 import { completionCommand } from "./commands/completion.ts";
@@ -99,6 +100,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
     statusCommand(io, end),
     uiCommand(io),
     snapshotCommand(io),
+    auditCommand(io, end),
     recoverCommand(io),
     clientCommand(io),
     viewCommand(io),

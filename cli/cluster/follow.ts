@@ -5,11 +5,14 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
+import type { ViewStore } from "../../client/connections/view-follower.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type ClusterChoice, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./network.ts";
-import { knownView, viewStoreOf } from "./session.ts";
+import { viewStoreOf } from "./session.ts";
 
 const FOLLOW_MS = 2_000;
 /** Resolving this request is ordered, needs no right to any key, and never reaches the service. */
@@ -21,15 +24,16 @@ export async function followViews(globals: Globals, io: Io, cluster: ClusterChoi
 }
 
 /** Whether the cluster orders a request that changes nothing. */
-export function orders(globals: Globals, io: Io, cluster: ClusterChoice): Promise<boolean> {
-  return visit(globals, io, cluster, true);
+export function orders(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<boolean> {
+  return visit(globals, io, cluster, true, views);
 }
 
 /** Connects to one replica, or with `ordering` to a quorum. False if that fails. */
-async function visit(globals: Globals, io: Io, cluster: ClusterChoice, ordering: boolean): Promise<boolean> {
+async function visit(globals: Globals, io: Io, cluster: ClusterChoice, ordering: boolean, views = viewStoreOf(cluster)): Promise<boolean> {
   const { connectService, newIdentity } = await import("../../client/index.ts");
+  const { storedViews } = await import("../../client/connections/view-follower.ts");
   const key = globals.identity ?? join(dirname(cluster.path), "client.key");
-  const { n, blocking } = await knownView(cluster);
+  const { n, blocking } = (await storedViews(nodeCrypto, clusterOf(nodeCrypto, cluster.file).view, views)).chain.newest;
   const hopeless = new AbortController();
   const { signal } = hopeless;
   const { transport } = await networkOf(io);
@@ -37,7 +41,7 @@ async function visit(globals: Globals, io: Io, cluster: ClusterChoice, ordering:
     const service = await connectService({
       cluster: cluster.file,
       identity: existsSync(key) ? key : newIdentity(),
-      views: viewStoreOf(cluster),
+      views,
       transport: watched(transport, ordering ? blocking : n, () => hopeless.abort()),
       timeoutMs: ordering ? (globals.timeout ?? DEFAULT_TIMEOUT_MS) : FOLLOW_MS,
       consistency: ordering ? "linearizable" : "local",

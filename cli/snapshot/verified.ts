@@ -59,7 +59,7 @@ export async function withVerified<T>(
 }
 
 /** A folder for temporary files as large as the snapshot: its own if that is writable, else the system's. */
-function roomBeside(file: string): string {
+export function roomBeside(file: string): string {
   const folder = dirname(resolve(file));
   try {
     accessSync(folder, constants.W_OK);

@@ -57,7 +57,7 @@ export interface DescriptionContext {
   readonly crypto: Crypto;
   readonly chain: ViewChain;
   /** By signing key or client id, in hexadecimal digits. */
-  readonly names: ReadonlyMap<string, string>;
+  readonly names: Pick<ReadonlyMap<string, string>, "get" | "has">;
   /** Views that earlier steps of the same proposal would create. */
   readonly later?: readonly View[];
 }
@@ -81,7 +81,7 @@ export function descriptionLines({ title, fields, notes }: Pick<Description, "ti
 }
 
 /** The name with the first digits of its key, or these digits alone. */
-function whoIs(names: ReadonlyMap<string, string>, key: Uint8Array | Digest): string {
+function whoIs(names: DescriptionContext["names"], key: Uint8Array | Digest): string {
   const digits = hex(key);
   return shownName(names.get(digits), digits);
 }

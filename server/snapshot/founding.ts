@@ -21,7 +21,7 @@ import type { StagedChunk, StagedState, StateStore, Storage } from "../../storag
 import { charterEntries, type ReadCharter } from "./charter-state.ts";
 import { SNAPSHOT_FILE } from "./file.ts";
 import { type Entry, newestEntries } from "./newest-entries.ts";
-import { isOrigin, verifySnapshot } from "./verify.ts";
+import { isOrigin, type SnapshotOptions, type VerifiedSnapshot, verifySnapshot } from "./verify.ts";
 
 /** The note in the state that holds the SHA-256 of the snapshot or charter with which it began. */
 const ORIGIN_NOTE = "origin";
@@ -122,11 +122,23 @@ export async function foundFromSnapshot(options: {
   readonly staged: StagedState;
 }): Promise<void> {
   const { directory, cluster, charter = null, crypto, staged } = options;
+  const file = join(directory, SNAPSHOT_FILE);
+  await withOrigin({ cluster, charter, crypto, file, scratchParent: directory }, ({ summary, state }) =>
+    stageOrigin({ cluster, charter, crypto, state, level: summary.level, staged }),
+  );
+}
+
+/** Verifies `file`, and that it is the snapshot from which the cluster was founded. @throws QuorateError SNAPSHOT_INVALID */
+export async function withOrigin(
+  options: Pick<SnapshotOptions, "crypto" | "file" | "scratchParent"> & { cluster: Cluster; charter: Charter | null },
+  use: (snapshot: VerifiedSnapshot) => Promise<void>,
+): Promise<void> {
+  const { cluster, charter, crypto, file, scratchParent } = options;
   const origin = charter?.snapshot ? { ...charter.snapshot, snapshot: charter.snapshot.sha256 } : cluster.origin;
   if (!origin)
     throw new QuorateError("CONFIG_INVALID", "the cluster file names no origin; there is nothing to found from");
-  const file = join(directory, SNAPSHOT_FILE);
-  const { summary, state } = await verifySnapshot({ file, crypto, clusterFile: null, scratchParent: directory });
+  const snapshot = await verifySnapshot({ file, crypto, clusterFile: null, scratchParent });
+  const { summary, state } = snapshot;
   try {
     if (!isOrigin(summary, origin)) {
       const why = `is not the snapshot ${origin.snapshot.slice(0, 8)}… of cluster ${origin.clusterId.slice(0, 8)} that`;
@@ -136,7 +148,7 @@ export async function foundFromSnapshot(options: {
         `${file} ${why} ${charter ? CHARTER_FILE : "cluster.json"} names: ${found}`,
       );
     }
-    await stageOrigin({ cluster, charter, crypto, state, level: summary.level, staged });
+    await use(snapshot);
   } finally {
     await state.close();
   }
@@ -151,10 +163,15 @@ export async function stageOrigin(options: {
   readonly level: number;
   readonly staged: StagedState;
 }): Promise<void> {
+  await stageEntries(options, originEntries(options));
+}
+
+/** The first state of a cluster that is founded from this verified snapshot, in key order. */
+export function originEntries(options: Omit<Parameters<typeof stageOrigin>[0], "cluster" | "staged">): AsyncIterable<Entry> {
   const { charter, crypto, state, level } = options;
   const newLevel = charter?.settings.level ?? level;
   const store = newestEntries(state, { level, newLevel, revisionOffset: ORIGIN_REVISION_OFFSET });
-  await stageEntries(options, charter ? merged(store, charterEntries(crypto, charter)) : store);
+  return charter ? merged(store, charterEntries(crypto, charter)) : store;
 }
 
 /** Both are in key order. Of two entries with one key, that of `added` counts. */

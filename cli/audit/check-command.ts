@@ -1,0 +1,151 @@
+/** `kv audit check`: executes an archive again, names what is wrong with it, and judges receipts by it. */
+import { createReadStream } from "node:fs";
+import { systemCause } from "../../files/system-cause.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import type { Note } from "../../protocol/proofs/note.ts";
+import { parseReceipt, RECEIPT_BYTES_MAX } from "../../protocol/proofs/receipt.ts";
+import { isRefusal } from "../../protocol/proofs/refusal.ts";
+import { statementOf } from "../../protocol/proofs/statement.ts";
+import { openNote } from "../../protocol/proofs/verify.ts";
+import { type Judgement, NoteJudge } from "../../server/audit/note-judge.ts";
+import { type Archive, type Finding, type Moment, type Stretch, viewsOf } from "../../server/audit/walk.ts";
+import type { Globals } from "../input/globals.ts";
+import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
+import { type Io, readAll, writeOut } from "../terminal/io.ts";
+import { lineOn } from "../terminal/progress.ts";
+import { printableText, timeText } from "../terminal/text.ts";
+import { openArchive, visit } from "./opened.ts";
+
+/** A refutation by one stretch of the archive outweighs what the others say. */
+const WEIGHTS = { outside: 0, true: 1, false: 2, invalid: 3 } as const;
+
+interface Judged {
+  readonly file: string;
+  /** Null if the file is no valid receipt. */
+  readonly note: Note | null;
+  verdict: Judgement["verdict"] | "invalid";
+  why: string;
+}
+
+interface Report {
+  readonly stretches: Stretch[];
+  readonly findings: Finding[];
+  readonly remarks: string[];
+  readonly receipts: readonly Judged[];
+  changes: number;
+  statements: number;
+}
+
+export async function checkArchive(
+  io: Io,
+  globals: Globals,
+  request: { readonly directory: string; readonly files: readonly string[]; readonly format: "simple" | "json" },
+): Promise<ExitCode> {
+  const archive = await openArchive(globals, request.directory);
+  const receipts: Judged[] = [];
+  for (const file of request.files) receipts.push(await readReceipt(archive, file));
+  const line = lineOn(io);
+  const report = await reportOn(archive, receipts, (instance) => {
+    line.draw(() => `executing · instance ${instance} of ${archive.tail.last.instance}`);
+  }).finally(() => line.erase());
+  await writeOut(io, request.format === "json" ? jsonOf(archive, report) : textOf(archive, report));
+  const worst = receipts.map(({ verdict }) => verdict);
+  if (report.findings.length > 0 || worst.includes("false") || worst.includes("invalid")) return EXIT.REFUSED;
+  return worst.includes("outside") ? EXIT.NOT_FOUND : EXIT.OK;
+}
+
+/** @throws CommandExit (usage) if the file cannot be read */
+async function readReceipt(archive: Archive, file: string): Promise<Judged> {
+  const { crypto, tail } = archive;
+  // UTF-16 has two bytes for each character.
+  const bytes = await readAll(createReadStream(file), 2 * RECEIPT_BYTES_MAX).catch((cause: unknown) => {
+    throw usageError(`${file} cannot be read ${systemCause(cause)}`);
+  });
+  if (!bytes) return { file, note: null, verdict: "invalid", why: "it is too large for a receipt" };
+  try {
+    const parts = parseReceipt(fileText(bytes));
+    const { genesis } = clusterOf(crypto, tail.clusterFile);
+    const { note } = openNote({ crypto, genesis, chain: viewsOf(archive) }, parts);
+    // The note is judged, but a user reads the values beside it.
+    statementOf(crypto, note, parts);
+    return { file, note, verdict: "outside", why: "nothing was executed" };
+  } catch (error) {
+    if (!isRefusal(error)) throw error;
+    return { file, note: null, verdict: "invalid", why: error.message };
+  }
+}
+
+async function reportOn(archive: Archive, receipts: Judged[], onProgress: (instance: number) => void): Promise<Report> {
+  const report: Report = { stretches: [], findings: [], remarks: [], receipts, changes: 0, statements: 0 };
+  const valid = receipts.filter((receipt): receipt is Judged & { note: Note } => receipt.note !== null);
+  const notes = valid.map(({ note }) => note);
+  let judge: NoteJudge | null = null;
+  await visit(archive, {
+    begin(replay) {
+      judge = new NoteJudge(archive.crypto, notes, replay.base());
+    },
+    batch(audited, { executor }) {
+      for (const each of audited) {
+        report[each.type === "change" ? "changes" : "statements"]++;
+        if (each.type === "change") judge?.take(each);
+      }
+      onProgress(executor.applied.instance);
+      return true;
+    },
+    end(stretch) {
+      report.stretches.push(stretch);
+      for (const [at, judgement] of (judge?.verdicts(stretch.last) ?? []).entries()) {
+        const receipt = valid[at] as Judged;
+        if (WEIGHTS[judgement.verdict] >= WEIGHTS[receipt.verdict]) Object.assign(receipt, judgement);
+      }
+    },
+    finding: (finding) => report.findings.push(finding),
+    remark: (text) => report.remarks.push(text),
+  });
+  return report;
+}
+
+function jsonOf(archive: Archive, report: Report): string {
+  const { directory, tail } = archive;
+  const { stretches, findings, remarks, receipts, changes, statements } = report;
+  const moment = ({ instance, revision, timeMs }: Moment) => ({ instance, revision: String(revision), timeMs });
+  return `${JSON.stringify({
+    ...{ directory, clusterId: tail.clusterFile.clusterId, whole: findings.length === 0 },
+    ...{ instance: tail.last.instance, digest: hex(tail.last.digest), view: viewsOf(archive).newest.id },
+    executed: stretches.map(({ after, last }) => ({ after: moment(after), last: moment(last) })),
+    ...{ changes, statements, findings, remarks },
+    receipts: receipts.map(({ file, note, verdict, why }) => ({ file, kind: note?.kind ?? null, verdict, why: why || null })),
+  })}\n`;
+}
+
+const VERDICTS = { true: "true", false: "FALSE", outside: "outside the archive", invalid: "INVALID" } as const;
+
+function textOf(archive: Archive, report: Report): string {
+  const { directory, tail, known } = archive;
+  const { stretches, findings, remarks, receipts, changes, statements } = report;
+  const trust = known ? "as named with --cluster" : "named by the archive itself: compare it, or use --cluster";
+  const rows = [
+    ["cluster", `${tail.clusterFile.clusterId} (${trust})`],
+    ["view", `${viewsOf(archive).newest.id}, the newest that is known here`],
+    ...stretches.map((stretch) => ["executed", stretchText(stretch)]),
+    ["changes", `${changes} of keys, ${statements} by administrators`],
+    ["end", `instance ${tail.last.instance}, history digest ${hex(tail.last.digest)}`],
+    ...findings.map(({ type, text }) => [type, text]),
+    ...remarks.map((text) => ["note", text]),
+    ...receipts.map(({ file, verdict, why }) => ["receipt", `${file} is ${VERDICTS[verdict]}${why && `: ${why}`}`]),
+  ];
+  const lines = rows.map(([label = "", text]) => `${label.padEnd(13)} ${text}`);
+  const first = `${directory} is ${findings.length === 0 ? "whole" : "NOT whole"}`;
+  return `${[first, ...lines].map(printableText).join("\n")}\n`;
+}
+
+function stretchText({ after, last }: Stretch): string {
+  const start = after.instance === 0 ? "the founding" : `a snapshot at ${momentText(after)}`;
+  return `from ${start} to ${momentText(last)}`;
+}
+
+function momentText({ instance, revision, timeMs }: Moment): string {
+  return `instance ${instance} (revision ${revision}, ${timeText(timeMs)})`;
+}

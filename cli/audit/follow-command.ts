@@ -1,0 +1,175 @@
+/** `kv audit follow`: joins the follower to the real cluster, the archive's folder and the terminal. */
+import { dirname, join } from "node:path";
+import { storedViews, type ViewStore } from "../../client/connections/view-follower.ts";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
+import { CHARTER_FILE } from "../../protocol/governance/charter.ts";
+import { reachedMembers } from "../../protocol/membership/address-list.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { charterIn, lackingFile } from "../../server/audit/first-state.ts";
+import { ORIGIN_FILE, rivalLink } from "../../server/audit/folder.ts";
+import { ArchiveWriter } from "../../server/audit/writer.ts";
+import { withOrigin } from "../../server/snapshot/founding.ts";
+import { askerOf } from "../cluster/admin-port.ts";
+import { orders } from "../cluster/follow.ts";
+import { knownChain, viewStoreOf } from "../cluster/session.ts";
+import { type ClusterChoice, chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
+import { AdminClient } from "../snapshot/admin-client.ts";
+import { saveSnapshot } from "../snapshot/save.ts";
+import { usageError } from "../terminal/exit.ts";
+import { interruptible, whenAsked } from "../terminal/interrupt.ts";
+import type { Io } from "../terminal/io.ts";
+import { terminalText } from "../terminal/text.ts";
+import { type FollowEvent, type FollowedCluster, Follower, otherHistory } from "./follower.ts";
+import { refuseCrashMode } from "./opened.ts";
+
+const WAIT_MS = 60_000;
+
+export interface FollowRequest {
+  readonly directory: string;
+  readonly once: boolean;
+  readonly everyMs: number;
+  readonly origin: string | null;
+  readonly format: "simple" | "json";
+}
+
+type Shown = FollowEvent | { readonly type: "following" | "kept"; readonly instance: number; readonly digest: string };
+
+export async function followCluster(io: Io, globals: Globals, request: FollowRequest): Promise<void> {
+  const { directory, once, everyMs, format } = request;
+  const choice = chooseCluster(globals);
+  refuseCrashMode(choice.file);
+  const identity = await readIdentityFile(chooseIdentity(globals, choice));
+  const waitMs = globals.timeout ?? WAIT_MS;
+  const warn = (text: string): void => void io.stderr.write(`kv: ${terminalText(text)}\n`);
+  const show = (shown: Shown): void => {
+    io.stdout.write(`${format === "json" ? JSON.stringify(shown) : terminalText(lineOf(directory, shown))}\n`);
+  };
+  const archive = await ArchiveWriter.open({ crypto, directory, clusterFile: choice.file, onRemark: warn });
+  const place = () => ({ instance: archive.last.instance, digest: hex(archive.last.digest) });
+  try {
+    if (archive.hasOtherHistory) throw otherHistory(`the cluster has proven another history than ${directory} has`);
+    const hasFirstState = archive.begun || (await takeFirstState(archive, { choice, request, warn }));
+    const views = await rememberedViews(choice, archive.chain);
+    const cluster = await followedCluster({ io, globals, choice, views, identity, waitMs, warn });
+    const follower = new Follower({
+      ...{ crypto, archive, cluster, hasFirstState, graceMs: waitMs / 2 },
+      onEvent: show,
+      onTrouble: warn,
+    });
+    if (once) await follower.catchUp(waitMs);
+    else {
+      // Every write may be cut off, so a snapshot that is being saved need not be waited for.
+      await interruptible(({ asked }) => {
+        show({ type: "following", ...place() });
+        return Promise.race([follower.follow(everyMs, asked), whenAsked(asked)]);
+      });
+    }
+    show({ type: "kept", ...place() });
+  } finally {
+    await archive.close();
+  }
+}
+
+function lineOf(directory: string, shown: Shown): string {
+  if (shown.type === "view") return `the cluster is in view ${shown.view}`;
+  if (shown.type !== "snapshot") {
+    return shown.type === "kept"
+      ? `${directory} has the log up to instance ${shown.instance}, history digest ${shown.digest}`
+      : `following the cluster into ${directory} from instance ${shown.instance + 1} on; Ctrl-C stops`;
+  }
+  const { instance, lostFrom } = shown;
+  if (lostFrom === null) return `the archive begins with a snapshot at instance ${instance}`;
+  return `gap: the replicas have cut their log, so instances ${lostFrom} to ${instance} are lost; going on from a snapshot`;
+}
+
+/** Copies what the cluster was founded from into a new archive. False if something is not at hand. */
+async function takeFirstState(
+  archive: ArchiveWriter,
+  { choice, request, warn }: { choice: ClusterChoice; request: FollowRequest; warn: (text: string) => void },
+): Promise<boolean> {
+  const { directory, origin } = request;
+  const beside = { crypto, clusterFile: choice.file, directory: dirname(choice.path) };
+  const inside = { ...beside, directory };
+  if (lackingFile(inside) === CHARTER_FILE && charterIn(beside)) {
+    await archive.addCopy(join(beside.directory, CHARTER_FILE), CHARTER_FILE);
+  }
+  if (origin !== null && lackingFile(inside) === ORIGIN_FILE) {
+    const founding = { crypto, cluster: clusterOf(crypto, choice.file), charter: charterIn(inside), file: origin };
+    await inScratchFolder(directory, ".quorate-verify-", (scratchParent) =>
+      withOrigin({ ...founding, scratchParent }, () => archive.addCopy(origin, ORIGIN_FILE)),
+    );
+  }
+  const lacking = lackingFile(inside);
+  if (origin !== null && lacking === CHARTER_FILE) throw usageError(`--origin needs ${CHARTER_FILE} beside ${choice.path}`);
+  if (lacking === null) return true;
+  const needed = lacking === CHARTER_FILE ? `${CHARTER_FILE} beside ${choice.path}` : "its founding snapshot (--origin FILE)";
+  warn(`to audit this cluster from instance 1 on, a new archive needs ${needed}; this one begins with a snapshot`);
+  return false;
+}
+
+/**
+ * The views and addresses beside the cluster file, or the archive's views if they reach further. New ones are also kept
+ * in memory, because the follower may be unable to write there.
+ */
+async function rememberedViews(choice: ClusterChoice, archived: ViewChain): Promise<ViewStore> {
+  const files = viewStoreOf(choice);
+  const beside = await knownChain(choice);
+  const isAhead = archived.newest.id > beside.newest.id && !rivalLink(crypto, archived, beside);
+  let views = encodeChain(isAhead ? archived : beside);
+  let addresses: Uint8Array | null = null;
+  return {
+    load: () => views,
+    loadAddresses: () => addresses ?? files.loadAddresses?.() ?? null,
+    save(bytes) {
+      views = bytes;
+      return files.save(bytes);
+    },
+    saveAddresses(bytes) {
+      addresses = bytes;
+      return files.saveAddresses?.(bytes);
+    },
+  };
+}
+
+async function followedCluster(parts: {
+  readonly io: Io;
+  readonly globals: Globals;
+  readonly choice: ClusterChoice;
+  readonly views: ViewStore;
+  readonly identity: Awaited<ReturnType<typeof readIdentityFile>>;
+  readonly waitMs: number;
+  readonly warn: (text: string) => void;
+}): Promise<FollowedCluster> {
+  const { io, globals, choice, views, identity, waitMs, warn } = parts;
+  const { file: clusterFile } = choice;
+  const asking = { ...askerOf(clusterFile.clusterId, identity), timeoutMs: 2 * DEFAULT_TIMEOUT_MS };
+  const client = new AdminClient(asking);
+  const load = async () => {
+    const stored = await storedViews(crypto, clusterOf(crypto, clusterFile).view, views);
+    return { chain: stored.chain, members: reachedMembers(stored) };
+  };
+  let known = await load();
+  const order = async (): Promise<boolean> => {
+    const ordered = await orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice, views);
+    known = await load();
+    return ordered;
+  };
+  return {
+    known: () => known,
+    order,
+    offer: (member, rootsFrom) => client.offer(member, rootsFrom),
+    history: (member, range) => client.history(member, range),
+    saveSnapshot: (path) =>
+      saveSnapshot({
+        ...{ crypto, clusterFile, chain: known.chain, path, fresh: true, waitMs },
+        client: new AdminClient({ ...asking, members: known.members }),
+        orderBatch: order,
+        onPhase: () => {},
+        onTrouble: warn,
+      }),
+  };
+}

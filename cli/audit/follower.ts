@@ -1,0 +1,316 @@
+/**
+ * Fetches the certified log into an archive (protocol section 12, "Audit").
+ *
+ * Invariants:
+ * 1. Only batches are kept that a certificate proves and that continue the archive's history digest.
+ * 2. A member has one question open at most, and delays the others by a short time at most.
+ * 3. A gap needs n-f members that say the log is gone, and no member that sends it.
+ * 4. Nothing is added after a proven contradiction.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { decidedBy, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
+import { OTHER_HISTORY_FILE, rivalLink } from "../../server/audit/folder.ts";
+import type { ArchiveWriter, OtherHistory } from "../../server/audit/writer.ts";
+import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
+import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
+import { DENIED } from "../cluster/admin-port.ts";
+import type { AdminClient } from "../snapshot/admin-client.ts";
+import { CommandExit, EXIT } from "../terminal/exit.ts";
+
+/** The least time that a member gets before the next one is asked. A later answer still counts. */
+const PATIENCE_MS_MIN = 250;
+/** Only a later batch proves the newest one. */
+const QUIET_MS = 60_000;
+/** Between two requests that are ordered because something seems wrong. */
+const ORDER_SPACING_MS = 2_000;
+const ONCE_PAUSE_MS = 100;
+/** A lasting problem is named this often. */
+const REMIND_MS = 600_000;
+
+export interface FollowedCluster extends Pick<AdminClient, "offer" | "history"> {
+  /** The newest verified views, and where their members are. */
+  known(): { readonly chain: ViewChain; readonly members: readonly Member[] };
+  /** Orders a request that changes no key, and learns new views and addresses. False if that fails. */
+  order(): Promise<boolean>;
+  /** With everything that was decided before the call. */
+  saveSnapshot(path: string): Promise<SnapshotSummary>;
+}
+
+export type FollowEvent =
+  | { readonly type: "view"; readonly view: number }
+  /** `lostFrom` is the first instance of the gap, or null if the archive begins here. */
+  | { readonly type: "snapshot"; readonly instance: number; readonly lostFrom: number | null };
+
+export interface FollowerOptions {
+  readonly crypto: Crypto;
+  readonly archive: ArchiveWriter;
+  readonly cluster: FollowedCluster;
+  /** False if the state before instance 1 is unknown, so that the archive must begin with a snapshot. */
+  readonly hasFirstState: boolean;
+  /** How long members that might still have the log get before a gap is recorded. */
+  readonly graceMs: number;
+  readonly onEvent: (event: FollowEvent) => void;
+  readonly onTrouble: (text: string) => void;
+}
+
+/** What a member said last. Nothing in it is proven. */
+interface Answer {
+  readonly member: Member;
+  readonly askedMs: number;
+  readonly tookMs: number;
+  readonly offer: Pick<MessageOf<"OFFER">, "view" | "decided" | "logFirst"> | null;
+  readonly problem: string | null;
+  readonly denied: boolean;
+}
+
+interface Arrival extends Answer {
+  readonly history: MessageOf<"HISTORY"> | null;
+  /** The history was requested to compare it with the archive. */
+  readonly compares: boolean;
+}
+
+export class Follower {
+  readonly #options: FollowerOptions;
+  readonly #asked = new Set<number>();
+  readonly #arrivals: Arrival[] = [];
+  readonly #answers = new Map<number, Answer>();
+  readonly #saidMs = new Map<string, number>();
+  #goneSinceMs: number | null = null;
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Resolves when the archive has every write that was acknowledged before the call.
+   * @throws CommandExit OTHER_HISTORY; QuorateError QUORUM_UNAVAILABLE after `waitMs` without headway, NOT_PERMITTED, STORAGE_FAILED
+   */
+  async catchUp(waitMs: number): Promise<void> {
+    const { archive, cluster } = this.#options;
+    const before = archive.last.instance;
+    let untilMs = performance.now() + waitMs;
+    let orderedMs: number | null = null;
+    let target = Number.POSITIVE_INFINITY;
+    for (;;) {
+      if (orderedMs === null && (await cluster.order())) orderedMs = performance.now();
+      const more = await this.#round();
+      if (orderedMs !== null) target = Math.min(target, this.#decidedSince(orderedMs) - 1);
+      // Only a new batch shows that the cluster still has the archive's history.
+      if (target <= before) [orderedMs, target] = [null, Number.POSITIVE_INFINITY];
+      if (archive.last.instance >= target) return;
+      if (more) untilMs = performance.now() + waitMs;
+      else if (performance.now() >= untilMs) throw this.#stuck(orderedMs !== null);
+      else await pause(ONCE_PAUSE_MS);
+    }
+  }
+
+  /** Until `signal` aborts. It outlasts a full disk and a cluster that is down. @throws like `catchUp` otherwise */
+  async follow(everyMs: number, signal: AbortSignal): Promise<void> {
+    const { archive, cluster } = this.#options;
+    let activeMs = Number.NEGATIVE_INFINITY;
+    while (!signal.aborted) {
+      const before = archive.last.instance;
+      try {
+        const more = await this.#round();
+        if (archive.last.instance > before && activeMs > 0) activeMs = performance.now();
+        if (more) continue;
+        if (performance.now() - activeMs >= (this.#seemsWrong() ? ORDER_SPACING_MS : QUIET_MS)) {
+          if (!(await cluster.order())) this.#say("order", this.#stuck(false).message);
+          activeMs = performance.now();
+        }
+      } catch (error) {
+        const passes = error instanceof QuorateError && ["STORAGE_FAILED", "QUORUM_UNAVAILABLE"].includes(error.code);
+        if (!passes) throw error;
+        this.#say(error.code, `${error.message}; trying again`);
+      }
+      await pause(everyMs, undefined, { signal }).catch(() => {});
+    }
+  }
+
+  /** Asks each member once, so a liar that sends little cannot set the pace. True if much is probably left. */
+  async #round(): Promise<boolean> {
+    const { archive, cluster, hasFirstState } = this.#options;
+    await this.#takeViews();
+    if (!archive.begun && !hasFirstState) return await this.#beginAnew();
+    let more = false;
+    for (const member of cluster.known().members) {
+      if (!this.#asked.has(member.id)) await this.#patiently(this.#ask(member));
+      for (let next = this.#arrivals.shift(); next; next = this.#arrivals.shift()) {
+        if (await this.#take(next)) more = true;
+      }
+    }
+    const { n, f } = archive.chain.newest;
+    if (this.#current().filter(({ denied }) => denied).length >= n - f) throw notPermitted();
+    return this.#isGone() ? await this.#beginAnew() : more;
+  }
+
+  /** Twice what most members take, so that a slow line does not fetch everything several times. */
+  async #patiently(answer: Promise<void>): Promise<void> {
+    const took = this.#current().flatMap(({ offer, tookMs }) => (offer ? [tookMs] : []));
+    const usualMs = took.sort((a, b) => b - a)[this.#options.archive.chain.newest.f] ?? 0;
+    const waiting = new AbortController();
+    const patienceMs = Math.max(PATIENCE_MS_MIN, 2 * usualMs);
+    await Promise.race([answer, pause(patienceMs, undefined, waiting).catch(() => {})]);
+    waiting.abort();
+  }
+
+  async #ask(member: Member): Promise<void> {
+    const { archive, cluster } = this.#options;
+    const askedMs = performance.now();
+    this.#asked.add(member.id);
+    const offered = await cluster.offer(member, 0);
+    const { decided = 0, logFirst = 0 } = offered.value ?? {};
+    const next = archive.last.instance + 1;
+    const from = this.#isBehind() ? Math.min(next, decided - 1) : next;
+    const hasIt = logFirst > 0 && logFirst <= from && from < decided;
+    const told = hasIt ? await cluster.history(member, { from, to: from + HISTORY_BATCHES_MAX - 1 }) : null;
+    const history = told?.value ?? null;
+    const isOther = history !== null && history.from !== from;
+    this.#arrivals.push({
+      ...{ member, askedMs, tookMs: performance.now() - askedMs, offer: offered.value, compares: from < next },
+      history: isOther ? null : history,
+      problem: isOther ? "sends other instances than were requested" : (told ?? offered).problem,
+      denied: offered.value === null && offered.status === DENIED,
+    });
+  }
+
+  /** True if the archive has grown by much. */
+  async #take({ history, compares, ...answer }: Arrival): Promise<boolean> {
+    const { crypto, archive } = this.#options;
+    const { id } = answer.member;
+    this.#asked.delete(id);
+    this.#answers.set(id, answer);
+    if (answer.problem !== null) this.#say(`replica ${id}`, `replica ${id} ${answer.problem}`);
+    if (!history) return false;
+    const proven = provenBatches(crypto, archive.chain, history);
+    const last = proven.at(-1);
+    if (!last) {
+      const inLaterView = (history.proof?.certificate.view ?? 0) > archive.chain.newest.id;
+      if (!inLaterView) this.#say(`replica ${id}`, `replica ${id} does not prove its log from instance ${history.from} on`);
+      return false;
+    }
+    const kept = archive.last.instance;
+    if (last.instance < kept && !compares) return false;
+    const instance = Math.min(last.instance, kept);
+    const digest = proven[instance - history.from]?.digest ?? history.previous;
+    const own = await archive.digestAt(instance);
+    const whole = provenPrefix(crypto, history, proven.length);
+    if (own !== null && own !== digest) await this.#stop({ instance, digest, chain: archive.chain, history: whole });
+    if (last.instance <= kept) return false;
+    const batches = whole.batches.slice(kept + 1 - history.from);
+    await archive.addHistory({ ...whole, from: kept + 1, previous: digest, batches }, last);
+    this.#goneSinceMs = null;
+    const bytes = batches.reduce((sum, batch) => sum + batch.length, 0);
+    return batches.length >= HISTORY_BATCHES_MAX / 4 || bytes >= HISTORY_BYTES_MAX / 4;
+  }
+
+  async #takeViews(): Promise<void> {
+    const { crypto, archive, cluster, onEvent } = this.#options;
+    const { chain } = cluster.known();
+    const own = archive.chain;
+    if (chain === own) return;
+    const { last } = archive;
+    const digestOf = (link: Parameters<typeof decidedBy>[2]) => decidedBy(crypto, own.genesis.cluster, link);
+    // The archive cannot reach beyond the end of its newest view, unless the keys of that view have signed two histories.
+    const next = chain.linkFrom(own.newest.id);
+    const passed = next && next.instance <= last.instance && digestOf(next) !== last.digest;
+    const rival = rivalLink(crypto, own, chain) ?? (passed ? next : null);
+    if (rival) await this.#stop({ instance: rival.instance, digest: digestOf(rival), chain, history: null });
+    if (!next) return;
+    await archive.addViews(chain);
+    this.#answers.clear();
+    if (archive.begun) onEvent({ type: "view", view: chain.newest.id });
+  }
+
+  async #stop(other: OtherHistory): Promise<never> {
+    await this.#options.archive.addOtherHistory(other);
+    throw otherHistory(`the cluster has proven another history up to instance ${other.instance} than the archive has`);
+  }
+
+  async #beginAnew(): Promise<boolean> {
+    const { archive, cluster, onEvent } = this.#options;
+    const view = archive.chain.newest.id;
+    await cluster.order();
+    await this.#takeViews();
+    // Members that were not asked yet may have the log.
+    if (archive.chain.newest.id > view) return true;
+    const lostFrom = archive.begun ? archive.last.instance + 1 : null;
+    const { instance } = await archive.addSnapshot(async (path) => {
+      const summary = await cluster.saveSnapshot(path);
+      if (lostFrom === null || summary.instance >= lostFrom) return summary;
+      throw new QuorateError("QUORUM_UNAVAILABLE", "the replicas offer no snapshot that is newer than the archive");
+    });
+    this.#goneSinceMs = null;
+    onEvent({ type: "snapshot", instance, lostFrom });
+    return true;
+  }
+
+  /** The last answers of the present members. */
+  #current(): Answer[] {
+    return this.#options.cluster.known().members.flatMap(({ id }) => this.#answers.get(id) ?? []);
+  }
+
+  #offers(): NonNullable<Answer["offer"]>[] {
+    return this.#current().flatMap(({ offer }) => offer ?? []);
+  }
+
+  /** The others may be liars, so they cannot be waited for without end. */
+  #isGone(): boolean {
+    const { archive, graceMs } = this.#options;
+    const { n, f } = archive.chain.newest;
+    const next = archive.last.instance + 1;
+    const lacking = this.#offers().filter(({ logFirst, decided }) => logFirst > next || (logFirst === 0 && decided >= next));
+    this.#goneSinceMs = lacking.length >= n - f ? (this.#goneSinceMs ?? performance.now()) : null;
+    return this.#goneSinceMs !== null && (lacking.length === n || performance.now() - this.#goneSinceMs >= graceMs);
+  }
+
+  /** Whether the cluster seems to have lost instances that the archive has. */
+  #isBehind(): boolean {
+    const { last, chain } = this.#options.archive;
+    return this.#offers().filter(({ decided }) => decided < last.instance).length >= chain.newest.quorum;
+  }
+
+  #seemsWrong(): boolean {
+    const { id, quorum, weakQuorum } = this.#options.archive.chain.newest;
+    const offers = this.#offers();
+    return offers.length < quorum || offers.filter(({ view }) => view > id).length >= weakQuorum || this.#isBehind();
+  }
+
+  /** At least all that a quorum had executed at `sinceMs`, because any Q answers include one of its correct members. */
+  #decidedSince(sinceMs: number): number {
+    const claims = this.#current().flatMap(({ askedMs, offer }) => (offer && askedMs >= sinceMs ? [offer.decided] : []));
+    return claims.sort((a, b) => a - b)[this.#options.archive.chain.newest.quorum - 1] ?? Number.POSITIVE_INFINITY;
+  }
+
+  #stuck(ordered: boolean): QuorateError {
+    const why = this.#isBehind()
+      ? "the replicas have fewer instances than the archive, so they may have lost writes"
+      : ordered
+        ? "the replicas do not prove the later ones"
+        : "the cluster orders no request of this client";
+    const ends = `the archive ends at instance ${this.#options.archive.last.instance}`;
+    return new QuorateError("QUORUM_UNAVAILABLE", `${ends}, and ${why}; see kv status`);
+  }
+
+  #say(subject: string, text: string): void {
+    if (performance.now() < (this.#saidMs.get(subject) ?? Number.NEGATIVE_INFINITY) + REMIND_MS) return;
+    this.#saidMs.set(subject, performance.now());
+    this.#options.onTrouble(text);
+  }
+}
+
+export function otherHistory(why: string): CommandExit {
+  const todo = "keep the folder as evidence, and follow the cluster into a new one";
+  return new CommandExit(EXIT.REFUSED, `${why}; ${OTHER_HISTORY_FILE} has the proof; ${todo} [OTHER_HISTORY]`);
+}
+
+function notPermitted(): QuorateError {
+  const why = "this client may not read every key, which an audit needs";
+  const todo = "ask an administrator for: kv client grant --keys HEX --read ''";
+  return new QuorateError("NOT_PERMITTED", `${why}; ${todo} (or this machine's clock is off)`);
+}

@@ -1,0 +1,119 @@
+/** `kv audit log`: prints the changes and statements in an archive while it executes them, oldest first. */
+import { describeStatement } from "../../client/governance/describe.ts";
+import { bytesField, bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { partyOf, shownName } from "../../protocol/governance/names.ts";
+import type { Audited, AuditedChange, AuditedStatement, Replay } from "../../server/audit/replay.ts";
+import { type Archive, viewsOf } from "../../server/audit/walk.ts";
+import type { Globals } from "../input/globals.ts";
+import { EXIT, type ExitCode } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
+import { printable, printableText, terminalText, timeText } from "../terminal/text.ts";
+import { openArchive, visit } from "./opened.ts";
+
+/** All bounds are included. */
+export interface LogRequest {
+  readonly directory: string;
+  /** Null for all keys, and for the statements too. */
+  readonly keys: ((key: string) => boolean) | null;
+  /** A name, a party, or the first digits of an id or key. */
+  readonly writer: string | null;
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  readonly fromRevision: number;
+  readonly toRevision: number;
+  readonly keysOnly: boolean;
+  readonly format: "simple" | "json";
+}
+
+interface Who {
+  readonly key: string;
+  readonly name: string | null;
+}
+
+export async function printLog(io: Io, globals: Globals, request: LogRequest): Promise<ExitCode> {
+  const archive = await openArchive(globals, request.directory);
+  const { sinceMs, untilMs, fromRevision, toRevision } = request;
+  const warn = (text: string): void => void io.stderr.write(`kv: ${terminalText(text)}\n`);
+  let whole = true;
+  let begun = false;
+  /** That of the last change. A statement is at this revision. */
+  let revision = 0;
+  await visit(archive, {
+    begin({ executor }) {
+      const { instance, timestampMs } = executor.applied;
+      revision = executor.revision;
+      const lacksSome = !begun && instance > 0 && sinceMs <= timestampMs && fromRevision <= revision;
+      if (lacksSome) warn(`the archive begins after revision ${revision}, ${timeText(timestampMs)}`);
+      begun = true;
+    },
+    async batch(audited, replay) {
+      let text = "";
+      for (const each of audited) {
+        if (each.type === "change") revision = each.revision;
+        const isWithin = each.timeMs >= sinceMs && each.timeMs <= untilMs && revision >= fromRevision && revision <= toRevision;
+        if (isWithin) text += lineOf(each, { archive, replay, request });
+      }
+      if (text !== "") await writeOut(io, text);
+      revision = replay.executor.revision;
+      return replay.executor.applied.timestampMs <= untilMs && revision <= toRevision;
+    },
+    finding({ type, text }) {
+      whole = false;
+      warn(`${type}: ${text}`);
+    },
+    remark: warn,
+  });
+  return whole ? EXIT.OK : EXIT.REFUSED;
+}
+
+interface Context {
+  readonly archive: Archive;
+  readonly replay: Replay;
+  readonly request: LogRequest;
+}
+
+/** Empty if the filters leave it out. */
+function lineOf(audited: Audited, context: Context): string {
+  const { keys } = context.request;
+  if (audited.type === "statement") return keys ? "" : statementLine(audited, context);
+  return keys && !keys(audited.key) ? "" : changeLine(audited, context.request);
+}
+
+function isWanted(writer: string | null, writers: readonly Who[]): boolean {
+  if (writer === null) return true;
+  const isDigits = /^[0-9a-f]{8,}$/.test(writer);
+  return writers.some(({ key, name }) => (isDigits && key.startsWith(writer)) || (name !== null && [name, partyOf(name)].includes(writer)));
+}
+
+function changeLine(change: AuditedChange, { writer: wanted, keysOnly, format }: LogRequest): string {
+  const { revision, instance, timeMs, name, put } = change;
+  const writer = change.writer === null ? null : hex(change.writer);
+  if (!isWanted(wanted, writer === null ? [] : [{ key: writer, name }])) return "";
+  const [type, key, value] = [put ? "put" : "delete", bytesOf(change.key), keysOnly ? undefined : put?.value];
+  if (format === "simple") {
+    const who = writer === null ? "lease ended" : shownName(name, writer);
+    return `${[revision, timeText(timeMs), who, type, printable(key), ...(value ? [printable(value)] : [])].join("\t")}\n`;
+  }
+  return `${JSON.stringify({
+    ...{ type, ...bytesField("key", key), ...(value && bytesField("value", value)), revision: String(revision) },
+    ...(put && { createRevision: String(put.createRevision), version: put.version }),
+    ...(put?.lease ? { lease: hex(put.lease) } : {}),
+    ...{ writer, writerName: name, timeMs, instance },
+  })}\n`;
+}
+
+function statementLine({ statement, instance, timeMs, refusal }: AuditedStatement, context: Context): string {
+  const { archive, replay, request } = context;
+  const nameOf = (digits: string): string | null => replay.executor.names.get(latin1(fromHex(digits)));
+  const signers = statement.signatures.map(({ key }) => ({ key: hex(key), name: nameOf(hex(key)) }));
+  if (!isWanted(request.writer, signers)) return "";
+  const names = { get: (digits: string) => nameOf(digits) ?? undefined, has: (digits: string) => nameOf(digits) !== null };
+  const { type, title, fields } = describeStatement({ crypto: archive.crypto, chain: viewsOf(archive), names }, statement);
+  if (request.format === "json") {
+    return `${JSON.stringify({ type: "statement", statement: type, title, fields, refusal, signers, timeMs, instance })}\n`;
+  }
+  const who = signers.map(({ key, name }) => shownName(name, key)).join(", ");
+  const what = refusal === null ? title : `refused (${printableText(refusal)}): ${title}`;
+  const detail = fields.map(({ label, value }) => `${label}: ${value}`).join("; ");
+  return `${["-", timeText(timeMs), who, "statement", what, detail].join("\t").trimEnd()}\n`;
+}

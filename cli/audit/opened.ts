@@ -1,0 +1,43 @@
+/** Opens an archive for a command that reads it, with the views beside the named cluster file. Asks no replica. */
+import { join } from "node:path";
+import { systemCause } from "../../files/system-cause.ts";
+import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import { logName, logNumbers, tailOf } from "../../server/audit/folder.ts";
+import { type Archive, type Visitor, walk } from "../../server/audit/walk.ts";
+import { type Globals, namedCluster } from "../input/globals.ts";
+import { inScratchFolder } from "../local/scratch-folder.ts";
+import { damagedViewsText } from "../snapshot/text.ts";
+import { knownViews, roomBeside } from "../snapshot/verified.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+
+/** @throws CommandExit (usage) */
+export function refuseCrashMode({ mode }: ClusterFile): void {
+  if (mode === "bft") return;
+  const why = "its replicas sign no votes, so its log proves nothing";
+  throw usageError(`a cluster in crash mode (cft) cannot be audited: ${why}; kv watch shows its changes without proof`);
+}
+
+/** @throws CommandExit; QuorateError CLUSTER_MISMATCH */
+export async function openArchive(globals: Globals, directory: string): Promise<Archive> {
+  const named = namedCluster(globals);
+  if (named) refuseCrashMode(named.file);
+  const known = named && (await knownViews(named));
+  if (known?.damaged) throw usageError(damagedViewsText(known));
+  const todo = "name a folder that kv audit follow has written";
+  const numbers = await logNumbers(directory).catch((cause: unknown) => {
+    throw usageError(`${directory} cannot be read ${systemCause(cause)}; ${todo}`);
+  });
+  if (numbers.length === 0) throw usageError(`${directory} has no file like ${logName(1)}; ${todo}`);
+  const tail = await tailOf(crypto, directory, { numbers, expected: named?.file ?? null });
+  if (!tail) {
+    throw new CommandExit(EXIT.REFUSED, `every log file in ${directory} is damaged or unreadable; restore them from a copy`);
+  }
+  refuseCrashMode(tail.clusterFile);
+  return { crypto, directory, numbers, tail, known: known?.chain ?? null };
+}
+
+export async function visit(archive: Archive, visitor: Visitor): Promise<void> {
+  const room = roomBeside(join(archive.directory, logName(1)));
+  await inScratchFolder(room, ".quorate-audit-", (folder) => walk(archive, folder, visitor));
+}

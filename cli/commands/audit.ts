@@ -1,0 +1,163 @@
+/** `kv audit follow|check|log`: the certified log, kept outside the cluster (docs/operating/audit.md). */
+import { Command, InvalidArgumentError, Option } from "commander";
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { isName } from "../../protocol/governance/names.ts";
+import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
+import { parseRevision } from "../input/numbers.ts";
+import { parseDurationMs } from "../terminal/duration.ts";
+import type { Io } from "../terminal/io.ts";
+
+const EVERY_MS = 1_000;
+const FOLDER = "folder that kv audit follow writes";
+const TRUST =
+  "It needs no connection, but free space for the state, in the folder or else in $TMPDIR. With --cluster (or $KV_CLUSTER) the\n" +
+  "archive must belong to that cluster, and fit the views in CLUSTER.views. Without it the command trusts the archive's cluster file.";
+
+export function auditCommand(io: Io, end: (code: number) => void): Command {
+  return new Command("audit")
+    .description("keep the certified log outside the cluster, check it, and see who changed what")
+    .addHelpText("after", helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }))
+    .addCommand(followCommand(io))
+    .addCommand(checkCommand(io, end))
+    .addCommand(logCommand(io, end));
+}
+
+function followCommand(io: Io): Command {
+  return new Command("follow")
+    .description("add the certified log to an archive, until Ctrl-C")
+    .argument("<dir>", "folder of the archive; it is created if necessary")
+    .option("--once", "end when the archive has every write that was acknowledged before the command began")
+    .addOption(
+      new Option("--every <duration>", "how often to ask the replicas (default: 1s)").argParser(parseDurationMs).conflicts("once"),
+    )
+    .option("--origin <file>", "for a new archive of a restored cluster: the snapshot from which it was founded")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The command needs a client key that may read every key, and keeps deleted values. Replicas usually keep 120,000 instances\n" +
+          "of log, but only about 10 seconds of it while they free disk space. If the log is gone, the archive gets a gap, and goes on\n" +
+          "from a snapshot. If the cluster proves another history than the archive has, the exit code is 4 (OTHER_HISTORY).\n" +
+          "--timeout limits how long --once waits without headway (default: 1m); a gap waits up to half of it for silent replicas.",
+        json:
+          'one line for each event: {"type":"following" or "kept","instance":120,"digest"}, {"type":"view","view":1}, ' +
+          '{"type":"snapshot","instance":90,"lostFrom":41}; lostFrom is the first instance of a gap, or null at the beginning',
+        examples: ["kv audit follow archive", "kv audit follow archive --once -o json"],
+      }),
+    )
+    .action(async (directory: string, options: { once?: true; every?: number; origin?: string }, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json"]);
+      const { once = false, every: everyMs = EVERY_MS, origin = null } = options;
+      const { followCluster } = await import("../audit/follow-command.ts");
+      await followCluster(io, globals, { directory, once, everyMs, origin, format });
+    });
+}
+
+function checkCommand(io: Io, end: (code: number) => void): Command {
+  return new Command("check")
+    .description("verify an archive, execute it again, and say whether receipts are true")
+    .argument("<dir>", FOLDER)
+    .argument("[receipts...]", "files of kv receipt or --receipt, or saved answers of a mirror")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "The exit code is 4 after a gap, damage, a missing file, a contradiction, or a receipt that is false or invalid. It is 1 if\n" +
+          `only a receipt is outside the archive.\n${TRUST}`,
+        json:
+          '{"directory","clusterId","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
+          '"revision":"40","timeMs"}}],"changes":40,"statements":2,"findings":[{"type":"gap","text","from":41,"to":90}],"remarks":[],' +
+          '"receipts":[{"file","kind":"keys","verdict":"true","why":null}]}; verdict is true, false, outside or invalid',
+        examples: ["kv audit check archive --cluster cluster.json", "kv audit check archive greeting.receipt -o json"],
+      }),
+    )
+    .action(async (directory: string, files: string[], _options: object, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json"]);
+      const { checkArchive } = await import("../audit/check-command.ts");
+      end(await checkArchive(io, globals, { directory, files, format }));
+    });
+}
+
+interface LogOptions extends ArgumentForm {
+  readonly prefix?: string;
+  readonly key?: string;
+  readonly writer?: string;
+  readonly since?: number;
+  readonly until?: number;
+  readonly fromRevision?: bigint;
+  readonly toRevision?: bigint;
+  readonly keysOnly?: true;
+}
+
+function logCommand(io: Io, end: (code: number) => void): Command {
+  return new Command("log")
+    .description("print who changed which key and when, and what administrators have ordered")
+    .argument("<dir>", FOLDER)
+    .option("--prefix <prefix>", "only changes of keys that begin with this")
+    .addOption(new Option("--key <key>", "only changes of this key").conflicts("prefix"))
+    .option("--writer <who>", "only of this name or party, or this id (8 digits or more)", parseWriter)
+    .option("--since <time>", "from this time on: 2030-01-31, 2030-01-31T12:00:00Z", parseTimeMs)
+    .option("--until <time>", "up to this time; a date alone means its beginning, in UTC", parseTimeMs)
+    .option("--from-revision <revision>", "from this revision on", parseRevision)
+    .option("--to-revision <revision>", "up to this revision", parseRevision)
+    .option("--keys-only", "without the values")
+    .addOption(base64Option())
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "Each line has revision, time, writer, put or delete, key and value, oldest first. The changes of a transaction share their\n" +
+          "revision. Names are those of that time. Statements of administrators are left out with --prefix and --key. Gaps and damage\n" +
+          `go to stderr, and the exit code is then 4.\n${TRUST}`,
+        json:
+          'one line each: {"type":"put" or "delete","key","value","revision","createRevision","version","lease","writer","writerName",' +
+          '"timeMs","instance"}, where writer is null if a lease ended, or {"type":"statement","statement":"grant","title","fields":' +
+          '[{"label","value"}],"refusal":null,"signers":[{"key","name"}],"timeMs","instance"}; keyBase64 and valueBase64 for other bytes than UTF-8',
+        examples: ["kv audit log archive --prefix user/", "kv audit log archive --writer alice --since 2026-01-01 -o json"],
+      }),
+    )
+    .action(async (directory: string, options: LogOptions, command: Command) => {
+      const globals = globalsOf(command);
+      const request = {
+        directory,
+        keys: keysOf(options),
+        writer: options.writer ?? null,
+        sinceMs: options.since ?? 0,
+        untilMs: options.until ?? Number.POSITIVE_INFINITY,
+        fromRevision: Number(options.fromRevision ?? 0),
+        toRevision: Number(options.toRevision ?? Number.POSITIVE_INFINITY),
+        keysOnly: options.keysOnly === true,
+        format: requireFormat(globals, ["simple", "json"]),
+      };
+      const { printLog } = await import("../audit/log-command.ts");
+      end(await printLog(io, globals, request));
+    });
+}
+
+function keysOf(options: LogOptions): ((key: string) => boolean) | null {
+  if (options.key !== undefined) {
+    const wanted = latin1(keyArgument(options.key, options));
+    return (key) => key === wanted;
+  }
+  if (options.prefix === undefined) return null;
+  const prefix = latin1(argumentIn(options.prefix, options, "--prefix"));
+  return (key) => key.startsWith(prefix);
+}
+
+function parseWriter(text: string): string {
+  if (/^[0-9a-f]{8,64}$/i.test(text)) return text.toLowerCase();
+  if (isName(text)) return text;
+  throw new InvalidArgumentError("Write a name like alice or alice/app, or 8 to 64 digits of an id.");
+}
+
+/** A time needs its zone, so that a command means the same on every machine. */
+function parseTimeMs(text: string): number {
+  const [, date = ""] = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?(?:Z|[+-]\d\d:\d\d))?$/.exec(text) ?? [];
+  const timeMs = Date.parse(text);
+  // `Date` takes February 30 for a day in March.
+  if (!Number.isNaN(timeMs) && new Date(date).toJSON()?.startsWith(date)) return timeMs;
+  throw new InvalidArgumentError("Write a date, or a time with its zone: 2030-01-31, 2030-01-31T12:00:00Z, 2030-01-31T13:00+01:00.");
+}
