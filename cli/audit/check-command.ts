@@ -1,19 +1,19 @@
 /** `kv audit check`: executes an archive again, names what is wrong with it, and judges receipts by it. */
-import { createReadStream } from "node:fs";
-import { systemCause } from "../../files/system-cause.ts";
-import { fileText } from "../../protocol/config/file-text.ts";
-import { clusterOf } from "../../protocol/membership/cluster.ts";
+
 import { hex } from "../../protocol/base/bytes.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { withRepaired } from "../../protocol/proofs/mailed.ts";
 import type { Note } from "../../protocol/proofs/note.ts";
-import { parseReceipt, RECEIPT_BYTES_MAX } from "../../protocol/proofs/receipt.ts";
+import { parseReceipt } from "../../protocol/proofs/receipt.ts";
 import { isRefusal } from "../../protocol/proofs/refusal.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { openNote } from "../../protocol/proofs/verify.ts";
 import { type Judgement, NoteJudge } from "../../server/audit/note-judge.ts";
 import { type Archive, type Finding, type Moment, type Stretch, viewsOf } from "../../server/audit/walk.ts";
 import type { Globals } from "../input/globals.ts";
-import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Io, readAll, writeOut } from "../terminal/io.ts";
+import { contentOf } from "../receipt/verify-files.ts";
+import { EXIT, type ExitCode } from "../terminal/exit.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { printableText, timeText } from "../terminal/text.ts";
 import { openArchive, visit } from "./opened.ts";
@@ -45,7 +45,7 @@ export async function checkArchive(
 ): Promise<ExitCode> {
   const archive = await openArchive(globals, request.directory);
   const receipts: Judged[] = [];
-  for (const file of request.files) receipts.push(await readReceipt(archive, file));
+  for (const file of request.files) receipts.push(await readReceipt(io, archive, file));
   const line = lineOn(io);
   const report = await reportOn(archive, receipts, (instance) => {
     line.draw(() => `executing · instance ${instance} of ${archive.tail.last.instance}`);
@@ -57,19 +57,18 @@ export async function checkArchive(
 }
 
 /** @throws CommandExit (usage) if the file cannot be read */
-async function readReceipt(archive: Archive, file: string): Promise<Judged> {
+async function readReceipt(io: Io, archive: Archive, file: string): Promise<Judged> {
   const { crypto, tail } = archive;
-  // UTF-16 has two bytes for each character.
-  const bytes = await readAll(createReadStream(file), 2 * RECEIPT_BYTES_MAX).catch((cause: unknown) => {
-    throw usageError(`${file} cannot be read ${systemCause(cause)}`);
-  });
-  if (!bytes) return { file, note: null, verdict: "invalid", why: "it is too large for a receipt" };
+  const { genesis } = clusterOf(crypto, tail.clusterFile);
+  const saved = await contentOf(io, file);
   try {
-    const parts = parseReceipt(fileText(bytes));
-    const { genesis } = clusterOf(crypto, tail.clusterFile);
-    const { note } = openNote({ crypto, genesis, chain: viewsOf(archive) }, parts);
-    // The note is judged, but a user reads the values beside it.
-    statementOf(crypto, note, parts);
+    const note = withRepaired(saved, (text) => {
+      const parts = parseReceipt(text);
+      const opened = openNote({ crypto, genesis, chain: viewsOf(archive) }, parts);
+      // The note is judged, but a user reads the values beside it.
+      statementOf(crypto, opened.note, parts);
+      return opened.note;
+    });
     return { file, note, verdict: "outside", why: "nothing was executed" };
   } catch (error) {
     if (!isRefusal(error)) throw error;
@@ -116,7 +115,12 @@ function jsonOf(archive: Archive, report: Report): string {
     ...{ instance: tail.last.instance, digest: hex(tail.last.digest), view: viewsOf(archive).newest.id },
     executed: stretches.map(({ after, last }) => ({ after: moment(after), last: moment(last) })),
     ...{ changes, statements, findings, remarks },
-    receipts: receipts.map(({ file, note, verdict, why }) => ({ file, kind: note?.kind ?? null, verdict, why: why || null })),
+    receipts: receipts.map(({ file, note, verdict, why }) => ({
+      file,
+      kind: note?.kind ?? null,
+      verdict,
+      why: why || null,
+    })),
   })}\n`;
 }
 

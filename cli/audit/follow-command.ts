@@ -15,12 +15,18 @@ import { withOrigin } from "../../server/snapshot/founding.ts";
 import { askerOf } from "../cluster/admin-port.ts";
 import { orders } from "../cluster/follow.ts";
 import { knownChain, viewStoreOf } from "../cluster/session.ts";
-import { type ClusterChoice, chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
+import {
+  type ClusterChoice,
+  chooseCluster,
+  chooseIdentity,
+  DEFAULT_TIMEOUT_MS,
+  type Globals,
+} from "../input/globals.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { AdminClient } from "../snapshot/admin-client.ts";
 import { saveSnapshot } from "../snapshot/save.ts";
 import { usageError } from "../terminal/exit.ts";
-import { interruptible, whenAsked } from "../terminal/interrupt.ts";
+import { interruptible, wasInterrupted, whenAsked } from "../terminal/interrupt.ts";
 import type { Io } from "../terminal/io.ts";
 import { terminalText } from "../terminal/text.ts";
 import { type FollowEvent, type FollowedCluster, Follower, otherHistory } from "./follower.ts";
@@ -70,7 +76,8 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
     }
     show({ type: "kept", ...place() });
   } finally {
-    await archive.close();
+    // After a signal a write may be under way, so the lock stays until the process ends.
+    if (!wasInterrupted()) await archive.close();
   }
 }
 
@@ -104,9 +111,11 @@ async function takeFirstState(
     );
   }
   const lacking = lackingFile(inside);
-  if (origin !== null && lacking === CHARTER_FILE) throw usageError(`--origin needs ${CHARTER_FILE} beside ${choice.path}`);
+  if (origin !== null && lacking === CHARTER_FILE)
+    throw usageError(`--origin needs ${CHARTER_FILE} beside ${choice.path}`);
   if (lacking === null) return true;
-  const needed = lacking === CHARTER_FILE ? `${CHARTER_FILE} beside ${choice.path}` : "its founding snapshot (--origin FILE)";
+  const needed =
+    lacking === CHARTER_FILE ? `${CHARTER_FILE} beside ${choice.path}` : "its founding snapshot (--origin FILE)";
   warn(`to audit this cluster from instance 1 on, a new archive needs ${needed}; this one begins with a snapshot`);
   return false;
 }

@@ -112,12 +112,13 @@ export class Follower {
   /** Until `signal` aborts. It outlasts a full disk and a cluster that is down. @throws like `catchUp` otherwise */
   async follow(everyMs: number, signal: AbortSignal): Promise<void> {
     const { archive, cluster } = this.#options;
-    let activeMs = Number.NEGATIVE_INFINITY;
+    await cluster.order();
+    let activeMs = performance.now();
     while (!signal.aborted) {
       const before = archive.last.instance;
       try {
         const more = await this.#round();
-        if (archive.last.instance > before && activeMs > 0) activeMs = performance.now();
+        if (archive.last.instance > before) activeMs = performance.now();
         if (more) continue;
         if (performance.now() - activeMs >= (this.#seemsWrong() ? ORDER_SPACING_MS : QUIET_MS)) {
           if (!(await cluster.order())) this.#say("order", this.#stuck(false).message);
@@ -191,7 +192,8 @@ export class Follower {
     const last = proven.at(-1);
     if (!last) {
       const inLaterView = (history.proof?.certificate.view ?? 0) > archive.chain.newest.id;
-      if (!inLaterView) this.#say(`replica ${id}`, `replica ${id} does not prove its log from instance ${history.from} on`);
+      if (!inLaterView)
+        this.#say(`replica ${id}`, `replica ${id} does not prove its log from instance ${history.from} on`);
       return false;
     }
     const kept = archive.last.instance;
@@ -228,8 +230,11 @@ export class Follower {
   }
 
   async #stop(other: OtherHistory): Promise<never> {
-    await this.#options.archive.addOtherHistory(other);
-    throw otherHistory(`the cluster has proven another history up to instance ${other.instance} than the archive has`);
+    const why = `the cluster has proven another history up to instance ${other.instance} than the archive has`;
+    await this.#options.archive.addOtherHistory(other).catch((error: Error) => {
+      throw new CommandExit(EXIT.REFUSED, `${why}, and ${error.message}; run the command again to keep the proof [OTHER_HISTORY]`);
+    });
+    throw otherHistory(why);
   }
 
   async #beginAnew(): Promise<boolean> {
@@ -264,7 +269,9 @@ export class Follower {
     const { archive, graceMs } = this.#options;
     const { n, f } = archive.chain.newest;
     const next = archive.last.instance + 1;
-    const lacking = this.#offers().filter(({ logFirst, decided }) => logFirst > next || (logFirst === 0 && decided >= next));
+    const lacking = this.#offers().filter(
+      ({ logFirst, decided }) => logFirst > next || (logFirst === 0 && decided >= next),
+    );
     this.#goneSinceMs = lacking.length >= n - f ? (this.#goneSinceMs ?? performance.now()) : null;
     return this.#goneSinceMs !== null && (lacking.length === n || performance.now() - this.#goneSinceMs >= graceMs);
   }
@@ -283,7 +290,9 @@ export class Follower {
 
   /** At least all that a quorum had executed at `sinceMs`, because any Q answers include one of its correct members. */
   #decidedSince(sinceMs: number): number {
-    const claims = this.#current().flatMap(({ askedMs, offer }) => (offer && askedMs >= sinceMs ? [offer.decided] : []));
+    const claims = this.#current().flatMap(({ askedMs, offer }) =>
+      offer && askedMs >= sinceMs ? [offer.decided] : [],
+    );
     return claims.sort((a, b) => a - b)[this.#options.archive.chain.newest.quorum - 1] ?? Number.POSITIVE_INFINITY;
   }
 

@@ -1,13 +1,16 @@
 /** `kv audit log`: prints the changes and statements in an archive while it executes them, oldest first. */
+
+import type { LeaseId } from "../../client/base/lease.ts";
 import { describeStatement } from "../../client/governance/describe.ts";
-import { bytesField, bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import type { Audited, AuditedChange, AuditedStatement, Replay } from "../../server/audit/replay.ts";
 import { type Archive, viewsOf } from "../../server/audit/walk.ts";
 import type { Globals } from "../input/globals.ts";
+import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { printable, printableText, terminalText, timeText } from "../terminal/text.ts";
+import { printableText, terminalText, timeText } from "../terminal/text.ts";
 import { openArchive, visit } from "./opened.ts";
 
 /** All bounds are included. */
@@ -50,7 +53,8 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
       let text = "";
       for (const each of audited) {
         if (each.type === "change") revision = each.revision;
-        const isWithin = each.timeMs >= sinceMs && each.timeMs <= untilMs && revision >= fromRevision && revision <= toRevision;
+        const isWithin =
+          each.timeMs >= sinceMs && each.timeMs <= untilMs && revision >= fromRevision && revision <= toRevision;
         if (isWithin) text += lineOf(each, { archive, replay, request });
       }
       if (text !== "") await writeOut(io, text);
@@ -76,30 +80,34 @@ interface Context {
 function lineOf(audited: Audited, context: Context): string {
   const { keys } = context.request;
   if (audited.type === "statement") return keys ? "" : statementLine(audited, context);
-  return keys && !keys(audited.key) ? "" : changeLine(audited, context.request);
+  return keys && !keys(audited.key) ? "" : keyLine(audited, context.request);
 }
 
 function isWanted(writer: string | null, writers: readonly Who[]): boolean {
   if (writer === null) return true;
   const isDigits = /^[0-9a-f]{8,}$/.test(writer);
-  return writers.some(({ key, name }) => (isDigits && key.startsWith(writer)) || (name !== null && [name, partyOf(name)].includes(writer)));
+  return writers.some(
+    ({ key, name }) =>
+      (isDigits && key.startsWith(writer)) || (name !== null && [name, partyOf(name)].includes(writer)),
+  );
 }
 
-function changeLine(change: AuditedChange, { writer: wanted, keysOnly, format }: LogRequest): string {
-  const { revision, instance, timeMs, name, put } = change;
+function keyLine(change: AuditedChange, { writer: wanted, keysOnly, format }: LogRequest): string {
+  const { timeMs, name, put } = change;
   const writer = change.writer === null ? null : hex(change.writer);
   if (!isWanted(wanted, writer === null ? [] : [{ key: writer, name }])) return "";
-  const [type, key, value] = [put ? "put" : "delete", bytesOf(change.key), keysOnly ? undefined : put?.value];
-  if (format === "simple") {
-    const who = writer === null ? "lease ended" : shownName(name, writer);
-    return `${[revision, timeText(timeMs), who, type, printable(key), ...(value ? [printable(value)] : [])].join("\t")}\n`;
-  }
-  return `${JSON.stringify({
-    ...{ type, ...bytesField("key", key), ...(value && bytesField("value", value)), revision: String(revision) },
-    ...(put && { createRevision: String(put.createRevision), version: put.version }),
-    ...(put?.lease ? { lease: hex(put.lease) } : {}),
-    ...{ writer, writerName: name, timeMs, instance },
-  })}\n`;
+  const made = { keyBytes: bytesOf(change.key), revision: BigInt(change.revision), timeMs, writer, writerName: name };
+  const shown: ShownChange = put
+    ? {
+        ...{ type: "put", ...made, ...(keysOnly ? {} : { value: put.value }) },
+        ...{
+          createRevision: BigInt(put.createRevision),
+          version: BigInt(put.version),
+          lease: hex(put.lease) as LeaseId,
+        },
+      }
+    : { type: "delete", ...made };
+  return `${format === "json" ? changeJson(shown) : changeLine(shown, { stamps: true })}\n`;
 }
 
 function statementLine({ statement, instance, timeMs, refusal }: AuditedStatement, context: Context): string {
@@ -107,8 +115,14 @@ function statementLine({ statement, instance, timeMs, refusal }: AuditedStatemen
   const nameOf = (digits: string): string | null => replay.executor.names.get(latin1(fromHex(digits)));
   const signers = statement.signatures.map(({ key }) => ({ key: hex(key), name: nameOf(hex(key)) }));
   if (!isWanted(request.writer, signers)) return "";
-  const names = { get: (digits: string) => nameOf(digits) ?? undefined, has: (digits: string) => nameOf(digits) !== null };
-  const { type, title, fields } = describeStatement({ crypto: archive.crypto, chain: viewsOf(archive), names }, statement);
+  const names = {
+    get: (digits: string) => nameOf(digits) ?? undefined,
+    has: (digits: string) => nameOf(digits) !== null,
+  };
+  const { type, title, fields } = describeStatement(
+    { crypto: archive.crypto, chain: viewsOf(archive), names },
+    statement,
+  );
   if (request.format === "json") {
     return `${JSON.stringify({ type: "statement", statement: type, title, fields, refusal, signers, timeMs, instance })}\n`;
   }

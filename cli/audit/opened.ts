@@ -31,7 +31,10 @@ export async function openArchive(globals: Globals, directory: string): Promise<
   if (numbers.length === 0) throw usageError(`${directory} has no file like ${logName(1)}; ${todo}`);
   const tail = await tailOf(crypto, directory, { numbers, expected: named?.file ?? null });
   if (!tail) {
-    throw new CommandExit(EXIT.REFUSED, `every log file in ${directory} is damaged or unreadable; restore them from a copy`);
+    throw new CommandExit(
+      EXIT.REFUSED,
+      `every log file in ${directory} is damaged or unreadable; restore them from a copy`,
+    );
   }
   refuseCrashMode(tail.clusterFile);
   return { crypto, directory, numbers, tail, known: known?.chain ?? null };

@@ -6,9 +6,9 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
 import { type ClusterChoice, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./network.ts";
@@ -29,7 +29,13 @@ export function orders(globals: Globals, io: Io, cluster: ClusterChoice, views?:
 }
 
 /** Connects to one replica, or with `ordering` to a quorum. False if that fails. */
-async function visit(globals: Globals, io: Io, cluster: ClusterChoice, ordering: boolean, views = viewStoreOf(cluster)): Promise<boolean> {
+async function visit(
+  globals: Globals,
+  io: Io,
+  cluster: ClusterChoice,
+  ordering: boolean,
+  views = viewStoreOf(cluster),
+): Promise<boolean> {
   const { connectService, newIdentity } = await import("../../client/index.ts");
   const { storedViews } = await import("../../client/connections/view-follower.ts");
   const key = globals.identity ?? join(dirname(cluster.path), "client.key");

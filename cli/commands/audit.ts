@@ -17,7 +17,10 @@ const TRUST =
 export function auditCommand(io: Io, end: (code: number) => void): Command {
   return new Command("audit")
     .description("keep the certified log outside the cluster, check it, and see who changed what")
-    .addHelpText("after", helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }))
+    .addHelpText(
+      "after",
+      helpTail({ examples: ["kv audit follow archive --once", "kv audit log archive --prefix user/"] }),
+    )
     .addCommand(followCommand(io))
     .addCommand(checkCommand(io, end))
     .addCommand(logCommand(io, end));
@@ -29,7 +32,9 @@ function followCommand(io: Io): Command {
     .argument("<dir>", "folder of the archive; it is created if necessary")
     .option("--once", "end when the archive has every write that was acknowledged before the command began")
     .addOption(
-      new Option("--every <duration>", "how often to ask the replicas (default: 1s)").argParser(parseDurationMs).conflicts("once"),
+      new Option("--every <duration>", "how often to ask the replicas (default: 1s)")
+        .argParser(parseDurationMs)
+        .conflicts("once"),
     )
     .option("--origin <file>", "for a new archive of a restored cluster: the snapshot from which it was founded")
     .addHelpText(
@@ -113,10 +118,13 @@ function logCommand(io: Io, end: (code: number) => void): Command {
           "revision. Names are those of that time. Statements of administrators are left out with --prefix and --key. Gaps and damage\n" +
           `go to stderr, and the exit code is then 4.\n${TRUST}`,
         json:
-          'one line each: {"type":"put" or "delete","key","value","revision","createRevision","version","lease","writer","writerName",' +
-          '"timeMs","instance"}, where writer is null if a lease ended, or {"type":"statement","statement":"grant","title","fields":' +
-          '[{"label","value"}],"refusal":null,"signers":[{"key","name"}],"timeMs","instance"}; keyBase64 and valueBase64 for other bytes than UTF-8',
-        examples: ["kv audit log archive --prefix user/", "kv audit log archive --writer alice --since 2026-01-01 -o json"],
+          'one line each: a change as kv watch prints it, with "timeMs", "writer" (null if a lease ended) and "writerName" if it has one; ' +
+          'or {"type":"statement","statement":"grant","title","fields":[{"label","value"}],"refusal":null,"signers":[{"key","name"}],' +
+          '"timeMs","instance"}',
+        examples: [
+          "kv audit log archive --prefix user/",
+          "kv audit log archive --writer alice --since 2026-01-01 -o json",
+        ],
       }),
     )
     .action(async (directory: string, options: LogOptions, command: Command) => {
@@ -155,9 +163,12 @@ function parseWriter(text: string): string {
 
 /** A time needs its zone, so that a command means the same on every machine. */
 function parseTimeMs(text: string): number {
-  const [, date = ""] = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?(?:Z|[+-]\d\d:\d\d))?$/.exec(text) ?? [];
+  const [, date = ""] =
+    /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?(?:Z|[+-]\d\d:\d\d))?$/.exec(text) ?? [];
   const timeMs = Date.parse(text);
   // `Date` takes February 30 for a day in March.
   if (!Number.isNaN(timeMs) && new Date(date).toJSON()?.startsWith(date)) return timeMs;
-  throw new InvalidArgumentError("Write a date, or a time with its zone: 2030-01-31, 2030-01-31T12:00:00Z, 2030-01-31T13:00+01:00.");
+  throw new InvalidArgumentError(
+    "Write a date, or a time with its zone: 2030-01-31, 2030-01-31T12:00:00Z, 2030-01-31T13:00+01:00.",
+  );
 }

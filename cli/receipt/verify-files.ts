@@ -95,7 +95,7 @@ function failureOf(paths: readonly string[], { verdicts, contradictions }: Outco
 }
 
 /** A file that is too large is not read to its end. Zeros stand for it, which the judge refuses for their size. */
-async function contentOf(io: Io, path: string): Promise<Uint8Array> {
+export async function contentOf(io: Io, path: string): Promise<Uint8Array> {
   try {
     const stream = path === "-" ? io.stdin : createReadStream(path);
     return (await readAll(stream, SAVED_BYTES_MAX)) ?? new Uint8Array(SAVED_BYTES_MAX + 1);

@@ -71,6 +71,7 @@ export interface Review {
 }
 
 export interface ReviewContext extends Omit<DescriptionContext, "later"> {
+  readonly names: ReadonlyMap<string, string>;
   readonly nowMs: number;
   /** The level in force; null without a connection. */
   readonly level: number | null;

@@ -116,7 +116,11 @@ export class NoteJudge {
 
   #stateFault(note: Exclude<Note, { kind: "changes" }>): string | null {
     const entries = [...this.#keys.values()].filter(({ key }) => inRanges(note.ranges, key));
-    if (note.kind === "keys") return difference(note.entries, entries.sort((a, b) => (a.key < b.key ? -1 : 1)));
+    if (note.kind === "keys")
+      return difference(
+        note.entries,
+        entries.sort((a, b) => (a.key < b.key ? -1 : 1)),
+      );
     const tree = new Tree(this.#crypto);
     for (const entry of entries) tree.set(entry.key, leafHash(this.#crypto, entry.key, entry));
     return tree.root() === note.root ? null : "its root is not that of the keys at its revision";

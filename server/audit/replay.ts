@@ -7,7 +7,11 @@ import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
-import { decodeAdministrationResult, type SignedStatement, statementDigest } from "../../protocol/ordering/administration.ts";
+import {
+  decodeAdministrationResult,
+  type SignedStatement,
+  statementDigest,
+} from "../../protocol/ordering/administration.ts";
 import type { Batch } from "../../protocol/ordering/batch.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { statementOf } from "../service/administration.ts";
@@ -111,7 +115,9 @@ export class Replay {
     const statements = this.#newStatements(requests);
     const stamped = executor.level >= HARDENING_LEVEL;
     const indexes = new Map(
-      statements.size === 0 ? [] : requests.flatMap(({ commands }, at) => commands.map((bytes) => [bytes, at] as const)),
+      statements.size === 0
+        ? []
+        : requests.flatMap(({ commands }, at) => commands.map((bytes) => [bytes, at] as const)),
     );
     const audited: Audited[] = [];
     this.#onChange = ({ key, revision, version }) => {

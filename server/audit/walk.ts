@@ -133,7 +133,8 @@ class Walk {
     let expected = 1;
     for (const number of numbers) {
       if (number > expected) {
-        const names = number === expected + 1 ? `${logName(expected)} is` : `${logName(expected)} to ${logName(number - 1)} are`;
+        const names =
+          number === expected + 1 ? `${logName(expected)} is` : `${logName(expected)} to ${logName(number - 1)} are`;
         this.#find("missing", `${names} missing`);
       }
       await this.#file(number);
@@ -216,19 +217,20 @@ class Walk {
     this.#at = { instance, digest };
     try {
       if (snapshot !== null) await this.#fromSnapshot(start);
-      else if (instance === 0) await this.#fromFirstState();
+      else if (instance === 0) await this.#fromFirstState(digest);
     } catch (error) {
       if (!(error instanceof QuorateError) || !["SNAPSHOT_INVALID", "CONFIG_INVALID"].includes(error.code)) throw error;
       this.#find("damage", error.message);
     }
   }
 
-  async #fromFirstState(): Promise<void> {
+  async #fromFirstState(digest: Digest): Promise<void> {
+    if (digest !== this.#cluster.genesis) return this.#find("damage", "the log does not begin with the cluster file in it");
     const options = { ...this.#archive, clusterFile: this.#archive.tail.clusterFile };
     const lacking = lackingFile(options);
     if (lacking) return this.#find("missing", `${lacking} is missing, which has the cluster's first state`);
     const state = await firstState(options, this.#scratchParent);
-    await this.#begin(state, { instance: 0, digest: this.#cluster.genesis, timestampMs: 0 });
+    await this.#begin(state, { instance: 0, digest, timestampMs: 0 });
   }
 
   async #fromSnapshot(start: Start): Promise<void> {
@@ -250,7 +252,9 @@ class Walk {
     }
     this.#isCurrent = standing === "current";
     if (!this.#isCurrent) {
-      this.#visitor.remark(`${name} is signed by keys that were replaced, and whoever kept them could have forged its content`);
+      this.#visitor.remark(
+        `${name} is signed by keys that were replaced, and whoever kept them could have forged its content`,
+      );
     }
     await this.#begin(state, { instance, digest, timestampMs });
   }
@@ -288,7 +292,8 @@ class Walk {
     const { replay, state } = this.#running;
     const { executor } = replay;
     const batch = decoded(() => decodeBatch(this.#archive.crypto, bytes));
-    const isPossible = !isRejection(batch) && batch.instance === instance && batch.timestampMs >= executor.applied.timestampMs;
+    const isPossible =
+      !isRejection(batch) && batch.instance === instance && batch.timestampMs >= executor.applied.timestampMs;
     // The log itself may have ended the view whose keys go on to certify it.
     if (!isPossible || executor.view.digest !== this.#chain.at(instance).digest) {
       this.#find("contradiction", `no correct member has voted for the batch of instance ${instance}`);
@@ -308,7 +313,8 @@ class Walk {
   async #interrupt(): Promise<void> {
     const [from, to] = [this.#unexecutedFrom, this.#at?.instance ?? 0];
     this.#unexecutedFrom = null;
-    if (from !== null) this.#find("unexecuted", `the archive has no state on which to execute ${instancesText(from, to)}`, { from, to });
+    if (from !== null)
+      this.#find("unexecuted", `the archive has no state on which to execute ${instancesText(from, to)}`, { from, to });
     if (!this.#running) return;
     this.#executed = momentOf(this.#running.replay);
     this.#visitor.end?.({ after: this.#running.after, last: this.#executed });

@@ -167,7 +167,9 @@ export async function stageOrigin(options: {
 }
 
 /** The first state of a cluster that is founded from this verified snapshot, in key order. */
-export function originEntries(options: Omit<Parameters<typeof stageOrigin>[0], "cluster" | "staged">): AsyncIterable<Entry> {
+export function originEntries(
+  options: Omit<Parameters<typeof stageOrigin>[0], "cluster" | "staged">,
+): AsyncIterable<Entry> {
   const { charter, crypto, state, level } = options;
   const newLevel = charter?.settings.level ?? level;
   const store = newestEntries(state, { level, newLevel, revisionOffset: ORIGIN_REVISION_OFFSET });

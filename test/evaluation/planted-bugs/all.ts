@@ -31,6 +31,7 @@ import { SIGNING_BUGS } from "./signing.ts";
 import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
 import { SIMULATED_PROOF_BUGS } from "./simulated-proofs.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
+import { AUDIT_BUGS } from "./audit.ts";
 import { SNAPSHOT_BUGS } from "./snapshots.ts";
 import { STAMP_BUGS } from "./stamps.ts";
 import { STORAGE_BUGS } from "./storage.ts";
@@ -83,6 +84,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...STORAGE_BUGS,
   ...SNAPSHOT_BUGS,
   ...STAMP_BUGS,
+  ...AUDIT_BUGS,
   ...FOUNDING_BUGS,
   ...LEVEL_BUGS,
   ...TRANSACTION_BUGS,

@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { viewsBeside } from "../../../../client/files/view-file.ts";
-import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
+import { type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { encode } from "../../../../protocol/base/codec.ts";
 import type { Position } from "../../../../protocol/base/position.ts";
 import { clientIdOf, type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
@@ -90,6 +90,7 @@ interface Step {
 
 interface Ordering {
   readonly timestampMs?: number;
+  readonly upgrades?: boolean;
   /** Who signs the certificate; null for a batch that was fetched when it was decided. */
   readonly voters?: readonly number[] | null;
 }
@@ -123,14 +124,29 @@ export class History {
   put(key: string | Uint8Array, value: string | Uint8Array, ordering: Ordering = {}): History {
     const bytes = (given: string | Uint8Array) => (typeof given === "string" ? utf8(given) : given);
     const command = encodeCommand({ type: "put", key: bytes(key), value: bytes(value), ifRevision: null });
-    return this.#order("ordered", command, ordering);
+    return this.decide([this.request("ordered", command)], ordering);
   }
 
   administer(type: Statement["type"], body: Uint8Array): History {
+    return this.decide([this.request("administer", this.statement(type, body))], { upgrades: type === "upgrade" });
+  }
+
+  /** Signed by the administrator, for the next instance. */
+  statement(type: Statement["type"], body: Uint8Array): Uint8Array {
     const { signKey, signSeed } = readKeyFile(join(this.keys.directory, "admin.key"), "admin");
     const statement = { type, number: this.last + 1, notAfterMs: 2 * START_MS, body };
     const signed = signStatement(this.keys.cluster.id, statement, [{ signKey, sign: crypto.signer(signSeed) }]);
-    return this.#order("administer", encodeSignedStatement(signed), {});
+    return encodeSignedStatement(signed);
+  }
+
+  get client(): Digest {
+    return clientIdOf(crypto, readKeyFile(join(this.keys.directory, "client.key"), "client"));
+  }
+
+  /** For the next instance. */
+  request(kind: "ordered" | "administer", command: Uint8Array, client = this.client): Uint8Array {
+    const numbers = { session: START_MS, sequence: this.last + 1, ackedBelow: 0, deadlineMs: 0 };
+    return encodeRequest({ cluster: this.keys.cluster.id, client, ...numbers, kind, commands: [command] });
   }
 
   /** One instance and one view for each replica. */
@@ -233,15 +249,14 @@ export class History {
     return next.withChain(this.chain.extended(crypto, link) as ViewChain);
   }
 
-  #order(kind: "ordered" | "administer", command: Uint8Array, ordering: Ordering): History {
-    const { cluster, directory } = this.keys;
+  decide(requests: readonly Uint8Array[], ordering: Ordering = {}): History {
+    const { cluster } = this.keys;
     const instance = this.last + 1;
     const view = this.chain.newest;
     const { timestampMs = START_MS + 1_000 * instance, voters = view.mode === "cft" ? [] : [0, 1, 2] } = ordering;
-    const client = clientIdOf(crypto, readKeyFile(join(directory, "client.key"), "client"));
-    const numbers = { session: START_MS, sequence: instance, ackedBelow: 0, deadlineMs: 0 };
-    const request = encodeRequest({ cluster: cluster.id, client, ...numbers, kind, commands: [command] });
-    const batch = Uint8Array.from(encodeBatch({ instance, timestampMs, requests: [request] }));
+    const batch = Uint8Array.from(
+      encodeBatch({ instance, timestampMs, requests, upgrades: ordering.upgrades ?? false }),
+    );
     const batchDigest = crypto.sha256(batch);
     const { position: applied, entries: before } = this.#step(this.last);
     const digest = historyDigest(crypto, { cluster: cluster.id, instance, previous: applied.digest, batchDigest });

@@ -1,0 +1,140 @@
+import { describe, expect, it, vi } from "vitest";
+import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
+import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
+import { encodeNaming } from "../../../../protocol/governance/names.ts";
+import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { lease, put, remove, set, txn } from "../../service/store/fixture.ts";
+import { type History, START_MS } from "../snapshot/histories.ts";
+import { kv } from "../streams.ts";
+import { Audited, atLevel6, ordered } from "./audited.ts";
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const bob = newIdentity(crypto);
+const BOB = clientIdOf(crypto, bob);
+
+function named(history: History, name: string): History {
+  return history.administer("name", encodeNaming({ key: bytesOf(history.client), name }));
+}
+
+async function archived(make: (empty: History) => History) {
+  const audited = await Audited.create();
+  await audited.once(make(audited.history));
+  const log = async (...options: string[]): Promise<string[][]> => {
+    const { code, out, err } = await kv(["audit", "log", audited.directory, ...options]);
+    expect({ code, err }).toEqual({ code: 0, err: "" });
+    return out
+      .split("\n")
+      .slice(0, -1)
+      .map((line) => line.split("\t"));
+  };
+  return { audited, log, id: hex(audited.history.client).slice(0, 8) };
+}
+
+describe("kv audit log", () => {
+  const story = (empty: History): History => {
+    let history = atLevel6(ordered(empty, put("a/1", "at level 0"), remove("a/1")));
+    history = ordered(named(history, "alice/app"), txn([], [put("a/2", "x\ty\n"), put("b", "2")]));
+    history = ordered(named(history, "carol"), { type: "grantLease", id: lease("l"), seconds: 10 });
+    history = ordered(history, set("a/3", "leased", { lease: lease("l") }), { type: "compact", revision: 4 });
+    while (history.last < 60) history = history.decide([]);
+    return history;
+  };
+
+  it("names the writer of every change at every level, with the name of that time, also after compaction", async () => {
+    const { audited, log, id } = await archived(story);
+    const lines = await log();
+    expect(lines.filter((line) => line[3] !== "statement").map(([revision, , ...rest]) => [revision, ...rest])).toEqual(
+      [
+        ["1", id, "put", "a/1", "at level 0"],
+        ["2", id, "delete", "a/1"],
+        ["3", `alice/app (${id})`, "put", "a/2", "x\\ty\\n"],
+        ["3", `alice/app (${id})`, "put", "b", "2"],
+        ["4", `carol (${id})`, "put", "a/3", "leased"],
+        ["5", "(lease ended)", "delete", "a/3"],
+      ],
+    );
+    expect(lines[0]?.[1]).toBe("2030-01-01T00:00:01.000Z");
+    expect(lines[2]?.slice(2, 5)).toEqual([
+      audited.keys.file.administrators[0]?.slice(0, 8),
+      "statement",
+      expect.stringContaining("level"),
+    ]);
+    const json = (await log("-o", "json")).map(([line]) => JSON.parse(line as string));
+    expect(json[8]).toMatchObject({ type: "statement", statement: "name", refusal: null, instance: 9 });
+    expect(json[12]).toEqual({
+      ...{
+        type: "put",
+        key: "a/3",
+        value: "leased",
+        revision: "4",
+        createRevision: "4",
+        version: 1,
+        lease: hex(lease("l")),
+      },
+      ...{ timeMs: START_MS + 13_000, writer: hex(audited.history.client), writerName: "carol" },
+    });
+
+    const revisions = async (...options: string[]): Promise<string> =>
+      (await log(...options)).map(([first]) => first).join("");
+    expect(await revisions()).toBe("12-------33-45");
+    expect(await revisions("--prefix", "a/")).toBe("12345");
+    expect(await revisions("--key", "Yg==", "--base64")).toBe("3");
+    expect(await revisions("--writer", "alice")).toBe("33");
+    expect(await revisions("--writer", "carol")).toBe("4");
+    expect(await revisions("--writer", id.toUpperCase())).toBe("12334");
+    expect(await revisions("--writer", audited.keys.file.administrators[0] as string)).toBe("--------");
+    expect(await revisions("--since", "2030-01-01T00:00:02Z", "--until", "2030-01-01T01:00:10+01:00")).toBe(
+      "2-------33",
+    );
+    expect(await revisions("--from-revision", "3", "--to-revision", "4")).toBe("33-4");
+    expect((await log("--key", "b", "--keys-only"))[0]).toHaveLength(5);
+  });
+
+  it("shows a statement once, in its place, and only if administrators have signed it", async () => {
+    const grant = encodeGrant({
+      keys: new Uint8Array([...bob.signKey, ...bob.boxKey]),
+      expiresMs: 0,
+      read: [],
+      write: [""],
+    });
+    const { log } = await archived((empty) => {
+      const signed = empty.statement("grant", grant);
+      const write = (history: History, key: string, client = history.client) =>
+        history.request("ordered", encodeStoreCommand(put(key, "v")), client);
+      const forged = Buffer.from(empty.statement("revoke", bytesOf(BOB)));
+      forged.fill(7, forged.length - 8);
+      const sent = (bytes: Uint8Array, client: string) =>
+        empty.request("administer", bytes, crypto.sha256(utf8(client)));
+      const first = empty.decide([
+        write(empty, "before"),
+        sent(signed, "1"),
+        sent(signed, "2"),
+        sent(forged, "3"),
+        write(empty, "after", BOB),
+      ]);
+      return first.decide([first.request("administer", signed)]).administer("revoke", utf8("no number"));
+    });
+    expect((await log()).map((line) => line[4])).toEqual([
+      "before",
+      expect.stringMatching(/^grant rights to client/),
+      "after",
+      expect.stringMatching(/^refused/),
+    ]);
+  });
+
+  it.each([
+    ["--since", "yesterday"],
+    ["--since", "2030-02-30"],
+    ["--until", "2030-01-01T12:00"],
+    ["--writer", "Alice Smith"],
+    ["--from-revision", "-1"],
+  ])("refuses %s %s", async (option, value) => {
+    expect(await kv(["audit", "log", "archive", option, value])).toMatchObject({
+      code: 2,
+      err: expect.stringContaining(option),
+    });
+  });
+});
