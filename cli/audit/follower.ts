@@ -232,7 +232,10 @@ export class Follower {
   async #stop(other: OtherHistory): Promise<never> {
     const why = `the cluster has proven another history up to instance ${other.instance} than the archive has`;
     await this.#options.archive.addOtherHistory(other).catch((error: Error) => {
-      throw new CommandExit(EXIT.REFUSED, `${why}, and ${error.message}; run the command again to keep the proof [OTHER_HISTORY]`);
+      throw new CommandExit(
+        EXIT.REFUSED,
+        `${why}, and ${error.message}; run the command again to keep the proof [OTHER_HISTORY]`,
+      );
     });
     throw otherHistory(why);
   }

@@ -225,7 +225,8 @@ class Walk {
   }
 
   async #fromFirstState(digest: Digest): Promise<void> {
-    if (digest !== this.#cluster.genesis) return this.#find("damage", "the log does not begin with the cluster file in it");
+    if (digest !== this.#cluster.genesis)
+      return this.#find("damage", "the log does not begin with the cluster file in it");
     const options = { ...this.#archive, clusterFile: this.#archive.tail.clusterFile };
     const lacking = lackingFile(options);
     if (lacking) return this.#find("missing", `${lacking} is missing, which has the cluster's first state`);

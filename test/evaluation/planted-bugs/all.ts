@@ -2,6 +2,7 @@
 import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
 import { ATTACHED_READY_BUGS } from "./attached-ready.ts";
+import { AUDIT_BUGS } from "./audit.ts";
 import { BALLOT_BUGS } from "./ballots.ts";
 import { CONSOLE_BUGS } from "./console.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
@@ -31,7 +32,6 @@ import { SIGNING_BUGS } from "./signing.ts";
 import { SIMULATED_CLIENT_BUGS } from "./simulated-clients.ts";
 import { SIMULATED_PROOF_BUGS } from "./simulated-proofs.ts";
 import { SIMULATED_STORE_BUGS } from "./simulated-store.ts";
-import { AUDIT_BUGS } from "./audit.ts";
 import { SNAPSHOT_BUGS } from "./snapshots.ts";
 import { STAMP_BUGS } from "./stamps.ts";
 import { STORAGE_BUGS } from "./storage.ts";

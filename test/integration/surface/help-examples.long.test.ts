@@ -118,7 +118,10 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv snapshot salvage/, { place: "alone", stopped: 3 }],
   [/^kv snapshot (verify|dump)/, { before: "[ -f backup.qsnap ] || kv snapshot save backup.qsnap" }],
   [/^kv audit follow archive$/, { until: /^following/m }],
-  [/^kv audit (check|log)/, { before: "kv put greeting v --receipt greeting.receipt; kv audit follow archive --once" }],
+  [
+    /^kv audit (check|log)/,
+    { before: "rm -f greeting.receipt; kv put greeting v --receipt greeting.receipt; kv audit follow archive --once" },
+  ],
   [/^kv snapshot save/, { before: "rm -f backup.qsnap" }],
   [
     /^kv recover.*--wait/,
