@@ -8,7 +8,8 @@ export interface ShownStamp extends Stamped {
 
 export const STAMP_HEADINGS = ["TIME", "WRITER"];
 /** For the help of the commands. */
-export const STAMP_FIELDS = '"timeMs", "writer" (a client id, or null if a lease ended) and, if it has one, "writerName"';
+export const STAMP_FIELDS =
+  '"timeMs", "writer" (a client id, or null if a lease ended) and, if it has one, "writerName"';
 
 /** Nothing for a version without a stamp. */
 export function stampFields({ timeMs, writer = null, writerName }: ShownStamp): object {

@@ -58,6 +58,8 @@ test("reads need the right to read, writes that to write, and a compaction needs
 test("commands without keys need no rights to keys", () => {
   const commands: StoreCommand[] = [
     { type: "level" },
+    { type: "now" },
+    { type: "name", client: new Uint8Array(32) },
     { type: "history" },
     { type: "noop", payload: utf8(""), replyBytes: 0 },
     { type: "unwatch", sequence: 1 },
