@@ -48,6 +48,11 @@ function placeInPage(link: number): number {
   return placeOf(link) & (PAGE_HASHES - 1);
 }
 
+/** Frees a long-lived buffer at the next minor garbage collection, instead of a full one. It is empty afterwards. */
+export function release(buffer: ArrayBuffer): void {
+  structuredClone(buffer, { transfer: [buffer] });
+}
+
 /** Two views of the same memory. */
 interface HashPage {
   readonly words: Int32Array;
@@ -256,6 +261,7 @@ export class Tree {
     if (NODE_WORDS * leaf === this.#nodes.length) {
       const larger = new Int32Array(NODE_WORDS * (leaf + (leaf >> 2) + 64));
       larger.set(this.#nodes);
+      release(this.#nodes.buffer);
       this.#nodes = larger;
     }
     if (placeOf(~leaf) >> PAGE_BITS === this.#pages.length) {

@@ -2,7 +2,8 @@
  * The changes that a start has loaded for one tree, in their order. Putting them into the tree at once would make the
  * start half as long again, and a Map would fill the heap.
  */
-import { bufferOver, type Digest, latin1Slice } from "../../protocol/base/bytes.ts";
+import { type Digest, latin1Slice } from "../../protocol/base/bytes.ts";
+import { release } from "../../protocol/proofs/tree.ts";
 import { HASH_BYTES, writeText } from "../../protocol/proofs/tree-hashes.ts";
 
 /** A key with the hash of its leaf, or with null if it was deleted. */
@@ -15,7 +16,7 @@ const CHANGE_BYTES = HASH_BYTES + 1;
 const POINTER_BYTES = 12;
 
 export class LoadedChanges {
-  readonly #pages: { readonly keys: string[]; readonly hashes: Uint8Array }[] = [];
+  readonly #pages: { readonly keys: string[]; readonly hashes: Uint8Array<ArrayBuffer> }[] = [];
 
   get memoryBytes(): { readonly heap: number; readonly arrays: number } {
     const changes = this.#pages.length * PAGE_CHANGES;
@@ -25,20 +26,21 @@ export class LoadedChanges {
   add(key: string, hash: Digest | null): void {
     let page = this.#pages[this.#pages.length - 1];
     if (page === undefined || page.keys.length === PAGE_CHANGES) {
-      page = { keys: [], hashes: bufferOver(new Uint8Array(CHANGE_BYTES * PAGE_CHANGES)) };
+      page = { keys: [], hashes: Buffer.alloc(CHANGE_BYTES * PAGE_CHANGES) };
       this.#pages.push(page);
     }
     if (hash !== null) page.hashes[writeText(page.hashes, CHANGE_BYTES * page.keys.length, hash)] = 1;
     page.keys.push(key);
   }
 
-  /** Forgets each page when it has given its changes. */
+  /** Frees each page when it has given its changes, so that the tree can use the memory. */
   *take(): Generator<LeafChange> {
     for (let page = this.#pages.shift(); page !== undefined; page = this.#pages.shift()) {
       for (const [index, key] of page.keys.entries()) {
         const end = CHANGE_BYTES * index + HASH_BYTES;
         yield [key, page.hashes[end] === 1 ? latin1Slice(page.hashes, end - HASH_BYTES, end) : null];
       }
+      release(page.hashes.buffer);
     }
   }
 }

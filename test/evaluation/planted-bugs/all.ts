@@ -12,6 +12,7 @@ import { EVIDENCE_BUGS } from "./evidence.ts";
 import { FOLLOWER_BUGS } from "./followers.ts";
 import { FOUNDING_BUGS } from "./founding.ts";
 import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
+import { HASH_TREE_BUGS } from "./hash-trees.ts";
 import { LEASE_BUGS } from "./leases.ts";
 import { LEVEL_BUGS } from "./levels.ts";
 import { LIVENESS_BUGS } from "./liveness.ts";
@@ -78,6 +79,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...ADDRESS_BUGS,
   ...ATTACHED_READY_BUGS,
   ...BALLOT_BUGS,
+  ...HASH_TREE_BUGS,
   ...DEPLOYMENT_BUGS,
   ...VOUCHING_BUGS,
   ...ONE_ANSWER_BUGS,

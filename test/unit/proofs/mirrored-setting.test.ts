@@ -3,8 +3,12 @@ import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { parseStatus } from "../../../cli/cluster/replica-status.ts";
 import { statusJson, statusTable } from "../../../cli/cluster/status-text.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { loadServerConfig, parseNodeFile } from "../../../server/config.ts";
 import { Metrics } from "../../../server/network/admin/metrics.ts";
+import { Trees } from "../../../server/proofs/trees.ts";
+import { loadedExecutor } from "../../../server/replica/recover.ts";
+import type { Storage } from "../../../storage/base/contract.ts";
 import { Parties } from "../cli/party/parties.ts";
 import { kv, temporaryFolder } from "../cli/streams.ts";
 
@@ -60,6 +64,18 @@ describe("the setting", () => {
     await init("--mode", "cft");
     appendFileSync(nodeFile(), "mirrored: [pub/]\n");
     expect(() => mirroredIn(nodeFile())).toThrow("in crash mode");
+  });
+
+  test("is refused for a service that does not tell of its changes, which would get the heads of an empty store", async () => {
+    await init();
+    const { cluster } = loadServerConfig(nodeFile(), { env: {} });
+    const applied = { instance: 0, digest: cluster.genesis, timestampMs: 0 };
+    const storage = { state: { applied, get: () => undefined } } as unknown as Storage;
+    const service = () => ({ load: () => {}, execute: (command: Uint8Array) => command, query: () => null });
+    const listener = new Trees(nodeCrypto, ["pub/"]);
+    await expect(loadedExecutor({ crypto: nodeCrypto, cluster, storage, service, listener })).rejects.toThrow(
+      "only the key-value store can be mirrored",
+    );
   });
 
   test("is each party's own choice, and no part of the fingerprint", async () => {
