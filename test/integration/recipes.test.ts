@@ -1,7 +1,8 @@
-/** The cache of examples/recipes/ with real replicas. The other recipes are in recipes.long.test.ts. */
+/** The cache and the signed values of examples/recipes/ with real replicas. The other recipes are in recipes.long.test.ts. */
 import { expect, test } from "vitest";
-import { type Kv, op } from "../../client/index.ts";
+import { type Kv, newIdentity, op } from "../../client/index.ts";
 import { Cache } from "../../examples/recipes/cache.ts";
+import { getSigned, putSigned } from "../../examples/recipes/signed-values.ts";
 import { PATIENT, TestCluster, until } from "./cluster.ts";
 import { isBack } from "./leadership.ts";
 
@@ -69,4 +70,36 @@ test("a cache that follows a watch equals the store at every revision, while a r
     for await (const { key, value } of kv.range({ prefix: "cache/", revision })) stored.set(key, value);
     expect(new Map([...entries].sort()), `at revision ${revision}`).toEqual(new Map([...stored].sort()));
   }
+});
+
+test("a signed value is accepted only from its writer, for its key, its cluster and its version", async () => {
+  const cluster = await TestCluster.start(PATIENT);
+  const by = { genesis: "ab".repeat(32), identity: newIdentity() };
+  const kv = await cluster.connect({ identity: by.identity });
+  const read = (key: string, genesis = by.genesis) => getSigned(kv, genesis, key);
+  const stored = async (): Promise<string> => (await kv.get("motd"))?.value ?? "";
+  expect(await read("motd")).toBeNull();
+  const first = await putSigned(kv, by, "motd", "");
+  const creation = await stored();
+  expect(await read("motd")).toEqual({ value: "", signer: kv.clientId, replaces: 0n });
+  await putSigned(kv, by, "motd", "grüße\n\n— two");
+  const second = await stored();
+  expect(await read("motd")).toEqual({ value: "grüße\n\n— two", signer: kv.clientId, replaces: first });
+  await expect(read("motd", "cd".repeat(32))).rejects.toThrow("the signature is not for");
+
+  // Lying replicas can write in the client's name, as these puts do, but they have only its old signatures.
+  const forgeries = [
+    ["motd", creation, "signed for another version"],
+    ["motd", second, "signed for another version"],
+    ["motd", second.replace(/^value .*/m, "value ZXZpbA=="), "the signature is not for"],
+    ["motd", "plain", "no signed note"],
+    ["other", creation, "the signature is not for"],
+  ] as const;
+  for (const [key, value, why] of forgeries) {
+    await kv.put(key, value);
+    await expect(read(key)).rejects.toThrow(why);
+  }
+  await kv.delete("motd");
+  await (await cluster.connect({ identity: newIdentity() })).put("motd", creation);
+  await expect(read("motd")).rejects.toThrow("is not its signer");
 });
