@@ -9,7 +9,7 @@ const tops = ["protocol", "files", "storage", "client", "cli", "server", "exampl
 
 function sources(directory: string): string[] {
   return readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && entry.name.endsWith(".ts"))
+    .filter((entry) => entry.isFile() && (directory === "examples" ? /\.(?:ts|mjs)$/ : /\.ts$/).test(entry.name))
     .map((entry) => relative(root, join(entry.parentPath, entry.name)));
 }
 
@@ -178,7 +178,9 @@ describe("layering", () => {
       .flatMap(([file, text]) => imports(text).map((specifier) => `${file} imports ${specifier}`));
     expect(used.length).toBeGreaterThan(3);
     expect(
-      used.filter((line) => !/ imports (?:quorate\/(?:client|verify|server)|node:[a-z]+|\.\/[a-z-]+\.ts)$/.test(line)),
+      used.filter(
+        (line) => !/ imports (?:quorate\/(?:client|verify|server)|node:[a-z_]+|\.\/[a-z-]+\.(?:ts|mjs))$/.test(line),
+      ),
     ).toEqual([]);
   });
 
