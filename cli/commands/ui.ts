@@ -30,7 +30,8 @@ export function uiCommand(io: Io): Command {
       helpTail({
         notes:
           "The page talks to the replicas itself, with your client key, and checks their answers. The address contains a secret token, so\n" +
-          "give it to nobody. If kv dev runs the cluster, the page can also stop replicas or make them lie.\n" +
+          "give it to nobody. It also gets receipts, and checks files like kv verify.\n" +
+          "If kv dev runs the cluster, the page can also stop replicas or make them lie.\n" +
           "Grants, proposals and the record need a client that may read every key, or --identity admin.key. An administrator's key\n" +
           "never enters the browser: the page then gets client.key beside the cluster file, if there is one. The console signs nothing.",
         examples: ["kv ui", "kv ui --no-open --port 7999"],

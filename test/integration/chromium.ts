@@ -161,6 +161,29 @@ export class Browser {
     await until(() => this.#look<true>(step), { what });
   }
 
+  /** Returns the folder into which the page's downloads go from now on. A file appears there when it is complete. */
+  async downloads(): Promise<string> {
+    const downloadPath = temporaryFolder();
+    await this.call("Browser.setDownloadBehavior", { behavior: "allow", downloadPath });
+    return downloadPath;
+  }
+
+  /** Chooses files in a field for files. */
+  async choose(selector: string, files: readonly string[]): Promise<void> {
+    const { result } = await this.call("Runtime.evaluate", {
+      expression: `document.querySelector(${JSON.stringify(selector)})`,
+    });
+    await this.call("DOM.setFileInputFiles", { objectId: (result as { objectId: string }).objectId, files });
+  }
+
+  /** Drops files on the page. */
+  async drop(files: readonly string[]): Promise<void> {
+    const data = { items: [], files, dragOperationsMask: 1 };
+    for (const type of ["dragEnter", "dragOver", "drop"]) {
+      await this.call("Input.dispatchDragEvent", { type, x: 100, y: 200, data });
+    }
+  }
+
   async picture(): Promise<Buffer> {
     const { data } = await this.call("Page.captureScreenshot", { format: "png" });
     return Buffer.from(data as string, "base64");

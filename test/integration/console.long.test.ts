@@ -1,7 +1,11 @@
 /** `kv ui` in a real browser, beside a cluster of `kv dev`: what the page shows, what its buttons do, and that data stays text. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { connect } from "../../client/index.ts";
+import { connect, connectAdministration, identityFromKeyFile } from "../../client/index.ts";
+import { hex, utf8 } from "../../protocol/base/bytes.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { parseReceipt, receiptText } from "../../protocol/proofs/receipt.ts";
 import { Browser, CHROMIUM_MISSING } from "./chromium.ts";
 import { freeBasePort, temporaryFolder, until } from "./cluster.ts";
 import { compiled, Program } from "./programs.ts";
@@ -24,7 +28,7 @@ async function start() {
   const browser = await Browser.start();
   onTestFinished(() => browser.close());
   await browser.open(url);
-  return { browser, kv, ui, url };
+  return { browser, directory, kv, ui, url };
 }
 
 test("the page shows the cluster and its keys, changes them safely, and finds a replica that lies", {
@@ -190,4 +194,95 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.open(url);
   await browser.shows(/All four replicas agree/);
   expect(await ui.kill("SIGINT")).toEqual({ code: 0, signal: null });
+});
+
+/** The receipt of a quorum that lies: the same members sign another value. */
+function forged(text: string, directory: string): string {
+  const parts = parseReceipt(text);
+  const note = parts.text.replace(/\w{64}\n$/, `${hex(nodeCrypto.sha256(utf8("blue")))}\n`);
+  const signatures = parts.signatures.map((line) => {
+    const keyFile = join(directory, `replica-${line.name.split("/")[2]}`, "replica.key");
+    const { signSeed } = identityFromKeyFile(readFileSync(keyFile, "utf8"));
+    return { ...line, signature: nodeCrypto.signer(signSeed)(utf8(note)) };
+  });
+  return receiptText({ text: note, signatures, values: [utf8("blue")] });
+}
+
+test("the page shows writers, gives receipts, and checks files", { timeout: 400_000 }, async ({ skip }) => {
+  skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
+  const { browser, directory, kv } = await start();
+  const administration = await connectAdministration({
+    cluster: join(directory, "cluster.json"),
+    administrators: [join(directory, "admin.key")],
+    timeoutMs: 20_000,
+  });
+  onTestFinished(() => administration.close());
+  await administration.name(kv.clientId, "shop/app");
+  const stamp = `by shop/app \\(${kv.clientId.slice(0, 8)}\\) · \\d+ \\w+ \\d{4}`;
+  await browser.shows(/All four replicas agree/);
+  await browser.press("Keys");
+  await until(
+    async () => {
+      await kv.put("news", "1");
+      return new RegExp(`Changes of all keys[\\s\\S]*news\\s+1\\s+${stamp}`).test(await browser.text()) || null;
+    },
+    { everyMs: 500, what: "the change with its stamp" },
+  );
+
+  const first = await kv.put("color", HTML);
+  await kv.delete("color");
+  const [deleted, newest] = [first.revision + 1n, (await kv.put("color", "red")).revision];
+  await browser.go(`#key/${Buffer.from("color").toString("base64url")}`);
+  await browser.shows(new RegExp(`3 bytes\\s+${stamp}[\\s\\S]*deleted\\s+${stamp}`));
+  let folder = await browser.downloads();
+  const downloaded = (name: string) =>
+    until(() => (existsSync(join(folder, name)) ? join(folder, name) : null), { what: name });
+  const receiptOf = async (revision: bigint): Promise<string> => {
+    await browser.press(`Download a receipt for revision ${revision}`);
+    return await downloaded(`color-${revision}.receipt`);
+  };
+  const receipts = [await receiptOf(first.revision), await receiptOf(deleted)];
+
+  // Without the history, only the version that is still the newest gets a receipt.
+  await kv.raiseRevision(newest + 100n);
+  folder = await browser.downloads();
+  await browser.press(`Download a receipt for revision ${first.revision}`);
+  await browser.shows(/can get no receipt: it was compacted/);
+  const red = await receiptOf(newest);
+
+  // A file may be dropped on any page.
+  await browser.drop(receipts);
+  const page = await browser.shows(
+    /is valid\s+proves\s+the key "color" existed[\s\S]*\(shop\/app\)[\s\S]*deleted in revision/,
+  );
+  expect(page).toContain(HTML.replaceAll('"', '\\"'));
+  expect(page).toContain("What a receipt does not prove");
+  expect(await browser.ask("document.querySelectorAll('main img, main script').length")).toBe(0);
+
+  const text = readFileSync(red, "utf8");
+  const saved = (name: string, content: string | Uint8Array): string => {
+    writeFileSync(join(folder, name), content);
+    return join(folder, name);
+  };
+  const check = async (files: readonly string[], pattern: RegExp): Promise<void> => {
+    await browser.press("Clear");
+    await browser.choose("#files", files);
+    await browser.shows(pattern);
+  };
+  await check(
+    [
+      saved("windows", Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le")),
+      saved("changed", text.replace(/^time 1/m, "time 2")),
+      saved("empty", ""),
+      saved("large", Buffer.alloc(21 * 2 ** 20)),
+    ],
+    /windows is valid[\s\S]*"color" = "red"[\s\S]*changed is NOT valid: the signature.*\s+empty is NOT valid.*\s+large is NOT valid: the file is larger/,
+  );
+  const liars = /(?:replica \d, key \w{8}: signed both notes\s+){3}/.source;
+  await check(
+    [red, saved("blue", forged(text, directory))],
+    new RegExp(`receipt and blue contradict each other[\\s\\S]*${liars}`),
+  );
+  await browser.press("Download the evidence");
+  await check([await downloaded("contradiction.evidence")], new RegExp(`is valid evidence[\\s\\S]*${liars}`));
 });

@@ -15,7 +15,7 @@ export type GovernancePlace =
   /** Null for the newest page. */
   | { readonly type: "record"; readonly before: number | null };
 
-export type Place = { readonly type: "cluster" } | KeysPlace | GovernancePlace;
+export type Place = { readonly type: "cluster" } | { readonly type: "verify" } | KeysPlace | GovernancePlace;
 
 export function isOfKeys(place: Place): place is KeysPlace {
   return ["keys", "changes", "new", "key"].includes(place.type);
@@ -51,6 +51,7 @@ export function placeIn(hash: string): Place {
     case "parties":
     case "grants":
     case "proposals":
+    case "verify":
     case "changes":
     case "new":
       return { type };

@@ -1,13 +1,15 @@
 /** Shows the changes of all keys with a prefix, as they happen. */
-import type { Kv } from "../../../client/browser.ts";
+import type { Stamped } from "../../../client/browser.ts";
 import { addressOf } from "./address.ts";
 import { button, make, set, write } from "./dom.ts";
+import type { Stamps } from "./stamps.ts";
+import type { Store } from "./store.ts";
 import { lineOf } from "./value-text.ts";
 
 const SHOWN = 60;
 const DRAW_MS = 250;
 
-interface Seen {
+interface Seen extends Stamped {
   readonly revision: bigint;
   readonly key: Uint8Array;
   /** Null if the key was deleted. */
@@ -16,6 +18,7 @@ interface Seen {
 
 export class ChangesView {
   readonly element: HTMLElement;
+  readonly #stamps: Stamps;
   readonly #stop = new AbortController();
   readonly #list = make("ol", { class: "changes" });
   readonly #state: HTMLElement;
@@ -26,7 +29,8 @@ export class ChangesView {
   #drawn = 0;
   #paused = false;
 
-  constructor(kv: Kv<Uint8Array>, prefix: Uint8Array) {
+  constructor(store: Store, prefix: Uint8Array) {
+    this.#stamps = store.stamps;
     const which = prefix.length === 0 ? "all keys" : `keys that begin with ${lineOf(prefix)}`;
     this.#state = make("p", { class: "quiet" }, `Waiting for changes of ${which}…`);
     this.element = make(
@@ -37,7 +41,7 @@ export class ChangesView {
       this.#list,
     );
     this.#timer = setInterval(() => this.#draw(), DRAW_MS);
-    void this.#follow(kv, prefix, which);
+    void this.#follow(store, prefix, which);
   }
 
   close(): void {
@@ -51,12 +55,13 @@ export class ChangesView {
     write(this.#pause, this.#paused ? "Continue" : "Pause");
   }
 
-  async #follow(kv: Kv<Uint8Array>, prefix: Uint8Array, which: string): Promise<void> {
+  async #follow({ kv }: Store, prefix: Uint8Array, which: string): Promise<void> {
     try {
-      for await (const change of kv.watch({ prefix, signal: this.#stop.signal })) {
+      for await (const change of kv.watch({ prefix, stamps: true, signal: this.#stop.signal })) {
         if (this.#count++ === 0) write(this.#state, `Changes of ${which}, the newest first`);
         const value = change.type === "put" ? change.value : null;
-        this.#seen.push({ revision: change.revision, key: change.keyBytes, value });
+        const { revision, keyBytes: key, writer = null, timeMs = null } = change;
+        this.#seen.push({ revision, key, value, writer, timeMs });
         if (this.#seen.length > 2 * SHOWN) this.#seen = this.#seen.slice(-SHOWN);
       }
     } catch (error) {
@@ -69,13 +74,14 @@ export class ChangesView {
     this.#drawn = this.#count;
     const newest = this.#seen.slice(-SHOWN).reverse();
     this.#list.replaceChildren(
-      ...newest.map(({ revision, key, value }) =>
+      ...newest.map(({ revision, key, value, ...stamp }) =>
         make(
           "li",
           { class: value ? "put" : "delete" },
           make("span", { class: "revision" }, String(revision)),
           make("a", { href: addressOf({ type: "key", key }) }, lineOf(key)),
           make("span", { class: "value" }, value ? lineOf(value, 80) : "deleted"),
+          this.#stamps.line(stamp),
         ),
       ),
     );

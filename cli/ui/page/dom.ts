@@ -1,5 +1,8 @@
 /** Creates elements of the page. Texts always become text nodes, never HTML. */
 
+/** The browser may read a file's address only after the click has returned. */
+const DOWNLOAD_MS = 60_000;
+
 export type Child = Node | string | null;
 
 export interface Attributes {
@@ -43,6 +46,21 @@ export function button(label: string, onClick: () => void, attributes: Attribute
   const element = make("button", { type: "button", ...attributes }, label);
   element.addEventListener("click", onClick);
   return element;
+}
+
+/** In the browser's time zone. A liar's time may be too large for a `Date`. */
+export function time(ms: number): HTMLElement {
+  const date = new Date(ms);
+  if (Number.isNaN(date.getTime())) return make("time", {}, String(ms));
+  const text = date.toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "long" });
+  return make("time", { datetime: date.toISOString(), title: date.toISOString() }, text);
+}
+
+export function download(name: string, text: string): void {
+  // With the type of a text, some browsers would add ".txt" to the name.
+  const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
+  make("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
 }
 
 /** Leaves an equal text alone, so that screen readers and selections are not disturbed. */

@@ -4,8 +4,9 @@
  * - A key keeps its lease.
  * - Typed text disappears only when it is saved, or when the user discards it.
  */
-import { ConflictError, type Entry, type Kv, type Put, UnknownOutcomeError } from "../../../client/browser.ts";
+import { ConflictError, type Entry, type Put, UnknownOutcomeError } from "../../../client/browser.ts";
 import { button, make, set, write } from "./dom.ts";
+import type { Store } from "./store.ts";
 import { bytesIn, charactersOf, LABELS, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
 import { VersionsView } from "./versions-view.ts";
 
@@ -33,7 +34,7 @@ interface Base {
 
 export class EntryView {
   readonly element: HTMLElement;
-  readonly #kv: Kv<Uint8Array>;
+  readonly #store: Store;
   readonly #context: Context;
   readonly #stop = new AbortController();
   readonly #name = make("input", {
@@ -73,11 +74,11 @@ export class EntryView {
   #reading = Promise.resolve();
 
   /** With a null `key`, the view creates a new one. */
-  constructor(kv: Kv<Uint8Array>, key: Uint8Array | null, context: Context) {
-    this.#kv = kv;
+  constructor(store: Store, key: Uint8Array | null, context: Context) {
+    this.#store = store;
     this.#key = key;
     this.#context = context;
-    this.#versions = key && new VersionsView(kv, key);
+    this.#versions = key && new VersionsView(store, key);
     const title = key ? make("h2", { class: "key" }, lineOf(key, 4_096)) : make("h2", {}, "New key");
     const form = make(
       "form",
@@ -149,7 +150,7 @@ export class EntryView {
     const key = this.#key;
     if (!key) return;
     try {
-      const entry = await this.#kv.get(key);
+      const entry = await this.#store.kv.get(key, { stamps: true });
       if (this.#stop.signal.aborted) return;
       // The new value may be the typed one: the user has saved it, and the answer is late.
       const isTyped = entry !== null && shownValue(entry.value).text === this.#value.value;
@@ -189,7 +190,8 @@ export class EntryView {
     }
     const part = complete ? "" : " · only the beginning is shown";
     const { value, modRevision, version } = entry;
-    write(this.#about, `revision ${modRevision} · version ${version} · ${sizeText(value.length)}${part}`);
+    const about = `revision ${modRevision} · version ${version} · ${sizeText(value.length)}${part}`;
+    this.#about.replaceChildren(about, this.#store.stamps.line(entry) ?? "");
   }
 
   /** Only the versions say which lease the key has. */
@@ -210,7 +212,12 @@ export class EntryView {
     }
     try {
       let begun = false;
-      for await (const change of this.#kv.watch({ key, keysOnly: true, progress: true, signal: this.#stop.signal })) {
+      for await (const change of this.#store.kv.watch({
+        key,
+        keysOnly: true,
+        progress: true,
+        signal: this.#stop.signal,
+      })) {
         // The key may have changed between the first read and the beginning of the watch.
         const changed = change.type === "progress" ? !begun : change.revision > this.#base.revision;
         begun = true;
@@ -237,7 +244,10 @@ export class EntryView {
     const key = this.#key ?? new TextEncoder().encode(name);
     const { revision, lease } = this.#base;
     await this.#do(async () => {
-      const saved = await this.#kv.put(key, value, { ifRevision: revision, ...(lease === null ? {} : { lease }) });
+      const saved = await this.#store.kv.put(key, value, {
+        ifRevision: revision,
+        ...(lease === null ? {} : { lease }),
+      });
       this.#read0 = text;
       this.#name0 = name;
       this.#noteTyped();
@@ -260,7 +270,7 @@ export class EntryView {
     }
     this.#calm();
     await this.#do(async () => {
-      await this.#kv.delete(key, { ifRevision: this.#base.revision });
+      await this.#store.kv.delete(key, { ifRevision: this.#base.revision });
       this.#base = { revision: 0n, lease: null };
       if (this.element.isConnected) location.hash = this.#context.list;
     });

@@ -1,10 +1,10 @@
 /** The second page of the console: the store as folders and keys. */
-import type { Kv } from "../../../client/browser.ts";
 import { addressOf, type KeysPlace, placeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import { EntryView } from "./entry-view.ts";
 import { type Item, parentOf, readFolder } from "./folders.ts";
+import type { Store } from "./store.ts";
 import { lineOf, textIn } from "./value-text.ts";
 
 const STEP = 50;
@@ -16,7 +16,7 @@ const ALL_KEYS = "all keys";
 
 export class KeysView {
   readonly element: HTMLElement;
-  readonly #kv: Kv<Uint8Array>;
+  readonly #store: Store;
   readonly #field = make("input", {
     type: "search",
     id: "prefix",
@@ -44,8 +44,8 @@ export class KeysView {
   #reading = 0;
   #open: { readonly address: string; readonly view: EntryView | ChangesView } | null = null;
 
-  constructor(kv: Kv<Uint8Array>) {
-    this.#kv = kv;
+  constructor(store: Store) {
+    this.#store = store;
     this.#field.addEventListener("input", () => {
       const { hash } = location;
       clearTimeout(this.#typingTimer);
@@ -140,14 +140,14 @@ export class KeysView {
     const view =
       place.type === "key" || place.type === "new"
         ? (this.#drafts.get(address) ?? this.#entryView(place, list))
-        : new ChangesView(this.#kv, this.#prefix);
+        : new ChangesView(this.#store, this.#prefix);
     this.#open = { address, view };
     const back = make("a", { class: "back", href: list }, "Back to the keys");
     this.#right.replaceChildren(back, view.element);
   }
 
   #entryView(place: Extract<KeysPlace, { type: "key" | "new" }>, list: string): EntryView {
-    const view: EntryView = new EntryView(this.#kv, place.type === "key" ? place.key : null, {
+    const view: EntryView = new EntryView(this.#store, place.type === "key" ? place.key : null, {
       prefix: this.#field.value,
       list,
       changed: () => this.#open && this.#read(this.#wanted),
@@ -172,7 +172,7 @@ export class KeysView {
     this.#wanted = wanted;
     const reading = ++this.#reading;
     const isCurrent = (): boolean => reading === this.#reading;
-    readFolder(this.#kv, this.#prefix, wanted)
+    readFolder(this.#store.kv, this.#prefix, wanted)
       .then(
         (got) => isCurrent() && this.#show(got),
         (error: Error) => isCurrent() && this.#tell(error.message),

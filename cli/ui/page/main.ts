@@ -16,6 +16,8 @@ import { KeysView } from "./keys-view.ts";
 import { pictureOf } from "./picture.ts";
 import { measure } from "./probe.ts";
 import { Server, TokenMissing, takeToken, tokenIn } from "./server.ts";
+import { Stamps } from "./stamps.ts";
+import { VerifyView } from "./verify-view.ts";
 
 const INTERVAL_MS = 1_000;
 const HIDDEN_INTERVAL_MS = 10_000;
@@ -69,6 +71,17 @@ function sizesOf({ cluster: { f, mode, members } }: ClusterAnswer) {
   return { ...sizes, quorum: quorumOf(sizes), weakQuorum: weakQuorumOf(sizes) };
 }
 
+/** Anywhere on the page: otherwise the browser would leave the console to show the file. */
+function onDroppedFiles(take: (files: File[]) => void): void {
+  addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
+  addEventListener("drop", (event) => {
+    const files = [...(event.dataTransfer?.files ?? [])];
+    if (files.length === 0) return;
+    event.preventDefault();
+    take(files);
+  });
+}
+
 class Page {
   readonly #server: Server;
   readonly #cluster: ClusterAnswer;
@@ -78,6 +91,8 @@ class Page {
   readonly #readMs = new Series();
   readonly #view: ClusterView;
   readonly #governance: GovernanceView;
+  readonly #verify: VerifyView;
+  #stamps: Stamps | null = null;
   #kv: Kv<Uint8Array> | null = null;
   #keys: KeysView | null = null;
   #problem: string | null = null;
@@ -103,6 +118,15 @@ class Page {
     byId("cluster-page").replaceChildren(this.#view.element);
     this.#governance = new GovernanceView(server, cluster.options);
     byId("governance-page").replaceChildren(this.#governance.element);
+    this.#verify = new VerifyView({
+      trusted: async () => ({ cluster: cluster.cluster, views: bytesOf((await server.cluster()).views) }),
+      names: (writers) => this.#names(writers),
+    });
+    byId("verify-page").replaceChildren(this.#verify.element);
+    onDroppedFiles((files) => {
+      location.hash = "#verify";
+      this.#verify.add(files);
+    });
     write(byId("name"), `cluster ${cluster.cluster.clusterId.slice(0, 8)}`);
     addEventListener("hashchange", () => this.#route());
     // The browser asks the user before it closes or loads the page.
@@ -111,18 +135,25 @@ class Page {
     this.#route();
   }
 
+  async #names(writers: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    const named = await Promise.all(writers.map(async (key) => ({ key, name: await this.#stamps?.nameOf(key) })));
+    const all = [...named, ...(this.#report?.parties.members ?? [])];
+    return new Map(all.flatMap(({ key, name }) => (name ? [[key, name]] : [])));
+  }
+
   #route(): void {
     const place = placeIn(location.hash);
     const isKeys = isOfKeys(place);
-    const governed = isKeys || place.type === "cluster" ? null : place;
+    const governed = isKeys || place.type === "cluster" || place.type === "verify" ? null : place;
     set(byId("cluster-page"), "hidden", place.type !== "cluster");
     set(byId("keys-page"), "hidden", !isKeys);
     set(byId("governance-page"), "hidden", governed === null);
+    set(byId("verify-page"), "hidden", place.type !== "verify");
     const current = `to-${isKeys ? "keys" : place.type === "proposal" ? "proposals" : place.type}`;
     for (const link of document.querySelectorAll("nav a")) set(link, "aria-current", link.id === current && "page");
     this.#governance.show(governed);
-    if (isKeys && this.#kv && !this.#keys) {
-      this.#keys = new KeysView(this.#kv);
+    if (isKeys && this.#kv && this.#stamps && !this.#keys) {
+      this.#keys = new KeysView({ kv: this.#kv, cluster: this.#cluster.cluster, stamps: this.#stamps });
       byId("keys-page").replaceChildren(this.#keys.element);
     }
     if (isKeys) this.#keys?.show(place);
@@ -149,6 +180,7 @@ class Page {
     while (!this.#kv) {
       try {
         this.#kv = await connect({ cluster, identity, views, secure, codec: bytes });
+        this.#stamps = new Stamps(this.#kv);
         this.#problem = null;
       } catch (error) {
         this.#problem = (error as Error).message;

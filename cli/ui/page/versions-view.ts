@@ -1,7 +1,9 @@
-/** Lists the versions of one key, and compares the two that the user picks. */
-import type { Deletion, Kv, Put } from "../../../client/browser.ts";
+/** Lists the versions of one key, offers a receipt for each, and compares the two that the user picks. */
+import type { Deletion, Put } from "../../../client/browser.ts";
 import { differenceOf, type Row } from "./difference.ts";
-import { button, make, set, write } from "./dom.ts";
+import { button, download, make, set, write } from "./dom.ts";
+import { receiptName, receiptOf, type WantedVersion, whyNoReceipts } from "./receipts.ts";
+import type { Store } from "./store.ts";
 import { lineOf } from "./value-text.ts";
 
 type Version = Put<Uint8Array> | Deletion;
@@ -12,27 +14,30 @@ const SIGNS = { equal: "", removed: "−", added: "+" } as const;
 
 export class VersionsView {
   readonly element: HTMLElement;
-  readonly #kv: Kv<Uint8Array>;
+  readonly #store: Store;
   readonly #key: Uint8Array;
   readonly #list = make("ol");
+  readonly #compareButton = button("Compare", () => void this.#do(() => this.#compare()));
   readonly #older = button("Older versions", () => void this.#do(() => this.#readOlder()), { hidden: true });
   readonly #newer = button("Show the newest versions", () => this.#showNewest(), { hidden: true });
   readonly #said = make("p", { class: "problem", role: "alert", hidden: true });
+  readonly #receipts = make("p", { class: "quiet", role: "status" });
   readonly #summary = make("p", { role: "status" });
   readonly #rows = make("ol", { class: "difference" });
   #newest: readonly Version[] = [];
   /** The revisions in the list, the newest first. Values are read again for a comparison, because they may be large. */
   #listed: bigint[] = [];
+  /** Why the cluster gives no receipts, or null if it does. Empty until that is known. */
+  #noReceipts: string | null = "";
   /** Once the user works with the list, new versions do not move it. */
   #isHeld = false;
   /** Numbers the comparisons, so that the results of older ones are ignored. */
   #comparing = 0;
 
-  constructor(kv: Kv<Uint8Array>, key: Uint8Array) {
-    this.#kv = kv;
+  constructor(store: Store, key: Uint8Array) {
+    this.#store = store;
     this.#key = key;
-    const compare = (): void => void this.#do(() => this.#compare());
-    this.#list.addEventListener("change", compare);
+    this.#list.addEventListener("change", () => void this.#do(() => this.#compare()));
     const heads = ["From", "To", "Revision", "Value"].map((name) => make("span", {}, name));
     this.element = make(
       "section",
@@ -40,7 +45,8 @@ export class VersionsView {
       make("h3", {}, "Versions"),
       make("div", { class: "heads", "aria-hidden": "true" }, ...heads),
       this.#list,
-      make("div", { class: "choices" }, button("Compare", compare), this.#older, this.#newer),
+      make("div", { class: "choices" }, this.#compareButton, this.#older, this.#newer),
+      this.#receipts,
       this.#said,
       this.#summary,
       this.#rows,
@@ -50,6 +56,8 @@ export class VersionsView {
   /** Returns the newest versions. @throws QuorateError of `Kv.history` */
   async read(): Promise<readonly Version[]> {
     const versions = await this.#page({ limit: PAGE + 1 });
+    // A level never falls.
+    if (this.#noReceipts !== null) this.#noReceipts = await whyNoReceipts(this.#store);
     this.#newest = versions;
     if (this.#isHeld) set(this.#newer, "hidden", versions[0]?.revision === this.#listed[0]);
     else this.#showNewest();
@@ -58,7 +66,7 @@ export class VersionsView {
 
   async #page(options: { readonly limit: number; readonly before?: bigint }): Promise<Version[]> {
     const versions: Version[] = [];
-    for await (const version of this.#kv.history(this.#key, options)) versions.push(version);
+    for await (const version of this.#store.kv.history(this.#key, { ...options, stamps: true })) versions.push(version);
     return versions;
   }
 
@@ -70,7 +78,10 @@ export class VersionsView {
     this.#append(this.#newest);
     set(this.#newer, "hidden", true);
     set(this.#said, "hidden", true);
-    set(this.element, "hidden", this.#listed.length < 2);
+    write(this.#receipts, this.#noReceipts ?? "");
+    set(this.#compareButton, "hidden", this.#listed.length < 2);
+    set(this.element, "class", this.#listed.length < 2 ? "versions single" : "versions");
+    set(this.element, "hidden", this.#listed.length === 0);
   }
 
   async #readOlder(): Promise<void> {
@@ -82,7 +93,8 @@ export class VersionsView {
   /** One version more than a page shows that there are older ones. */
   #append(versions: readonly Version[]): void {
     for (const version of versions.slice(0, PAGE)) {
-      const { revision } = version;
+      const { type, revision } = version;
+      const wanted = { type, key: this.#key, revision, next: this.#listed.at(-1) ?? null };
       const index = this.#listed.push(revision) - 1;
       const choices = SIDES.map((side) =>
         make("input", {
@@ -95,9 +107,24 @@ export class VersionsView {
       );
       const value = version.type === "put" ? lineOf(version.value, 60) || "(empty)" : "deleted";
       const cells = [make("span", { class: "revision" }, String(revision)), make("span", { class: "value" }, value)];
-      this.#list.append(make("li", {}, ...choices, ...cells));
+      const label = { "aria-label": `Download a receipt for revision ${revision}` };
+      const receipt = this.#noReceipts ? null : button("Receipt", () => void this.#do(() => this.#save(wanted)), label);
+      this.#list.append(make("li", {}, ...choices, ...cells, this.#store.stamps.line(version), receipt));
     }
     set(this.#older, "hidden", versions.length <= PAGE);
+  }
+
+  async #save(wanted: WantedVersion): Promise<void> {
+    write(this.#receipts, "Asking the replicas to sign…");
+    const { text, signers, evidence } = await receiptOf(this.#store, wanted).finally(() => write(this.#receipts, ""));
+    const name = receiptName(wanted);
+    download(name, text);
+    write(this.#receipts, `${name} is signed by replicas ${signers.join(", ")}.`);
+    if (evidence === null) return;
+    const save = button("Download the evidence", () => download(`${name}.evidence`, evidence.text));
+    const liars = evidence.replicas.map((id) => `replica ${id}`).join(" and ");
+    this.#said.replaceChildren(`The receipt holds, but ${liars} signed something else. `, save);
+    set(this.#said, "hidden", false);
   }
 
   async #compare(): Promise<void> {

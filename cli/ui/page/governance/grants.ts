@@ -1,7 +1,7 @@
 /** The page "Grants": which client may read and write which keys. */
 import type { GrantLine, Grants } from "../../api.ts";
-import { type Child, make } from "../dom.ts";
-import { type CommandOf, counted, heading, quiet, table, time, who } from "./parts.ts";
+import { type Child, make, time } from "../dom.ts";
+import { type CommandOf, counted, heading, quiet, table, who } from "./parts.ts";
 
 const ROWS_MAX = 100;
 

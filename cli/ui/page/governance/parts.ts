@@ -51,14 +51,6 @@ export function whoAll(all: readonly Named[]): Child[] {
   return all.flatMap((each, index) => [index === 0 ? null : ", ", who(each)]);
 }
 
-/** In the browser's time zone. A liar's time may be too large for a `Date`. */
-export function time(ms: number): HTMLElement {
-  const date = new Date(ms);
-  if (Number.isNaN(date.getTime())) return make("time", {}, String(ms));
-  const text = date.toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "long" });
-  return make("time", { datetime: date.toISOString(), title: date.toISOString() }, text);
-}
-
 export function counted(count: number, noun: string): string {
   return `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
 }

@@ -4,7 +4,7 @@ import type { ProposalInfo } from "../../../../client/governance/proposal-info.t
 import type { Finding, Review } from "../../../../client/governance/review.ts";
 import type { Named, ProposalLine } from "../../api.ts";
 import { addressOf } from "../address.ts";
-import { type Child, make } from "../dom.ts";
+import { type Child, make, time } from "../dom.ts";
 import {
   type CommandOf,
   capital,
@@ -16,7 +16,6 @@ import {
   section,
   sentence,
   table,
-  time,
   who,
   whoAll,
 } from "./parts.ts";

@@ -2,8 +2,8 @@
 import { timeText } from "../../../../client/base/text.ts";
 import type { ChangeLog, LoggedChange } from "../../../../client/governance/logged-change.ts";
 import { addressOf } from "../address.ts";
-import { type Child, make } from "../dom.ts";
-import { capital, described, heading, quiet, time, whoAll } from "./parts.ts";
+import { type Child, make, time } from "../dom.ts";
+import { capital, described, heading, quiet, whoAll } from "./parts.ts";
 
 const MISSING: Readonly<Record<NonNullable<ChangeLog["missing"]>, string>> = {
   cut: "The record was full, so it has lost older changes, except those of members and administrators.",

@@ -1,0 +1,56 @@
+/** Gets the receipt of one version of a key, or says why there is none. */
+import { type ClusterFile, type Kv, QuorateError, type Receipt, verifyReceipt } from "../../../client/browser.ts";
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+
+const NAME_LENGTH_MAX = 80;
+
+interface Connection {
+  readonly kv: Pick<Kv<Uint8Array>, "level" | "receipt">;
+  readonly cluster: ClusterFile;
+}
+
+export interface WantedVersion {
+  readonly type: "put" | "delete";
+  readonly key: Uint8Array;
+  readonly revision: bigint;
+  /** The revision of the next version of the key. Null for the newest. */
+  readonly next: bigint | null;
+}
+
+/** Why the cluster gives no receipts at all, or null. */
+export async function whyNoReceipts({ kv, cluster }: Connection): Promise<string | null> {
+  if (cluster.mode === "cft")
+    return "A cluster in crash mode gives no receipts, because one lying replica could falsify them.";
+  if ((await kv.level()) >= HARDENING_LEVEL) return null;
+  return "Writers, times and receipts need level 6. An administrator raises the level with kv view upgrade.";
+}
+
+/** @throws Error with a message for the user */
+export async function receiptOf({ kv, cluster }: Connection, wanted: WantedVersion): Promise<Receipt> {
+  const { type, key, revision, next } = wanted;
+  const changes = type === "delete" ? { changesAfter: revision - 1n } : {};
+  const exact = await unlessCompacted(kv.receipt({ key, revision, ...changes }));
+  if (exact) return exact;
+  // A version can outlive its revision. A receipt of the last revision that had it shows it too, with its stamp.
+  const last = next === null ? {} : { revision: next - 1n };
+  const later = type === "put" ? await unlessCompacted(kv.receipt({ key, ...last })) : null;
+  if (later && verifyReceipt(later.text, { cluster }).get(key)?.modRevision === revision) return later;
+  throw new Error(
+    `Revision ${revision} can get no receipt: it was compacted, or is from before level 6. The newest version of a key always gets one.`,
+  );
+}
+
+async function unlessCompacted(receipt: Promise<Receipt>): Promise<Receipt | null> {
+  try {
+    return await receipt;
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === "COMPACTED") return null;
+    throw error;
+  }
+}
+
+/** Only characters that every system allows in the name of a file. */
+export function receiptName({ key, revision }: Pick<WantedVersion, "key" | "revision">): string {
+  const text = new TextDecoder().decode(key.subarray(0, NAME_LENGTH_MAX));
+  return `${text.replace(/[^A-Za-z0-9]+/g, "-").replace(/^-|-$/g, "") || "key"}-${revision}.receipt`;
+}

@@ -1,0 +1,35 @@
+/** Shows who made a change, and when. A writer appears with its id at once, and with its name when a quorum has told it. */
+import { type Kv, type Stamped, WriterNames } from "../../../client/browser.ts";
+import { shownName } from "../../../protocol/governance/names.ts";
+import { make, time, write } from "./dom.ts";
+
+export class Stamps {
+  readonly #names: WriterNames;
+  /** The last answers, so that a list that is drawn again does not flicker. */
+  readonly #known = new Map<string, string>();
+
+  constructor(kv: Kv<Uint8Array>) {
+    this.#names = new WriterNames(kv);
+  }
+
+  /** Null for a change without a stamp. */
+  line({ writer = null, timeMs = null }: Stamped): HTMLElement | null {
+    if (timeMs === null) return null;
+    const who = writer === null ? "the end of its lease" : this.#writer(writer);
+    return make("span", { class: "stamp" }, "by ", who, " · ", time(timeMs));
+  }
+
+  /** Never fails: without a quorum, the page's headline says so. */
+  async nameOf(id: string): Promise<string | undefined> {
+    const name = await this.#names.of(id).catch(() => this.#known.get(id));
+    if (name) this.#known.set(id, name);
+    else this.#known.delete(id);
+    return name ?? undefined;
+  }
+
+  #writer(id: string): HTMLElement {
+    const element = make("span", { class: "who", title: id }, shownName(this.#known.get(id), id));
+    void this.nameOf(id).then((name) => write(element, shownName(name, id)));
+    return element;
+  }
+}
