@@ -248,7 +248,7 @@ describe("style", () => {
 
   it("files are kebab-case and named after what they hold", () => {
     const odd = [...files.keys()].filter(
-      (file) => !/^(?:[a-z0-9-]+\/)*[a-z0-9-]+(?:\.property|\.long)?(?:\.test)?\.ts$/.test(file),
+      (file) => !/^(?:[a-z0-9-]+\/)*[a-z0-9-]+(?:\.property|\.long)?(?:\.test)?\.(?:ts|mjs)$/.test(file),
     );
     expect(odd).toEqual([]);
     const vague = [...files.keys()].filter((file) => /(?:utils?|common|helpers?|manager)\.ts$/.test(file));
