@@ -9,7 +9,7 @@
  */
 import type { Crypto } from "../crypto/contract.ts";
 import type { Member } from "../ordering/view.ts";
-import { entryLine, inRanges, type Note, type NoteEntry, quotedKey } from "./note.ts";
+import { byRevisionAndKey, inRanges, type Note, type NoteEntry, quotedKey } from "./note.ts";
 import { type CheckedNote, checkNote, isAmong, type LinkedNote, quorumFault, type Trust } from "./verify.ts";
 
 export interface Contradiction {
@@ -45,15 +45,23 @@ export function contradiction(a: Note, b: Note): string | null {
 
 type Listing = Extract<Note, { entries: unknown }>;
 
-/** An entry that one note has and the other one lacks, although both speak of it. */
+/** The first entry that one note has and the other one lacks, although both speak of it. Both have the same order. */
 function differing(a: Listing, b: Listing, inBoth: (entry: NoteEntry) => boolean): NoteEntry | null {
-  const lacking = (one: Listing, other: Listing): NoteEntry | undefined => {
-    const shared = one.entries.filter((entry) => inRanges(other.ranges, entry.key) && inBoth(entry));
-    if (shared.length === 0) return undefined;
-    const lines = new Set(other.entries.map(entryLine));
-    return shared.find((entry) => !lines.has(entryLine(entry)));
-  };
-  return lacking(a, b) ?? lacking(b, a) ?? null;
+  const shared = (one: Listing, other: Listing): NoteEntry[] =>
+    one.entries.filter((entry) => inBoth(entry) && inRanges(other.ranges, entry.key));
+  const [own, others] = [shared(a, b), shared(b, a)];
+  const at = own.findIndex((entry, index) => !isSame(entry, others[index]));
+  if (at < 0) return others[own.length] ?? null;
+  const [mine, theirs] = [own[at] as NoteEntry, others[at]];
+  const isEarlier = theirs && (a.kind === "keys" ? theirs.key < mine.key : byRevisionAndKey(theirs, mine) < 0);
+  return isEarlier ? theirs : mine;
+}
+
+function isSame(a: NoteEntry, b: NoteEntry | undefined): boolean {
+  if (a.key !== b?.key || a.modRevision !== b.modRevision || a.timeMs !== b.timeMs || a.writer !== b.writer)
+    return false;
+  if (a.type === "delete" || b.type === "delete") return a.type === b.type;
+  return a.createRevision === b.createRevision && a.version === b.version && a.valueHash === b.valueHash;
 }
 
 /** Null if the notes do not contradict each other. @throws QuorateError RECEIPT_INVALID if one does not verify */

@@ -9,8 +9,10 @@ import { isRefusal, type RefusalReason, refusal } from "./refusal.ts";
 
 /** Room for the largest receipt in UTF-16. */
 export const SAVED_BYTES_MAX = 20 * 1024 * 1024;
-/** Room for the largest receipt in lines of 64 characters. */
-const LINES_MAX = 150_000;
+/** Each of these characters costs a replacement or a line. */
+const COSTLY = /[\r\n=\u00a0\u201c-\u201e]/g;
+/** Room for the largest receipt in quoted-printable, which has three of them in each line. */
+const COSTLY_MAX = 400_000;
 
 const FIRST_LINE = /^([> \t]{0,40})quorate\/[a-z-]{1,32}\/\d{1,4}$/;
 /** The dash may have become anything but a word, or nothing. */
@@ -42,6 +44,10 @@ export function withRepaired<T>(saved: string | Uint8Array, check: (text: string
 }
 
 function repaired(saved: string): { text: string; damage: string | null } {
+  COSTLY.lastIndex = 0;
+  for (let count = 0; COSTLY.test(saved); count++) {
+    if (count === COSTLY_MAX) throw refusal("TOO_LARGE", "the file has more lines or escapes than any receipt");
+  }
   const plain = saved
     .replace(/\r\n?/g, "\n")
     .replaceAll("\u00a0", " ")
@@ -74,9 +80,10 @@ function decodedPrintable(text: string): string {
 
 /** The lines that are not empty, without blanks at their ends, and without the marks of a quotation. */
 function unquoted(text: string): string[] {
-  const all = text.split("\n", LINES_MAX + 1);
-  if (all.length > LINES_MAX) throw refusal("TOO_LARGE", "the file has more lines than any receipt");
-  const lines = all.map((line) => line.trim()).filter((line) => line !== "");
+  const lines = text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => line !== "");
   const first = lines.findIndex((line) => FIRST_LINE.test(line));
   if (first < 0)
     throw refusal("FORM", "the text is no receipt: it does not begin with a line such as quorate/receipt/1");

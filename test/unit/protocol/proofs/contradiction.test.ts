@@ -36,6 +36,23 @@ describe("two notes", () => {
     expect([contradiction(a, b), contradiction(b, a)]).toEqual([expect.any(String), expect.any(String)]);
   });
 
+  it("differ in any field of an entry", () => {
+    for (const field of [{ modRevision: 4 }, { timeMs: 1 }, { createRevision: 1 }, { version: 9 }]) {
+      expect(contradiction(red, notary.keys({ entries: [put("color", "red", field)] }))).not.toBeNull();
+    }
+    const gone = { ...put("color", "red"), type: "delete" } as const;
+    expect(contradiction(changes(), changes({ entries: [gone] }))).not.toBeNull();
+  });
+
+  it("are told apart by the key that one of them lacks", () => {
+    const of = (keys: string): Note =>
+      notary.keys({ ranges: [EVERY_KEY], entries: [...keys].map((key) => put(key, "")) });
+    for (const key of "abc") {
+      const [all, fewer] = [of("abc"), of("abc".replace(key, ""))];
+      for (const why of [contradiction(all, fewer), contradiction(fewer, all)]) expect(why).toContain(`"${key}"`);
+    }
+  });
+
   it("of one true history never contradict each other", () => {
     const timeOf = (revision: number): number => [0, 10, 10, 20, 30, 40][revision] as number;
     const change = (key: string, modRevision: number) => ({ key, modRevision, timeMs: timeOf(modRevision) });

@@ -77,7 +77,8 @@ describe("a saved file", () => {
     ["no receipt", ""],
     ["no receipt", Buffer.from(receipt).toString("base64")],
     ["larger than any receipt", new Uint8Array(21 * 2 ** 20)],
-    ["more lines than any receipt", receipt + "\n".repeat(200_000)],
+    ["more lines or escapes than any receipt", receipt + "\n".repeat(400_000)],
+    ["more lines or escapes than any receipt", receipt + "\u00a0".repeat(400_000)],
   ])("is refused with the cause: %s", (cause, saved) => {
     expect(outcomeOf(() => verifyReceipt(saved, { cluster: notary.file }))).toContain(cause);
   });
