@@ -135,6 +135,10 @@ function voteRows({ signer, view, regency, instance, keyKnown }: DoubleVote, nam
   return [
     ["faulty", signerText(signer, names), ...(keyKnown ? [] : [unknown])],
     ["ballot", `view ${view}, regency ${regency}, instance ${instance}`],
-    ["cause", "a lie, or an accident: a restored or lost disk, or a second process with this key"],
+    [
+      "cause",
+      "a lie, or an accident: a restored disk, a second process with this key,",
+      "or a journal that was lost or set aside while more than f replicas were faulty",
+    ],
   ];
 }

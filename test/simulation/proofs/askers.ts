@@ -3,10 +3,13 @@
  * SDK and a mirror do, and verifies them. Another asks for any pair of revision and time, mostly close to the moment of a
  * change. checkers/notes.ts judges what the replicas sign for them.
  */
+import { utf8 } from "../../../client/base/codecs.ts";
+import { Commands } from "../../../client/commands/commands.ts";
+import { Scope } from "../../../client/commands/scope.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { collectNote } from "../../../client/proofs/collect.ts";
 import type { ReceiptOptions } from "../../../client/proofs/receipt-types.ts";
-import { collectedText } from "../../../client/proofs/receipts.ts";
+import { collectedText, takeReceipt } from "../../../client/proofs/receipts.ts";
 import { trustOf } from "../../../client/proofs/trust.ts";
 import { verifiedReceipt } from "../../../client/proofs/verified-receipt.ts";
 import { prefixEnd } from "../../../protocol/base/bytes.ts";
@@ -152,7 +155,10 @@ export class Askers {
   }
 
   async #receipt(kv: Kv<string>, options: ReceiptOptions): Promise<void> {
-    const { text, evidence } = await kv.receipt({ timeoutMs: TIMEOUT_MS, ...options });
+    // `kv.receipt` first imports this function, which takes real time, so a seed would not always be the same run.
+    const { clock } = this.#world;
+    const commands = new Commands(kv.service, { clock, orderedReads: false, consistency: "linearizable" });
+    const { text, evidence } = await takeReceipt(commands, new Scope(utf8), { timeoutMs: TIMEOUT_MS, ...options });
     const { entries, revision } = verifiedReceipt(this.#trust, text);
     if (
       entries.some((entry) => entry.type === "put" && entry.valueBytes === null) ||
