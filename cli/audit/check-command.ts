@@ -1,6 +1,7 @@
 /** `kv audit check`: executes an archive again, names what is wrong with it, and judges receipts by it. */
 
 import { hex } from "../../protocol/base/bytes.ts";
+import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { withRepaired } from "../../protocol/proofs/mailed.ts";
 import type { Note } from "../../protocol/proofs/note.ts";
@@ -111,7 +112,7 @@ function jsonOf(archive: Archive, report: Report): string {
   const { stretches, findings, remarks, receipts, changes, statements } = report;
   const moment = ({ instance, revision, timeMs }: Moment) => ({ instance, revision: String(revision), timeMs });
   return `${JSON.stringify({
-    ...{ directory, clusterId: tail.clusterFile.clusterId, whole: findings.length === 0 },
+    ...{ directory, cluster: hex(clusterOf(archive.crypto, tail.clusterFile).genesis), whole: findings.length === 0 },
     ...{ instance: tail.last.instance, digest: hex(tail.last.digest), view: viewsOf(archive).newest.id },
     executed: stretches.map(({ after, last }) => ({ after: moment(after), last: moment(last) })),
     ...{ changes, statements, findings, remarks },
@@ -131,7 +132,7 @@ function textOf(archive: Archive, report: Report): string {
   const { stretches, findings, remarks, receipts, changes, statements } = report;
   const trust = known ? "as named with --cluster" : "named by the archive itself: compare it, or use --cluster";
   const rows = [
-    ["cluster", `${tail.clusterFile.clusterId} (${trust})`],
+    ["cluster", `${fingerprintOf(clusterOf(archive.crypto, tail.clusterFile))} (${trust})`],
     ["view", `${viewsOf(archive).newest.id}, the newest that is known here`],
     ...stretches.map((stretch) => ["executed", stretchText(stretch)]),
     ["changes", `${changes} of keys, ${statements} by administrators`],

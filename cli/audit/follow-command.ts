@@ -13,7 +13,7 @@ import { ORIGIN_FILE, rivalLink } from "../../server/audit/folder.ts";
 import { ArchiveWriter } from "../../server/audit/writer.ts";
 import { withOrigin } from "../../server/snapshot/founding.ts";
 import { askerOf } from "../cluster/admin-port.ts";
-import { orders } from "../cluster/follow.ts";
+import { followViews, orders } from "../cluster/follow.ts";
 import { knownChain, viewStoreOf } from "../cluster/session.ts";
 import {
   type ClusterChoice,
@@ -164,6 +164,8 @@ async function followedCluster(parts: {
   let known = await load();
   const order = async (): Promise<boolean> => {
     const ordered = await orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice, views);
+    // The attempt ends at once if many known members are gone, but one that is left can name the new ones.
+    if (!ordered) await followViews(globals, io, choice, views);
     known = await load();
     return ordered;
   };

@@ -19,8 +19,8 @@ const FOLLOW_MS = 2_000;
 const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 
 /** Saves newer views beside the cluster file. If no replica answers, the next request reports the problem. */
-export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice): Promise<void> {
-  await visit(globals, io, cluster, false);
+export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<void> {
+  await visit(globals, io, cluster, false, views);
 }
 
 /** Whether the cluster orders a request that changes nothing. */

@@ -72,9 +72,9 @@ function checkCommand(io: Io, end: (code: number) => void): Command {
           "The exit code is 4 after a gap, damage, a missing file, a contradiction, or a receipt that is false or invalid. It is 1 if\n" +
           `only a receipt is outside the archive.\n${TRUST}`,
         json:
-          '{"directory","clusterId","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
+          '{"directory","cluster","whole":true,"instance":120,"digest","view":0,"executed":[{"after","last":{"instance":120,' +
           '"revision":"40","timeMs"}}],"changes":40,"statements":2,"findings":[{"type":"gap","text","from":41,"to":90}],"remarks":[],' +
-          '"receipts":[{"file","kind":"keys","verdict":"true","why":null}]}; verdict is true, false, outside or invalid',
+          '"receipts":[{"file","kind":"keys","verdict":"true","why":null}]}; cluster is the genesis digest; verdict is true, false, outside or invalid',
         examples: ["kv audit check archive --cluster cluster.json", "kv audit check archive greeting.receipt -o json"],
       }),
     )

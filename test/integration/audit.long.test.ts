@@ -186,6 +186,25 @@ test.skipIf(process.platform !== "linux")(
   },
 );
 
+test("a follower finds the cluster after all members of its cluster file have left", LONG, async () => {
+  const cluster = await TestCluster.start({ replicas: 1 });
+  const kv = commands(cluster);
+  const own = (name: string): string => join(cluster.folder, name);
+  const follow = ["audit", "follow", own("archive"), "--once", "--cluster", own("cluster.json")];
+  for (const name of ["cluster.json", "client.key"]) copyFileSync(join(cluster.directory, name), own(name));
+  await kv("put", "a", "1");
+  await kv(...follow);
+  await kv("init", "--join", "--dir", cluster.home(1), "--id", "1", "--base-port", `${await freeBasePort(2)}`);
+  cluster.launch(1);
+  await kv("view", "add", join(cluster.home(1), "join.json"), "--yes");
+  await kv(...follow);
+  await kv("view", "remove", "0", "--yes");
+  await cluster.kill(0, "SIGKILL");
+  await kv("put", "a", "2");
+  expect(await kv(...follow)).toMatchObject([{ type: "view", view: 2 }, { type: "kept" }]);
+  expect(await kv("audit", "log", own("archive"), "--key", "a")).toMatchObject([{ value: "1" }, { value: "2" }]);
+});
+
 test.skipIf(MISSING !== null).each(RELEASES)(`replicas of %s are audited${SKIPPED}`, LONG, async (release) => {
   const released = releasedPrograms(release);
   const basePort = await freeBasePort(1);

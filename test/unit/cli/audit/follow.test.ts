@@ -276,6 +276,14 @@ describe("Q old keys of one view", () => {
     expect(audited.files).toEqual(["00000001.qlog", "other-history.qlog"]);
   });
 
+  it("that have led a follower beyond the end of their view are found by the view link alone", async () => {
+    const audited = await Audited.create();
+    const common = puts(audited.history, 1);
+    await audited.once(puts(common, 4, "forged"));
+    audited.logFirst = 9;
+    await expect(audited.once(puts(common.rotate(0), 9))).rejects.toMatchObject(OTHER_HISTORY);
+  });
+
   it.each([
     [1, ["former"]],
     [3, ["contradiction", "unexecuted", "former"]],
