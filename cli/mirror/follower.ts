@@ -16,6 +16,8 @@ const SECOND_MS = 1_000;
 const COMMON_HEAD_MS = 8_000;
 /** After the beginning of an interval, so that the agreed time has passed it too. */
 const MARGIN_MS = 30;
+/** Between two heads, also if the agreed time stands still. */
+const PAUSE_MS_MIN = 250;
 /** A watch that was silent for this time has probably delivered all changes of a head. */
 const QUIET_MS = 20;
 /** Every head that is fetched now has the changes that are older than this. */
@@ -174,17 +176,17 @@ class Following {
   async #serve(): Promise<never> {
     const { clock, everyMs, onHead } = this.#options;
     for (;;) {
-      const head = await this.#again(() => this.#fetchHead());
+      const { head, nowMs } = await this.#again(() => this.#fetchHead());
       const adopted = await this.#reach(head);
       if (adopted) onHead(head);
       const stepMs = adopted ? everyMs : SECOND_MS;
-      const nextAt = head.madeAt + stepMs - (head.timeMs % stepMs) + MARGIN_MS;
-      // A head can be old by more than a step: if the agreed time stands still, or the replicas have merged their cuts.
-      await this.#pause(Math.max(nextAt - clock.monotonicMs(), SECOND_MS / 4));
+      const nextMs = nowMs - (nowMs % stepMs) + stepMs + MARGIN_MS;
+      await this.#pause(Math.max(head.madeAt + nextMs - head.timeMs - clock.monotonicMs(), PAUSE_MS_MIN));
     }
   }
 
-  async #fetchHead(): Promise<Head> {
+  /** `nowMs` is the agreed time at which it was asked for. */
+  async #fetchHead(): Promise<{ head: Head; nowMs: number }> {
     const { source, clock, keys } = this.#options;
     const { signal } = this.#stop;
     const { revision, timeMs } = await source.now(signal);
@@ -194,7 +196,7 @@ class Following {
       if (!(error instanceof QuorateError) || error.detail.reason !== "HEAD_GONE") throw error;
       return source.head(timeMs - (timeMs % COMMON_HEAD_MS), signal);
     });
-    return { ...head, madeAt: nowAt - (timeMs - head.timeMs) };
+    return { head: { ...head, madeAt: nowAt - (timeMs - head.timeMs) }, nowMs: timeMs };
   }
 
   /**

@@ -25,6 +25,7 @@ const PARTS = [
   "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 2 --rounds 1",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "reads --seconds 3 --warmup 2 --rounds 2",
+  "mirror",
   "leader-kill --rounds 1",
   "transfer --records 30000",
   "power-cuts --rounds 8",

@@ -12,6 +12,7 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["transfer-against", ["speed/transfer-against.ts", "the rate of a state transfer beside that of another commit"]],
   ["modes", ["speed/modes.ts", "crash mode beside the normal mode, for f = 1 to 3"]],
   ["reads", ["speed/reads.ts", "unordered gets beside ordered ones"]],
+  ["mirror", ["speed/mirror.ts", "proven reads from a mirror and through nginx, and what they cost the replicas"]],
   ["replicas", ["speed/variants.ts replicas", "7 replicas beside 4"]],
   ["connections", ["speed/variants.ts connections", "1,000 clients beside 100, each with its own connections"]],
   ["collector", ["speed/variants.ts collector", "a leader that delays or falsifies the answers that it collects"]],
