@@ -13,6 +13,7 @@ import { commitOf } from "./commit.ts";
 import { declare, packageAt, packagesOf } from "./contents.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { withConstants, withPlainMembers } from "./faster-code.ts";
+import { purePackages, withPureConstants } from "./smaller-code.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const DIST = join(ROOT, "dist");
@@ -128,6 +129,7 @@ const AS_PAGE: BuildOptions = {
 const AS_VERIFIER: BuildOptions = {
   ...IN_BROWSERS,
   minify: true,
+  plugins: [sources("import.meta.url", withPureConstants), purePackages],
   banner: { js: `/*! quorate/verify ${version}, Apache-2.0; other licences: dist/LICENSES.txt of the package */` },
 };
 const PAGE_FILES = ["index.html", "icon.svg"];

@@ -11,7 +11,7 @@ interface Edit {
 }
 
 /** The edits are in the order of their positions. */
-function edited(source: string, edits: readonly Edit[]): string {
+export function edited(source: string, edits: readonly Edit[]): string {
   const parts = edits.map(({ start, text }, index) => source.slice(edits[index - 1]?.end ?? 0, start) + text);
   return parts.join("") + source.slice(edits.at(-1)?.end ?? 0);
 }

@@ -2,13 +2,12 @@
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { bytes, connectMirror, type Kv, type Mirror } from "../../client/index.ts";
-import { installedNginx, startNginx } from "../evaluation/harness/nginx.ts";
 import { servePublic } from "../../cli/mirror/public-server.ts";
+import { bytes, connectMirror, type Kv, type Mirror } from "../../client/index.ts";
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
+import { installedNginx, startNginx } from "../evaluation/harness/nginx.ts";
 import { SignedStore } from "../unit/cli/mirror/signed-store.ts";
 import { PATIENT, TestCluster, temporaryFolder } from "./cluster.ts";
-import { change } from "./joining.ts";
 import { compiled, Program, run } from "./programs.ts";
 
 const SOON = { timeout: 180_000, interval: 200 };
@@ -17,7 +16,8 @@ const KV = compiled("cli/main");
 
 async function listed(entries: AsyncIterable<{ value: Uint8Array }>): Promise<string[]> {
   const all: string[] = [];
-  for await (const entry of entries) all.push(JSON.stringify({ ...entry, value: hex(entry.value.subarray(0, 9)) }, plain));
+  for await (const entry of entries)
+    all.push(JSON.stringify({ ...entry, value: hex(entry.value.subarray(0, 9)) }, plain));
   return all;
 }
 
@@ -33,8 +33,14 @@ async function expectSame(kv: Kv<Uint8Array>, reader: Mirror<Uint8Array>, count:
   expect(mirrored).toHaveLength(count);
 }
 
-test("a mirror follows its cluster through writes, compaction, an outage and a change of members", { timeout: 900_000 }, async () => {
-  const cluster = await TestCluster.start({ replicas: 5, clients: "listed", settings: { ...PATIENT.settings, mirrored: ["pub/"] } });
+test("a mirror follows its cluster through writes, compaction, an outage and a change of members", {
+  timeout: 900_000,
+}, async () => {
+  const cluster = await TestCluster.start({
+    replicas: 5,
+    clients: "listed",
+    settings: { ...PATIENT.settings, mirrored: ["pub/"] },
+  });
   const patiently = async (...args: string[]) => {
     const done = await cluster.kv([...args, "--timeout", "60s"], { timeoutMs: SOON.timeout });
     expect(done, done.stderr).toMatchObject({ code: 0 });
@@ -69,7 +75,7 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   await kv.put("pub/leased", one, { lease });
   await kv.put("private", one);
   await expectSame(kv, reader, 1_102);
-  await lease.revoke();
+  await kv.revokeLease(lease.id);
   await kv.deletePrefix("pub/many/10");
   await expectSame(kv, reader, 990);
 
@@ -89,24 +95,36 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   expect((await reader.get("pub/many/2"))?.value).toEqual(Uint8Array.of(2));
   const outsider = join(temporaryFolder(), "cluster.json");
   copyFileSync(cluster.clusterPath, outsider);
-  const get = (...args: string[]) => run(KV, ["get", ...args, "--mirror", url, "--cluster", outsider, "--timeout", "3m"], { timeoutMs: 240_000 });
-  expect(await get("pub/many/2", "--max-age", "5s")).toMatchObject({ code: 3, stderr: expect.stringContaining("[STALE]") });
+  const get = (...args: string[]) =>
+    run(KV, ["get", ...args, "--mirror", url, "--cluster", outsider, "--timeout", "3m"], { timeoutMs: 240_000 });
+  expect(await get("pub/many/2", "--max-age", "5s")).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining("[STALE]"),
+  });
   await Promise.all([0, 1].map((id) => cluster.startOne(id)));
   await expect.poll(health, SOON).toMatchObject({ status: "ok" });
 
   await kv.now();
   await cluster.agreement(cluster.ids, SOON.timeout);
-  await change(cluster, ["remove", "4"]);
+  await patiently("view", "remove", "4", "--yes");
   const { revision } = await kv.put("pub/new", bytesOf("member"));
-  expect(await get("pub/new", "--min-revision", `${revision}`, "--max-age", "1h")).toMatchObject({ code: 0, stdout: "member\n" });
+  expect(await get("pub/new", "--min-revision", `${revision}`, "--max-age", "1h")).toMatchObject({
+    code: 0,
+    stdout: "member\n",
+  });
   await expectSame(kv, reader, 990);
   const saved = join(cluster.folder, "answer.receipt");
   writeFileSync(saved, await (await fetch(`${url}get?key=pub/new`)).text());
-  expect(await run(KV, ["verify", saved, "--cluster", outsider])).toMatchObject({ code: 0, stdout: expect.stringContaining("pub/new") });
+  expect(await run(KV, ["verify", saved, "--cluster", outsider])).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("pub/new"),
+  });
   expect(await mirror.kill("SIGTERM")).toMatchObject({ code: 0 });
 });
 
-test("the manual's configuration of nginx caches answers, passes minRevision on, and takes the longest keys", { timeout: 600_000 }, async ({ skip }) => {
+test("the manual's configuration of nginx caches answers, passes minRevision on, and takes the longest keys", {
+  timeout: 600_000,
+}, async ({ skip }) => {
   const program = installedNginx() ?? skip("nginx is not on PATH");
   const long = `pub/${"\xfe".repeat(4_092)}`;
   const store = new SignedStore({ "pub/a": "1", [long]: "2" });

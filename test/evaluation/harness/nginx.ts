@@ -47,7 +47,9 @@ function configuration(folder: string, ends: { port: number; mirrorUrl: string }
     .replace("127.0.0.1:7300", new URL(ends.mirrorUrl).host)
     .replace("listen 8080", `listen 127.0.0.1:${ends.port}`);
   if (!local.includes("listen 127.0.0.1:")) throw new Error("the manual's configuration of nginx has another address");
-  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((use) => `${use}_temp_path ${folder}/${use};`);
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+    (use) => `${use}_temp_path ${folder}/${use};`,
+  );
   return `daemon off; master_process off; pid ${folder}/pid; error_log stderr; events { worker_connections 4096; }
     http { access_log off; keepalive_requests 100000000; ${temporary.join(" ")}\n${local}}`;
 }
@@ -57,7 +59,9 @@ export async function startNginx(program: string, mirrorUrl: string, tries = 5):
   const folder = mkdtempSync(join(tmpdir(), "quorate-nginx-"));
   const port = await freePort();
   writeFileSync(join(folder, "nginx.conf"), configuration(folder, { port, mirrorUrl }));
-  const child = spawn(program, ["-p", folder, "-c", "nginx.conf", "-e", "stderr"], { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(program, ["-p", folder, "-c", "nginx.conf", "-e", "stderr"], {
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   let said = "";
   child.stderr.on("data", (text: Buffer) => {
     said = (said + text).slice(-2_000);
@@ -75,7 +79,8 @@ export async function startNginx(program: string, mirrorUrl: string, tries = 5):
   };
   // nginx writes this file after it has bound its port.
   const look = async () => (child.exitCode !== null ? false : readdirSync(folder).includes("pid") || null);
-  if (await untilFound(60_000, "nginx", look)) return { url: `http://127.0.0.1:${port}/keys/`, pid: child.pid ?? 0, close };
+  if (await untilFound(60_000, "nginx", look))
+    return { url: `http://127.0.0.1:${port}/keys/`, pid: child.pid ?? 0, close };
   await close();
   if (tries > 1 && said.includes("Address already in use")) return startNginx(program, mirrorUrl, tries - 1);
   throw new Error(`nginx did not start: ${said}`);

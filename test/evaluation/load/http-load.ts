@@ -2,7 +2,10 @@
 import { connect } from "node:net";
 
 /** Resolves with the number of answers. @throws Error for any status but 200, and for a lost connection */
-export async function httpLoad(url: string, load: { readers: number; seconds: number; target(): string }): Promise<number> {
+export async function httpLoad(
+  url: string,
+  load: { readers: number; seconds: number; target(): string },
+): Promise<number> {
   const { hostname, port, pathname } = new URL(url);
   const end = performance.now() + load.seconds * 1_000;
   let answers = 0;

@@ -39,13 +39,19 @@ function cpuUs(pids: readonly number[]): number {
 }
 
 /** `read` returns how many reads it has made in so many seconds. `who` has the processes whose CPU time counts. */
-async function measure(what: string, who: Record<string, number>, read: (seconds: number) => Promise<number>): Promise<void> {
+async function measure(
+  what: string,
+  who: Record<string, number>,
+  read: (seconds: number) => Promise<number>,
+): Promise<void> {
   await read(Math.min(2, options.seconds));
   const before = Object.values(who).map((pid) => cpuUs([pid]));
   const begun = performance.now();
   const reads = await read(options.seconds);
   const perSecond = Math.round((1_000 * reads) / (performance.now() - begun));
-  const each = Object.entries(who).map(([name, pid], at) => `${name} ${((cpuUs([pid]) - (before[at] ?? 0)) / reads).toFixed(0)} us`);
+  const each = Object.entries(who).map(
+    ([name, pid], at) => `${name} ${((cpuUs([pid]) - (before[at] ?? 0)) / reads).toFixed(0)} us`,
+  );
   findings.note(what, `${perSecond}/s; CPU for each: ${each.join(", ")}`);
   console.error(`${what}: ${perSecond}/s`);
 }
@@ -61,7 +67,8 @@ async function verified(connect: Connect, { file }: LocalCluster, url: string, k
     let reads = 0;
     const reader = async (): Promise<void> => {
       for (; performance.now() < end; reads++) {
-        if ((await mirror.get(keyAmong(keys)))?.value.length !== options["value-bytes"]) throw new Error("a wrong value");
+        if ((await mirror.get(keyAmong(keys)))?.value.length !== options["value-bytes"])
+          throw new Error("a wrong value");
       }
     };
     await Promise.all(Array.from({ length: VERIFYING }, reader));
@@ -78,24 +85,37 @@ async function replicasCpu(cluster: LocalCluster, url: string): Promise<void> {
     const before = cpuUs(pids);
     const [reads] = await Promise.all([served(url, readers, options.keys)(seconds), pause(seconds * 1_000)]);
     rates.push((cpuUs(pids) - before) / 1_000 / seconds);
-    findings.note(`CPU of all replicas, ${readers} readers`, `${rates.at(-1)?.toFixed(0)} ms/s at ${Math.round(reads / seconds)} reads/s`);
+    findings.note(
+      `CPU of all replicas, ${readers} readers`,
+      `${rates.at(-1)?.toFixed(0)} ms/s at ${Math.round(reads / seconds)} reads/s`,
+    );
   }
   const [idle = 0, ...others] = rates;
   const more = Math.max(...others) - idle;
-  findings.require("more with readers", `<= ${NOISE_MS_PER_SECOND} ms/s`, `${more.toFixed(0)} ms/s`, more <= NOISE_MS_PER_SECOND);
+  findings.require(
+    "more with readers",
+    `<= ${NOISE_MS_PER_SECOND} ms/s`,
+    `${more.toFixed(0)} ms/s`,
+    more <= NOISE_MS_PER_SECOND,
+  );
 }
 
 /** Writes are spread over two intervals. Each has a reader that knows nothing of the write, and polls. */
-async function delays(connect: Connect, kv: Kv, { file }: LocalCluster, url: string): Promise<{ all: number[]; late: number }> {
+async function delays(
+  connect: Connect,
+  kv: Kv<string>,
+  { file }: LocalCluster,
+  url: string,
+): Promise<{ all: number[]; late: number }> {
   const everyMs = options.every * 1_000;
   const one = async (at: number) => {
     await pause((2 * everyMs * at) / WRITES);
     const mirror = await connect({ cluster: file, urls: [url] });
-    const { revision } = await kv.put(`pub/delay/${at}`, "v");
+    await kv.put(`pub/delay/${at}`, "v");
     const writtenMs = Date.now();
     for (; ; await pause(20)) {
       const entry = await mirror.get(`pub/delay/${at}`);
-      if (entry?.modRevision !== revision) continue;
+      if (entry === null) continue;
       const timeMs = entry.timeMs ?? writtenMs;
       return { all: Date.now() - writtenMs, late: Date.now() - (timeMs - (timeMs % everyMs) + everyMs) };
     }
@@ -104,7 +124,7 @@ async function delays(connect: Connect, kv: Kv, { file }: LocalCluster, url: str
   return { all: seen.map(({ all }) => all), late: Math.max(...seen.map(({ late }) => late)) };
 }
 
-async function fill(kv: Kv): Promise<void> {
+async function fill(kv: Kv<string>): Promise<void> {
   const value = "v".repeat(options["value-bytes"]);
   for (let from = 0; from < options.keys; from += 1_000) {
     const count = Math.min(1_000, options.keys - from);
@@ -121,7 +141,7 @@ async function ownReads({ path }: LocalCluster): Promise<void> {
   findings.note("the cluster's own reads, many in a request", `${Math.round(opsPerSecond)}/s; CPU for each: ${each}`);
 }
 
-async function withMirror(cluster: LocalCluster, mirror: Program, kv: Kv, connect: Connect): Promise<void> {
+async function withMirror(cluster: LocalCluster, mirror: Program, kv: Kv<string>, connect: Connect): Promise<void> {
   const begun = performance.now();
   const { url } = JSON.parse(await mirror.line(() => true, 120_000)) as { url: string };
   const resident = /VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${mirror.pid}/status`, "latin1"))?.[1];
@@ -132,11 +152,23 @@ async function withMirror(cluster: LocalCluster, mirror: Program, kv: Kv, connec
   const both = { mirror: mirror.pid, reader: process.pid };
   await measure("the mirror serves", { mirror: mirror.pid }, served(url, many, keys));
   await measure("one process verifies, quorate/client", both, await verified(connect, cluster, url, keys));
-  await measure("one process verifies, quorate/verify", both, await verified(portable.connectMirror, cluster, url, keys));
+  await measure(
+    "one process verifies, quorate/verify",
+    both,
+    await verified(portable.connectMirror, cluster, url, keys),
+  );
   await replicasCpu(cluster, url);
   const direct = await delays(connect, kv, cluster, url);
-  findings.note(`from a write to a reader, every ${options.every} s`, `median ${median(direct.all)} ms, at most ${Math.max(...direct.all)} ms`);
-  findings.require("after the end of its interval", `<= ${DELAY_MS_MAX} ms`, `at most ${direct.late} ms`, direct.late <= DELAY_MS_MAX);
+  findings.note(
+    `from a write to a reader, every ${options.every} s`,
+    `median ${median(direct.all)} ms, at most ${Math.max(...direct.all)} ms`,
+  );
+  findings.require(
+    "after the end of its interval",
+    `<= ${DELAY_MS_MAX} ms`,
+    `at most ${direct.late} ms`,
+    direct.late <= DELAY_MS_MAX,
+  );
 
   const program = installedNginx() ?? unpackedNginx(cluster.folder);
   if (program === null) return findings.note("nginx", "skipped: it is not on PATH, and apt-get download nginx failed");
@@ -148,7 +180,10 @@ async function withMirror(cluster: LocalCluster, mirror: Program, kv: Kv, connec
     await measure("nginx serves, all keys", servers, served(nginx.url, many, keys));
     const through = await verified(connect, cluster, nginx.url, hot);
     await measure(`one process verifies through nginx, ${hot} keys`, { ...servers, reader: process.pid }, through);
-    findings.note("after its interval, through nginx", `at most ${(await delays(connect, kv, cluster, nginx.url)).late} ms`);
+    findings.note(
+      "after its interval, through nginx",
+      `at most ${(await delays(connect, kv, cluster, nginx.url)).late} ms`,
+    );
   } finally {
     await nginx.close();
   }
@@ -158,20 +193,23 @@ async function main(): Promise<void> {
   const programs = programsIn("dist");
   const sdk = (await import(compiled("client/index").href)) as typeof import("../../../client/index.ts");
   const settings = { mirrored: ["pub/"] };
-  await LocalCluster.during({ replicas: 4, requestTimeoutMs: 2_000, server: programs.server, settings }, async (cluster) => {
-    const kv = await sdk.connect({ cluster: cluster.path, timeoutMs: 60_000 });
-    let mirror: Program | undefined;
-    try {
-      await fill(kv);
-      const how = ["--prefix", "pub/", "--listen", "127.0.0.1:0", "--every", `${options.every}s`, "-o", "json"];
-      mirror = new Program(programs.kv, ["--cluster", cluster.path, "mirror", ...how]);
-      await withMirror(cluster, mirror, kv, sdk.connectMirror);
-      await ownReads(cluster);
-    } finally {
-      await mirror?.kill("SIGKILL");
-      await kv.close();
-    }
-  });
+  await LocalCluster.during(
+    { replicas: 4, requestTimeoutMs: 2_000, server: programs.server, settings },
+    async (cluster) => {
+      const kv = await sdk.connect({ cluster: cluster.path, timeoutMs: 60_000 });
+      let mirror: Program | undefined;
+      try {
+        await fill(kv);
+        const how = ["--prefix", "pub/", "--listen", "127.0.0.1:0", "--every", `${options.every}s`, "-o", "json"];
+        mirror = new Program(programs.kv, ["--cluster", cluster.path, "mirror", ...how]);
+        await withMirror(cluster, mirror, kv, sdk.connectMirror);
+        await ownReads(cluster);
+      } finally {
+        await mirror?.kill("SIGKILL");
+        await kv.close();
+      }
+    },
+  );
   conclude(findings, options.json);
 }
 

@@ -1,0 +1,30 @@
+/** Lets the bundler leave out what `quorate/verify` does not use, such as the schemas of messages and the CBOR library. */
+import ts from "@typescript/typescript6";
+import type { Plugin } from "esbuild";
+import { edited } from "./faster-code.ts";
+
+/** Marks the value of each constant at the top of a file as pure. Otherwise a call in it keeps it in the bundle. */
+export function withPureConstants(source: string): string {
+  const file = ts.createSourceFile("source.ts", source, ts.ScriptTarget.ESNext);
+  const values = file.statements
+    .filter(ts.isVariableStatement)
+    .flatMap(({ declarationList }) => declarationList.declarations.flatMap(({ initializer }) => initializer ?? []))
+    .filter((value) => !ts.isLiteralExpression(value));
+  const pure = (value: ts.Expression) => ({
+    start: value.getStart(file),
+    end: value.end,
+    text: `/* @__PURE__ */ (() => (${value.getText(file)}))()`,
+  });
+  return edited(source, values.map(pure));
+}
+
+/** A package of which nothing is used is not loaded either. */
+export const purePackages: Plugin = {
+  name: "pure-packages",
+  setup(builder) {
+    builder.onResolve({ filter: /^[^.]/ }, async ({ path, kind, resolveDir, pluginData }) => {
+      if (kind !== "import-statement" || pluginData === purePackages) return undefined;
+      return { ...(await builder.resolve(path, { kind, resolveDir, pluginData: purePackages })), sideEffects: false };
+    });
+  },
+};
