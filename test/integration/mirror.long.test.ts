@@ -1,12 +1,12 @@
 /** `kv mirror` as a real process beside a real cluster, through what its life brings (docs/operating/mirrors.md). */
-import { copyFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { servePublic } from "../../cli/mirror/public-server.ts";
 import { bytes, connectMirror, type Kv, type Mirror } from "../../client/index.ts";
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { installedNginx, startNginx } from "../evaluation/harness/nginx.ts";
-import { SignedStore } from "../unit/cli/mirror/signed-store.ts";
+import { SignedStore, site } from "../unit/cli/mirror/signed-store.ts";
 import { PATIENT, TestCluster, temporaryFolder } from "./cluster.ts";
 import { compiled, Program, run } from "./programs.ts";
 
@@ -85,7 +85,17 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   await cluster.startAll();
   await kv.delete("pub/many/1");
   await kv.put("pub/many/2", Uint8Array.of(2));
-  await kv.compact((await kv.put("private", one)).revision);
+  const { revision: oldest } = await kv.put("private", one);
+  // Compaction keeps the changes of the last 30 s.
+  await expect
+    .poll(
+      async () => {
+        await kv.compact(oldest);
+        return (await kv.historyState()).oldest;
+      },
+      { ...SOON, interval: 2_000 },
+    )
+    .toBe(oldest);
   mirror.signal("SIGCONT");
   await expectSame(kv, reader, 989);
   expect(mirror.stderr).toContain("loads the prefix again");
@@ -151,4 +161,25 @@ test("the manual's configuration of nginx caches answers, passes minRevision on,
   expect(await reader.get("pub/a", { minRevision })).toMatchObject({ modRevision: 2n });
   const bounds = { from: bytesOf(long), to: bytesOf(`pub/${"\xff".repeat(4_092)}`) };
   expect((await reader.page(bounds)).entries).toHaveLength(1);
+});
+
+test("the built quorate/verify is small, imports nothing, and reads across a change of the view", {
+  timeout: 600_000,
+}, async () => {
+  const built = new URL("verify.js", compiled("client/index"));
+  const text = readFileSync(built, "utf8");
+  expect(text.length).toBeLessThan(150_000);
+  expect(text).not.toMatch(/\bimport\s*[("{*]|node:/);
+  const verify = (await import(built.href)) as typeof import("../../client/verify.ts");
+  const store = new SignedStore({ "pub/a": "1" });
+  const { notary } = store;
+  notary.change((view) => notary.world.rotating(view, 0));
+  const reader = await verify.connectMirror({
+    cluster: notary.file,
+    urls: [(await site(store.mirror())).url],
+    ...WAITING,
+  });
+  const { receipt } = await reader.page({ key: "pub/a" });
+  expect(verify.verifyReceipt(receipt, { cluster: notary.file }).get("pub/a")).toMatchObject({ value: "1" });
+  await expect(reader.get("private")).rejects.toBeInstanceOf(verify.QuorateError);
 });

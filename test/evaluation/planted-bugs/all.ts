@@ -17,6 +17,7 @@ import { LEASE_BUGS } from "./leases.ts";
 import { LEVEL_BUGS } from "./levels.ts";
 import { LIVENESS_BUGS } from "./liveness.ts";
 import { LOAD_BUGS } from "./load.ts";
+import { MIRROR_BUGS } from "./mirrors.ts";
 import type { Mutation } from "./mutation.ts";
 import { ONE_ANSWER_BUGS } from "./one-answer.ts";
 import { RECORD_BUGS } from "./record.ts";
@@ -67,6 +68,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...SIMULATED_STORE_BUGS,
   ...CRASH_MODE_BUGS,
   ...CONSOLE_BUGS,
+  ...MIRROR_BUGS,
   ...LOAD_BUGS,
   ...ROOM_BUGS,
   ...RECORD_BUGS,
