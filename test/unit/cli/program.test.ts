@@ -119,7 +119,8 @@ describe("help", () => {
     const shown = all.createHelp().visibleCommands(all);
     const wanted = [
       "help init dev put get delete cas range count history watch txn lease lock etcd import export compact retention",
-      "status ui snapshot recover client view bench id client-key admin-key sign completion party name proposal receipt verify",
+      "status ui snapshot recover client view bench id client-key admin-key sign completion party name proposal",
+      "receipt verify mirror audit",
     ];
     expect(shown.map((command) => command.name()).sort()).toEqual(wanted.join(" ").split(" ").sort());
   });
