@@ -50,7 +50,11 @@ export function writeProof(
       const isEntry = page.has(part.key);
       writeRecord(record, 0, entry);
       proof.u8(isEntry ? ITEM.entry : ITEM.neighbour);
-      proof.u8(part.key.length >> 8).u8(part.key.length & 255).rawLatin1(part.key).raw(record);
+      proof
+        .u8(part.key.length >> 8)
+        .u8(part.key.length & 255)
+        .rawLatin1(part.key)
+        .raw(record);
       if (isEntry) proof.bytes(entry.value);
     }
   }

@@ -24,12 +24,7 @@ export const HASH_TREE_BUGS: readonly Mutation[] = [
     ["proof-hides-keys-between-leaves", COMPLETE, "check(after === 0,", "check(true,"],
     ["proof-hides-keys-at-the-beginning", COMPLETE, "if (hidesBefore) check", "if (false) check"],
     ["proof-hides-keys-at-the-end", COMPLETE, "if (hidesAfter) check", "if (false) check"],
-    [
-      "an-open-range-ends-early",
-      COMPLETE,
-      "check(upper || fillsRange,",
-      "check(upper || fillsRange || to === null,",
-    ],
+    ["an-open-range-ends-early", COMPLETE, "check(upper || fillsRange,", "check(upper || fillsRange || to === null,"],
     ["a-neighbour-counts-as-an-entry", "an entry has its value", "check(value, ", "check(true, "],
     ["a-page-without-progress", "a page with a next key has an entry", "if (next !== null) check", "if (false) check"],
     ["proven-value-unchecked", "a value fits its record", "hasher.sha256(value) === record.valueHash", "true"],
