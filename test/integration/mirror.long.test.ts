@@ -79,9 +79,9 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   await kv.deletePrefix("pub/many/10");
   await expectSame(kv, reader, 990);
 
+  await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
   // While the mirror is frozen, the replicas restart and forget the changes that its watch needs.
   mirror.signal("SIGSTOP");
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
   await cluster.startAll();
   await kv.delete("pub/many/1");
   await kv.put("pub/many/2", Uint8Array.of(2));

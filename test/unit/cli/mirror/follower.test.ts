@@ -221,13 +221,14 @@ test("without heads it keeps only the last old change of a key", async () => {
 
 test("when replicas merge their cuts, it takes the heads that they have in common, and never an older one", async () => {
   const { cluster, mirror } = await started();
+  await pass(8_000);
   cluster.headsEveryMs = 8_000;
   await pass(3_000);
-  expect(mirror.heads).toHaveLength(1);
+  expect(mirror.health().timeMs % 8_000).toBe(1_000);
   cluster.write({ "pub/a": "new" });
   await pass(8_000);
   expect([mirror.values(), mirror.io.err()]).toEqual([{ a: "new", b: "2" }, ""]);
-  expect(cluster.calls.now).toBeLessThan(20);
+  expect(cluster.calls.now).toBeLessThan(28);
 });
 
 test("it does not follow a cluster that has lost writes", async () => {

@@ -339,7 +339,10 @@ describe("minRevision", () => {
     const old = store.mirror();
     const minRevision = store.write({ "pub/a": "new" });
     const newer = store.mirror();
-    const cache: Site = await site(cacheOf(() => (cache.asked.length < 4 ? old : newer)));
+    const cached = cacheOf(() => (cache.asked.length < 4 ? old : newer));
+    const cache: Site = await site((target) =>
+      cache.asked.length > 4 ? { status: 429, body: utf8("") } : cached(target),
+    );
     const reader = await readerOf(store, [cache]);
     expect(await reader.get("pub/a")).toMatchObject({ value: "1" });
     expect(await reader.get("pub/a", { minRevision })).toMatchObject({ value: "new" });
