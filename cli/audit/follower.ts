@@ -4,7 +4,7 @@
  * Invariants:
  * 1. Only batches are kept that a certificate proves and that continue the archive's history digest.
  * 2. A member has one question open at most, and delays the others by a short time at most.
- * 3. A gap needs n-f members that say the log is gone, and no member that sends it.
+ * 3. A gap needs n-f members that say the log is gone, and no member that sends much of it.
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
@@ -62,6 +62,8 @@ export interface FollowerOptions {
 interface Answer {
   readonly member: Member;
   readonly askedMs: number;
+  /** The archive's last instance at `askedMs`. */
+  readonly archived: number;
   readonly tookMs: number;
   readonly offer: Pick<MessageOf<"OFFER">, "view" | "decided" | "logFirst"> | null;
   readonly problem: string | null;
@@ -163,6 +165,7 @@ export class Follower {
   async #ask(member: Member): Promise<void> {
     const { archive, cluster } = this.#options;
     const askedMs = performance.now();
+    const archived = archive.last.instance;
     this.#asked.add(member.id);
     const offered = await cluster.offer(member, 0);
     const { decided = 0, logFirst = 0 } = offered.value ?? {};
@@ -174,6 +177,7 @@ export class Follower {
     const isOther = history !== null && history.from !== from;
     this.#arrivals.push({
       ...{ member, askedMs, tookMs: performance.now() - askedMs, offer: offered.value, compares: from < next },
+      archived,
       history: isOther ? null : history,
       problem: isOther ? "sends other instances than were requested" : (told ?? offered).problem,
       denied: offered.value === null && offered.status === DENIED,
@@ -206,9 +210,11 @@ export class Follower {
     if (last.instance <= kept) return false;
     const batches = whole.batches.slice(kept + 1 - history.from);
     await archive.addHistory({ ...whole, from: kept + 1, previous: digest, batches }, last);
-    this.#goneSinceMs = null;
     const bytes = batches.reduce((sum, batch) => sum + batch.length, 0);
-    return batches.length >= HISTORY_BATCHES_MAX / 4 || bytes >= HISTORY_BYTES_MAX / 4;
+    const isMuch = batches.length >= HISTORY_BATCHES_MAX / 4 || bytes >= HISTORY_BYTES_MAX / 4;
+    // A liar that alone has the log could put off the snapshot for ever with one batch at a time.
+    if (isMuch) this.#goneSinceMs = null;
+    return isMuch;
   }
 
   async #takeViews(): Promise<void> {
@@ -279,10 +285,13 @@ export class Follower {
     return this.#goneSinceMs !== null && (lacking.length === n || performance.now() - this.#goneSinceMs >= graceMs);
   }
 
-  /** Whether the cluster seems to have lost instances that the archive has. */
+  /**
+   * Whether the cluster seems to have lost instances that the archive has. Offers that are merely older than the archive's
+   * end must not count: a comparison may read all files, and a liar could then cause one in each round.
+   */
   #isBehind(): boolean {
-    const { last, chain } = this.#options.archive;
-    return this.#offers().filter(({ decided }) => decided < last.instance).length >= chain.newest.quorum;
+    const behind = this.#current().filter(({ offer, archived }) => offer !== null && offer.decided < archived);
+    return behind.length >= this.#options.archive.chain.newest.quorum;
   }
 
   #seemsWrong(): boolean {

@@ -112,6 +112,7 @@ class Walk {
   /** Whether present keys prove `#at`. */
   #isCurrent = true;
   #stopped = false;
+  #hasFindings = false;
 
   constructor(archive: Archive, scratchParent: string, visitor: Visitor) {
     const { crypto, tail } = archive;
@@ -149,6 +150,11 @@ class Walk {
       const why = `keys that view ${this.#chain.newest.id} does not have, and whoever kept them could have forged it`;
       this.#find("former", `the end of the archive is proven only by ${why}; kv audit follow brings it up to date`);
     }
+    // Auditors compare the end that the tail names, so it must be the end of what was executed.
+    if (!this.#hasFindings && this.#at?.instance !== tail.last.instance) {
+      const ends = `ends at instance ${tail.last.instance}, but other files go on to instance ${this.#at?.instance}`;
+      this.#find("damage", `${logName(tail.number)} ${ends}; kv audit follow brings it up to date`);
+    }
   }
 
   async close(): Promise<void> {
@@ -157,6 +163,7 @@ class Walk {
   }
 
   #find(type: Finding["type"], text: string, range?: { from: number; to: number }): void {
+    this.#hasFindings = true;
     this.#visitor.finding({ type, text, ...range });
   }
 
@@ -196,7 +203,8 @@ class Walk {
         if (this.#stopped) return;
         previous = batch;
       }
-      this.#isCurrent = this.#hasPresentKeys(history.proof.certificate);
+      // Repeated instances below the end may be of another history, so their certificate says nothing about the end.
+      if (previous.instance === this.#at?.instance) this.#isCurrent = this.#hasPresentKeys(history.proof.certificate);
     }
     if (flaw?.type === "cut") this.#visitor.remark(`${name}: ${flaw.text}, as during a write or after a crash`);
     else if (flaw) this.#find("damage", `${name}: ${flaw.text}`);

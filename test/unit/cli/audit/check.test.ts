@@ -1,9 +1,9 @@
 import { appendFileSync, copyFileSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, vi } from "vitest";
-import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
-import { encodeMessage } from "../../../../protocol/ordering/messages.ts";
+import { type Certificate, encodeMessage } from "../../../../protocol/ordering/messages.ts";
 import { type Note, type NotedPut, type NoteEntry, noteText } from "../../../../protocol/proofs/note.ts";
 import { noteKey, receiptText } from "../../../../protocol/proofs/receipt.ts";
 import { Tree } from "../../../../protocol/proofs/tree.ts";
@@ -100,6 +100,34 @@ describe("kv audit check", () => {
     expect(await added(segment(puts(audited.history, 2), 10))).toMatchObject(found("unproven"));
     expect(await added(segment(longer, 11))).toMatchObject(found("contradiction"));
     expect(await added(segment(puts(History.of(audited.keys), 15, "other"), 10))).toMatchObject(found("contradiction"));
+  });
+
+  it("does not print an end that a last file merely names", async () => {
+    const { audited, file } = await threeFiles();
+    const { chain, keys } = audited.history;
+    const start = { number: 4, instance: 8, digest: crypto.sha256(utf8("other")), snapshot: null };
+    writeFileSync(file(4), headBytes(keys.file, chain, start));
+    expect(await audited.findings()).toEqual(["damage"]);
+  });
+
+  it("does not let a true certificate of repeated instances vouch for an end that old keys have forged", async () => {
+    const audited = await Audited.create();
+    const { keys, chain } = audited.history;
+    const common = puts(audited.history, 1);
+    const forged = puts(common, 1, "forged");
+    await audited.once(forged);
+    const real = puts(puts(common, 3).rotate(0, 1, 2), 1);
+    real.publishViews();
+    const links = Array.from({ length: real.last - 1 }, (_, at) => real.record(at + 2).batchDigest);
+    const proof = { links, certificate: real.record(real.last).certificate as Certificate };
+    const repeated = { ...segment(real, 1), batches: [real.record(1).batch], proof };
+    const file = (number: number) => join(audited.directory, `0000000${number}.qlog`);
+    const begin = (number: number, instance: number, digest: Digest) =>
+      writeFileSync(file(number), headBytes(keys.file, chain, { number, instance, digest, snapshot: null }));
+    begin(2, 0, keys.cluster.genesis);
+    appendFileSync(file(2), recordBytes("history", encodeMessage(repeated)));
+    begin(3, 2, forged.record(2).digest);
+    expect(await audited.findings("--cluster", keys.clusterPath)).toEqual(["former"]);
   });
 
   it("does not execute the log with an edited cluster file, which could give other rights", async () => {

@@ -89,6 +89,27 @@ describe("kv audit follow", () => {
     expect(await audited.check()).toMatchObject({ code: 0, changes: 13 });
   });
 
+  it("lets no member put off the snapshot by sending a little of a log that the others have cut", async () => {
+    const audited = await Audited.create();
+    await audited.once(puts(audited.history, 1));
+    for (const id of [0, 1, 2]) audited.members.set(id, { offer: { logFirst: 15 } });
+    await audited.once(puts(audited.history, 14), { graceMs: 50 });
+    expect(audited.events).toMatchObject([{ type: "snapshot" }]);
+  });
+
+  it("lets no member make it search its old files while the cluster grows", async () => {
+    const audited = await Audited.create();
+    const send = vi.fn((from: number) => segment(audited.history, from));
+    await audited.following(async (follower) => {
+      audited.history = puts(audited.history, 4);
+      await follower.catchUp(60_000);
+      audited.history = puts(audited.history, 6);
+      audited.members.set(1, { offer: { decided: 2 }, send });
+      await follower.catchUp(60_000);
+    });
+    expect(send).not.toHaveBeenCalled();
+  });
+
   it("records no gap while only f members say that the log is gone, and the others are down", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 1));
