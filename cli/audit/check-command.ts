@@ -22,10 +22,17 @@ import { openArchive, visit } from "./opened.ts";
 /** A refutation by one stretch of the archive outweighs what the others say. */
 const WEIGHTS = { outside: 0, true: 1, false: 2, invalid: 3 } as const;
 
+const BOTH_OF_OLD_KEYS: Judgement = {
+  verdict: "outside",
+  why: "it fits, but replaced keys could have forged both the receipt and the snapshot",
+};
+
 interface Judged {
   readonly file: string;
   /** Null if the file is no valid receipt. */
   readonly note: Note | null;
+  /** Whether present keys have signed it. */
+  readonly current: boolean;
   verdict: Judgement["verdict"] | "invalid";
   why: string;
 }
@@ -63,17 +70,17 @@ async function readReceipt(io: Io, archive: Archive, file: string): Promise<Judg
   const { genesis } = clusterOf(crypto, tail.clusterFile);
   const saved = await contentOf(io, file);
   try {
-    const note = withRepaired(saved, (text) => {
+    const { note, current } = withRepaired(saved, (text) => {
       const parts = parseReceipt(text);
       const opened = openNote({ crypto, genesis, chain: viewsOf(archive) }, parts);
       // The note is judged, but a user reads the values beside it.
       statementOf(crypto, opened.note, parts);
-      return opened.note;
+      return opened;
     });
-    return { file, note, verdict: "outside", why: "nothing was executed" };
+    return { file, note, current, verdict: "outside", why: "nothing was executed" };
   } catch (error) {
     if (!isRefusal(error)) throw error;
-    return { file, note: null, verdict: "invalid", why: error.message };
+    return { file, note: null, current: false, verdict: "invalid", why: error.message };
   }
 }
 
@@ -96,8 +103,10 @@ async function reportOn(archive: Archive, receipts: Judged[], onProgress: (insta
     },
     end(stretch) {
       report.stretches.push(stretch);
-      for (const [at, judgement] of (judge?.verdicts(stretch.last) ?? []).entries()) {
+      for (const [at, found] of (judge?.verdicts(stretch.last) ?? []).entries()) {
         const receipt = valid[at] as Judged;
+        const isCircular = found.verdict === "true" && stretch.restsOnOldKeys && !receipt.current;
+        const judgement = isCircular ? BOTH_OF_OLD_KEYS : found;
         if (WEIGHTS[judgement.verdict] >= WEIGHTS[receipt.verdict]) Object.assign(receipt, judgement);
       }
     },

@@ -49,6 +49,8 @@ export interface Moment {
 export interface Stretch {
   readonly after: Moment;
   readonly last: Moment;
+  /** It begins with a snapshot that replaced keys could have forged. */
+  readonly restsOnOldKeys: boolean;
 }
 
 export interface Visitor {
@@ -105,7 +107,8 @@ class Walk {
   readonly #linked = new Map<number, Digest>();
   /** The end of the log so far. */
   #at: HistoryPoint | null = null;
-  #running: { readonly replay: Replay; readonly state: ScratchState; readonly after: Moment } | null = null;
+  #running: { readonly replay: Replay; readonly state: ScratchState; readonly start: Omit<Stretch, "last"> } | null =
+    null;
   #executed: Moment | null = null;
   #unexecutedFrom: number | null = null;
   #unwrittenBytes = 0;
@@ -239,7 +242,7 @@ class Walk {
     const lacking = lackingFile(options);
     if (lacking) return this.#find("missing", `${lacking} is missing, which has the cluster's first state`);
     const state = await firstState(options, this.#scratchParent);
-    await this.#begin(state, { instance: 0, digest, timestampMs: 0 });
+    await this.#begin(state, { instance: 0, digest, timestampMs: 0 }, false);
   }
 
   async #fromSnapshot(start: Start): Promise<void> {
@@ -265,14 +268,14 @@ class Walk {
         `${name} is signed by keys that were replaced, and whoever kept them could have forged its content`,
       );
     }
-    await this.#begin(state, { instance, digest, timestampMs });
+    await this.#begin(state, { instance, digest, timestampMs }, !this.#isCurrent);
   }
 
-  async #begin(state: ScratchState, applied: Position): Promise<void> {
+  async #begin(state: ScratchState, applied: Position, restsOnOldKeys: boolean): Promise<void> {
     try {
       const replay = new Replay({ crypto: this.#archive.crypto, cluster: this.#cluster, stored: state, applied });
       for await (const [key, value] of state.entries()) replay.executor.load(key, value);
-      this.#running = { replay, state, after: momentOf(replay) };
+      this.#running = { replay, state, start: { after: momentOf(replay), restsOnOldKeys } };
       this.#visitor.begin?.(replay);
     } catch (error) {
       await state.close();
@@ -326,7 +329,7 @@ class Walk {
       this.#find("unexecuted", `the archive has no state on which to execute ${instancesText(from, to)}`, { from, to });
     if (!this.#running) return;
     this.#executed = momentOf(this.#running.replay);
-    this.#visitor.end?.({ after: this.#running.after, last: this.#executed });
+    this.#visitor.end?.({ ...this.#running.start, last: this.#executed });
     await this.close();
   }
 

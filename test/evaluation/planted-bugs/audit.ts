@@ -97,6 +97,13 @@ export const AUDIT_BUGS: readonly Mutation[] = [
   ),
   ...foundBy(
     "check",
+    [
+      "old-keys-confirm-themselves",
+      "a snapshot of replaced keys confirms no receipt of replaced keys",
+      WALK,
+      "timestampMs }, !this.#isCurrent);",
+      "timestampMs }, false);",
+    ],
     ["executes-unproven", "a file's batches are all proven", WALK, " || proven.length < history.batches.length", ""],
     [
       "executes-another-history",

@@ -292,6 +292,18 @@ describe("a receipt", () => {
     expect(await verdicts(keys(1, at(5), old))).toEqual([4, "false"]);
   });
 
+  it.each([
+    ["the founding", null, 0, "true"],
+    ["a snapshot of the same keys", 9, 1, "outside"],
+  ])("of replaced keys, in an archive that begins with %s", async (_, snapshotAfter, code, verdict) => {
+    const { audited, old, one, keys, signed } = await setUp(snapshotAfter);
+    const rotated = audited.history.rotate(0, 1, 2);
+    await audited.once(rotated.decide([]));
+    rotated.publishViews();
+    const checked = await audited.check(signed(keys(2, at(3), one, old)), "--cluster", audited.keys.clusterPath);
+    expect(checked).toMatchObject({ code, whole: true, receipts: [{ verdict }] });
+  });
+
   it("needs a quorum, and may have other line ends", async () => {
     const { audited, old, keys, signed } = await setUp();
     const mailed = signed(keys(1, at(3), old));
