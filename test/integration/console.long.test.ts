@@ -5,7 +5,11 @@ import { expect, onTestFinished, test } from "vitest";
 import { connect, connectAdministration, identityFromKeyFile } from "../../client/index.ts";
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
+import { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { writeStatement } from "../../protocol/ordering/messages.ts";
 import { parseReceipt, receiptText } from "../../protocol/proofs/receipt.ts";
+import { voteEvidenceText } from "../../protocol/proofs/vote-evidence.ts";
 import { Browser, CHROMIUM_MISSING } from "./chromium.ts";
 import { freeBasePort, temporaryFolder, until } from "./cluster.ts";
 import { compiled, Program } from "./programs.ts";
@@ -166,12 +170,21 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await kv.put("late", "1");
   await open("late");
   await browser.shows(/late\s+revision \d+ · version 1/);
-  await Promise.all([change(2, "frozen"), change(3, "frozen")]);
   await browser.type("#value", "2");
+  await Promise.all([change(2, "frozen"), change(3, "frozen")]);
   await browser.press("Save");
-  await browser.shows(/has not answered in time\. The change may still happen/);
+  const outcome = await until(
+    () => browser.ask<string | null>(`document.querySelector(".entry form .problem").textContent || null`),
+    { what: "the outcome of the write" },
+  );
+  expect(outcome).toMatch(/has not answered in time\. The change may still happen|replicas needed are connected/);
   await browser.shows(/The cluster has no quorum[\s\S]*Keys that begin with/);
   await Promise.all([change(2, "running"), change(3, "running")]);
+  // On a slow machine the client has noticed the silence first, and has not sent the write.
+  if (!outcome.includes("may still happen")) {
+    await browser.shows(/^(?![\s\S]*no quorum)/);
+    await browser.press("Save");
+  }
   expect(await browser.shows(/late\s+revision \d+ · version 2/)).not.toContain("Somebody else");
 
   // The faults that kv dev can cause.
@@ -196,14 +209,29 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   expect(await ui.kill("SIGINT")).toEqual({ code: 0, signal: null });
 });
 
+function signerOf(directory: string, replica: string): (bytes: Uint8Array) => Uint8Array {
+  const keyFile = readFileSync(join(directory, `replica-${replica}`, "replica.key"), "utf8");
+  return nodeCrypto.signer(identityFromKeyFile(keyFile).signSeed);
+}
+
+/** Evidence that replica 1 has voted for two batches in one ballot. */
+function twoVotes(directory: string): string {
+  const { genesis, view } = clusterOf(nodeCrypto, JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8")));
+  const ballot = { view: 0, regency: 0, instance: 7 };
+  const vote = (batch: string) => {
+    const digest = nodeCrypto.sha256(utf8(batch));
+    return { digest, signature: signerOf(directory, "1")(writeStatement(view.cluster, { ...ballot, digest })) };
+  };
+  return voteEvidenceText(genesis, ViewChain.of(view), { ...ballot, replica: 1, writes: [vote("a"), vote("b")] });
+}
+
 /** The receipt of a quorum that lies: the same members sign another value. */
 function forged(text: string, directory: string): string {
   const parts = parseReceipt(text);
   const note = parts.text.replace(/\w{64}\n$/, `${hex(nodeCrypto.sha256(utf8("blue")))}\n`);
   const signatures = parts.signatures.map((line) => {
-    const keyFile = join(directory, `replica-${line.name.split("/")[2]}`, "replica.key");
-    const { signSeed } = identityFromKeyFile(readFileSync(keyFile, "utf8"));
-    return { ...line, signature: nodeCrypto.signer(signSeed)(utf8(note)) };
+    const [, , replica = ""] = line.name.split("/");
+    return { ...line, signature: signerOf(directory, replica)(utf8(note)) };
   });
   return receiptText({ text: note, signatures, values: [utf8("blue")] });
 }
@@ -285,4 +313,8 @@ test("the page shows writers, gives receipts, and checks files", { timeout: 400_
   );
   await browser.press("Download the evidence");
   await check([await downloaded("contradiction.evidence")], new RegExp(`is valid evidence[\\s\\S]*${liars}`));
+  await check(
+    [saved("votes", twoVotes(directory))],
+    /votes is valid evidence: one key has signed two[\s\S]*replica 1, key/,
+  );
 });

@@ -4,7 +4,7 @@
  * - A key keeps its lease.
  * - Typed text disappears only when it is saved, or when the user discards it.
  */
-import { ConflictError, type Entry, type Put, UnknownOutcomeError } from "../../../client/browser.ts";
+import { ConflictError, type Entry, type Put, QuorateError, UnknownOutcomeError } from "../../../client/browser.ts";
 import { button, make, set, write } from "./dom.ts";
 import type { Store } from "./store.ts";
 import { bytesIn, charactersOf, LABELS, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
@@ -50,6 +50,8 @@ export class EntryView {
   readonly #field = make("div", { class: "value" }, this.#value, this.#characters);
   readonly #label = make("label", { for: "value" }, "Value");
   readonly #said = make("p", { class: "problem", role: "alert", hidden: true });
+  /** Apart from `#said`, so that a failed read does not hide what became of a write. */
+  readonly #unread = make("p", { class: "problem", role: "alert", hidden: true });
   readonly #save = make("button", { type: "submit", class: "primary" }, "Save");
   readonly #delete = button("Delete", () => void this.#deletePressed());
   readonly #theirs = button("Show the new value", () => void this.#read({ replace: true }), { hidden: true });
@@ -69,9 +71,8 @@ export class EntryView {
   /** The text as it was read, to tell whether the user has edited it. */
   #read0 = "";
   #name0 = "";
-  #wasRead = false;
   #deleting = false;
-  #reading = Promise.resolve();
+  #reading = Promise.resolve(true);
 
   /** With a null `key`, the view creates a new one. */
   constructor(store: Store, key: Uint8Array | null, context: Context) {
@@ -87,6 +88,7 @@ export class EntryView {
       this.#label,
       this.#field,
       this.#said,
+      this.#unread,
       make("div", { class: "actions" }, this.#save, this.#theirs, this.#discard, key ? this.#delete : null),
       this.#aside,
     );
@@ -139,36 +141,45 @@ export class EntryView {
     set(this.#said, "hidden", text === "");
   }
 
-  /** One read at a time, so that a late answer never replaces a newer one. */
-  #read({ replace } = { replace: false }): Promise<void> {
-    this.#reading = this.#reading.then(() => this.#readNow(replace));
+  /** One read at a time, so that a late answer never replaces a newer one. False if it has failed. */
+  #read({ replace } = { replace: false }): Promise<boolean> {
+    this.#reading = this.#reading.then(async () => {
+      const problem = await this.#readNow(replace).then(
+        () => null,
+        (error: Error) => error.message,
+      );
+      write(this.#unread, problem ?? "");
+      set(this.#unread, "hidden", problem === null);
+      return problem === null;
+    });
     return this.#reading;
+  }
+
+  async #readPatiently(): Promise<void> {
+    while (!this.#stop.signal.aborted && !(await this.#read())) {
+      await new Promise((resolve) => setTimeout(resolve, READ_AGAIN_MS));
+    }
   }
 
   /** An edited value is overwritten only with `replace`. */
   async #readNow(replace: boolean): Promise<void> {
     const key = this.#key;
     if (!key) return;
-    try {
-      const entry = await this.#store.kv.get(key, { stamps: true });
-      if (this.#stop.signal.aborted) return;
-      // The new value may be the typed one: the user has saved it, and the answer is late.
-      const isTyped = entry !== null && shownValue(entry.value).text === this.#value.value;
-      if (this.#edited && !isTyped && !replace) {
-        if ((entry?.modRevision ?? 0n) !== this.#base.revision) this.#tellConflict();
-        return;
-      }
-      if (this.#edited && !isTyped) this.#mine.value += `${this.#mine.value && "\n\n"}${this.#value.value}`;
-      this.#show(entry);
-      this.#noteTyped();
-      await this.#readVersions();
-    } catch (error) {
-      this.#tell((error as Error).message);
+    const entry = await this.#store.kv.get(key, { stamps: true });
+    if (this.#stop.signal.aborted) return;
+    // The new value may be the typed one: the user has saved it, and the answer is late.
+    const isTyped = entry !== null && shownValue(entry.value).text === this.#value.value;
+    if (this.#edited && !isTyped && !replace) {
+      if ((entry?.modRevision ?? 0n) !== this.#base.revision) this.#tellConflict();
+      return;
     }
+    if (this.#edited && !isTyped) this.#mine.value += `${this.#mine.value && "\n\n"}${this.#value.value}`;
+    this.#show(entry);
+    this.#noteTyped();
+    await this.#readVersions();
   }
 
   #show(entry: Entry<Uint8Array> | null): void {
-    this.#wasRead = true;
     this.#tell("");
     set(this.#theirs, "hidden", true);
     set(this.#delete, "hidden", entry === null);
@@ -196,7 +207,12 @@ export class EntryView {
 
   /** Only the versions say which lease the key has. */
   async #readVersions(): Promise<void> {
-    for (const version of (await this.#versions?.read()) ?? []) {
+    const versions = await this.#versions?.read().catch((error: unknown) => {
+      // Below level 2 there is no history, and there are no leases.
+      if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return [];
+      throw error;
+    });
+    for (const version of versions ?? []) {
       if (version.type === "put" && version.revision === this.#base.revision) {
         this.#base = { revision: version.revision, lease: version.lease };
       }
@@ -205,11 +221,7 @@ export class EntryView {
 
   /** Reads the key, and again after each change. */
   async #follow(key: Uint8Array): Promise<void> {
-    await this.#read();
-    while (!this.#wasRead && !this.#stop.signal.aborted) {
-      await new Promise((resolve) => setTimeout(resolve, READ_AGAIN_MS));
-      await this.#read();
-    }
+    await this.#readPatiently();
     try {
       let begun = false;
       for await (const change of this.#store.kv.watch({
@@ -221,7 +233,7 @@ export class EntryView {
         // The key may have changed between the first read and the beginning of the watch.
         const changed = change.type === "progress" ? !begun : change.revision > this.#base.revision;
         begun = true;
-        if (changed) await this.#read();
+        if (changed) await this.#readPatiently();
       }
     } catch {
       // Below level 2 there are no watches; other changes then show only as a conflict.
