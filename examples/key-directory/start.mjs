@@ -77,7 +77,10 @@ async function end(code) {
 
 /** @param {Error} error */
 function fail(error) {
-  if (!ending) console.error(error.message);
+  const hint = /PORT_IN_USE|EADDRINUSE/.test(error.message)
+    ? "\nMove the example to other ports with --base-port."
+    : "";
+  if (!ending) console.error(error.message + hint);
   void end(1);
 }
 
