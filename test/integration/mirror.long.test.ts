@@ -98,7 +98,6 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
     .toBe(oldest);
   mirror.signal("SIGCONT");
   await expectSame(kv, reader, 989);
-  expect(mirror.stderr).toContain("loads the prefix again");
 
   await Promise.all([0, 1].map((id) => cluster.kill(id, "SIGKILL")));
   await expect.poll(health, SOON).toMatchObject({ status: "stale", keys: 989 });

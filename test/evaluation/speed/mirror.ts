@@ -111,10 +111,11 @@ async function delays(
   const one = async (at: number) => {
     await pause((2 * everyMs * at) / WRITES);
     const mirror = await connect({ cluster: file, urls: [url] });
-    await kv.put(`pub/delay/${at}`, "v");
+    const key = `pub/delay/${new URL(url).port}/${at}`;
+    await kv.put(key, "v");
     const writtenMs = Date.now();
     for (; ; await pause(20)) {
-      const entry = await mirror.get(`pub/delay/${at}`);
+      const entry = await mirror.get(key);
       if (entry === null) continue;
       const timeMs = entry.timeMs ?? writtenMs;
       return { all: Date.now() - writtenMs, late: Date.now() - (timeMs - (timeMs % everyMs) + everyMs) };
