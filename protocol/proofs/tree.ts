@@ -5,7 +5,7 @@
  * 2. A node whose hash is out of date is marked, and so are all nodes above it.
  * 3. No function recurses, because a writer can make the tree `DEPTH_MAX` levels deep.
  */
-import { type Digest, latin1Slice } from "../base/bytes.ts";
+import { type ByteBuffer, bufferOver, type Digest, latin1Slice } from "../base/bytes.ts";
 import { emptyRoot, HASH_BYTES, type Hasher, NodeHasher, writeText } from "./tree-hashes.ts";
 
 /** A part of a pruned tree. */
@@ -53,10 +53,12 @@ export function release(buffer: ArrayBuffer): void {
   structuredClone(buffer, { transfer: [buffer] });
 }
 
-/** Two views of the same memory. */
+/** Views of the same memory. */
 interface HashPage {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
+  /** A Buffer makes strings natively, which a proof needs for each of its hashes. */
+  readonly buffer: ByteBuffer;
 }
 
 export class Tree {
@@ -266,7 +268,8 @@ export class Tree {
     }
     if (placeOf(~leaf) >> PAGE_BITS === this.#pages.length) {
       const words = new Int32Array(PAGE_HASHES * HASH_WORDS);
-      this.#pages.push({ words, bytes: new Uint8Array(words.buffer) });
+      const bytes = new Uint8Array(words.buffer);
+      this.#pages.push({ words, bytes, buffer: bufferOver(bytes) });
     }
     return ~leaf;
   }
@@ -301,6 +304,6 @@ export class Tree {
 
   #hashAt(link: number): Digest {
     const at = HASH_BYTES * placeInPage(link);
-    return latin1Slice(this.#pageOf(link).bytes, at, at + HASH_BYTES);
+    return latin1Slice(this.#pageOf(link).buffer, at, at + HASH_BYTES);
   }
 }
