@@ -98,6 +98,8 @@ class Collection implements PollEvents {
   #heard: readonly Heard[] = [];
   /** Values that fit the text of the quorum, so that they are hashed only once. */
   #values: readonly Uint8Array[] | null = null;
+  /** Kept, because a liar among its signers may sign another note while the collection waits for further members. */
+  #complete: Collected | null = null;
   /** The position of the member that is asked for large values. */
   #replier = 0;
   #round: Scheduled | null = null;
@@ -213,13 +215,13 @@ class Collection implements PollEvents {
   #judge(): void {
     const view = this.#view;
     const signers = this.#signers();
-    if (signers.length >= view.quorum) {
-      if (this.#result() !== null) {
-        this.#linger();
-        return;
-      }
-      this.#askForValues(signers);
+    const isSigned = signers.length >= view.quorum;
+    if (isSigned) this.#complete = this.#result() ?? this.#complete;
+    if (this.#complete) {
+      this.#linger();
+      return;
     }
+    if (isSigned) this.#askForValues(signers);
     for (const { said } of this.#heard) {
       if (said === null || said === "SIGNED" || said === "INVALID") continue;
       const alike = this.#heard.filter((heard) => heard.said === said);
@@ -301,7 +303,7 @@ class Collection implements PollEvents {
   }
 
   #finish(): void {
-    const result = this.#result();
+    const result = this.#complete;
     if (result === null) this.failed(this.#timedOut());
     else if (this.#end()) this.#caller.resolve(result);
   }

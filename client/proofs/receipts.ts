@@ -85,12 +85,23 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   if (ways.length > 1) throw invalid("give only one of key, ranges, prefix, or from and to");
   if (ranges !== undefined && !Array.isArray(ranges))
     throw invalid("ranges is a list of keys and of { prefix } or { from, to }");
-  const joined = joinedRanges((ranges ?? [key ?? options]).map((one: Key | Bounds) => rangeOf(scope, one)));
+  const asked: readonly (Key | Bounds)[] = ranges ?? [key ?? options];
+  if (asked.some(lacksItsKey)) {
+    throw invalid('key has no value, or ranges has { key } instead of the key itself; for all keys, give prefix: ""');
+  }
+  const joined = joinedRanges(asked.map((one) => rangeOf(scope, one)));
   if (joined.length === 0) throw invalid("the range is empty, so a receipt would prove nothing; from must be below to");
   if (joined.length <= NOTE_RANGES_MAX) return joined;
   throw invalid(
     `a receipt has at most ${NOTE_RANGES_MAX} separate ranges, not ${joined.length}; use prefixes, or several receipts`,
   );
+}
+
+/** Such bounds would mean all keys, and put the whole store into a text that is meant for others. */
+function lacksItsKey(one: Key | Bounds): boolean {
+  if (typeof one !== "object" || one === null || !("key" in one)) return false;
+  const { prefix, from, to } = one as Bounds;
+  return (prefix ?? from ?? to) === undefined;
 }
 
 export function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {

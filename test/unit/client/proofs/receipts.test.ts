@@ -187,6 +187,14 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     });
   });
 
+  test("a liar cannot take back its signature while the client waits for a further replica", async () => {
+    const { put, verified, cluster, clock } = await signingCluster();
+    await put("a", "true");
+    cluster.lies.set(3, silent);
+    clock.after(500, () => cluster.lies.set(0, hidingKeys));
+    expect((await verified({ key: "a", graceMs: 1_500 }, 1_600)).signers).toEqual([0, 1, 2]);
+  });
+
   test("a replica is heard once for each request", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     await put("a", "true");
@@ -285,6 +293,9 @@ describe("refusals come at once", () => {
   test.each<ReceiptOptions>([
     { key: "a", prefix: "a" },
     { ranges: ["a"], to: "b" },
+    { key: undefined },
+    { key: null as never },
+    { ranges: [{ key: "a" } as never] },
     { ranges: [] },
     { ranges: "a" as never },
     { ranges: [null as never] },
