@@ -202,6 +202,8 @@ export function linksOfChain(bytes: Uint8Array): Uint8Array[] | Rejection {
     const reader = new Reader(bytes);
     if (reader.u32() !== CHAIN_MAGIC) throw new Malformed("CHAIN_MAGIC");
     const count = reader.u32();
+    // Each link has a signature. A list of empty ones would need many times its size in memory.
+    if (count * SIGNATURE_BYTES > bytes.length) throw new Malformed("CHAIN_COUNT");
     const encoded: Uint8Array[] = [];
     for (let index = 0; index < count; index++) encoded.push(reader.bytes(LINK_BYTES_MAX));
     reader.end();

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
+import { Writer } from "../../../../protocol/base/layout.ts";
 import { LINK_BATCH_BYTES_MAX, LINK_BYTES_MAX, REPLICAS_MAX } from "../../../../protocol/base/limits.ts";
 import type { Change } from "../../../../protocol/membership/reconfiguration.ts";
 import {
@@ -9,6 +10,7 @@ import {
   encodeLink,
   followed,
   type Link,
+  linksOfChain,
   ViewChain,
   verifyLink,
 } from "../../../../protocol/membership/view-chain.ts";
@@ -269,5 +271,12 @@ describe("the layout of a link", () => {
     expect(codeOf(small, ...all, REPLICAS_MAX)).toBe("LINK_VOTES");
     expect(codeOf(new Uint8Array(LINK_BATCH_BYTES_MAX + 1), 1)).toBe("TOO_LONG");
     expect(codeOf(new Uint8Array(LINK_BYTES_MAX), 1)).toBe("LINK_TOO_LARGE");
+  });
+});
+
+describe("an encoded chain", () => {
+  it("is refused before its links are listed, if it has more than its bytes can hold", () => {
+    const empty = new Writer(8_192).rawLatin1("QVC1").u32(1_000).raw(new Uint8Array(4_000)).finish();
+    expect(isRejection(linksOfChain(empty))).toBe(true);
   });
 });
