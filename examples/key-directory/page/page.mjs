@@ -1,7 +1,7 @@
 /** Shows the directory, or one name, but only what the mirror has proven. Keys and messages stay text. */
 import { connectMirror } from "quorate/verify";
 
-/** A key that was replaced longer ago than this, plus 10 s for the replicas' clocks, is never shown. */
+/** No answer is accepted with a key that was replaced longer ago than this, plus 10 s for the replicas' clocks. */
 const MAX_AGE_MS = 30_000;
 const TIMEOUT_MS = 3_000;
 const REFRESH_MS = 1_000;
@@ -15,8 +15,13 @@ const element = (selector) => /** @type {HTMLElement} */ (document.querySelector
 const nameField = /** @type {HTMLInputElement} */ (element("#name"));
 const mirrorField = /** @type {HTMLSelectElement} */ (element("#mirror"));
 
+/** The default codec throws for a value that is no text. Then one party could keep the list from all readers. */
+const codec = { decode: (/** @type {Uint8Array} */ bytes) => new TextDecoder().decode(bytes) };
+
 /** The highest revision that any mirror has proven. No mirror may go back behind it. */
 let minRevision = 0n;
+/** The views that any mirror has proven. With them, the keys of former members sign nothing new. */
+let views = /** @type {Uint8Array | null} */ (null);
 let asking = new AbortController();
 
 /**
@@ -26,7 +31,8 @@ let asking = new AbortController();
  */
 async function read(name, signal) {
   const urls = [mirrorField.value];
-  const mirror = await connectMirror({ cluster, urls, minRevision, maxAgeMs: MAX_AGE_MS, timeoutMs: TIMEOUT_MS });
+  const limits = { minRevision, maxAgeMs: MAX_AGE_MS, timeoutMs: TIMEOUT_MS };
+  const mirror = await connectMirror({ cluster, views, urls, codec, ...limits });
   const head = await mirror.page(name === "" ? { prefix, signal } : { key: prefix + name, signal });
   const entries = [...head.entries];
   for (let page = head; page.continuation !== null; ) {
@@ -34,6 +40,7 @@ async function read(name, signal) {
     entries.push(...page.entries);
   }
   if (mirror.revision > minRevision) minRevision = mirror.revision;
+  if (mirror.views.length > (views?.length ?? 0)) views = mirror.views;
   return { head, entries };
 }
 
