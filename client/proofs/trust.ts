@@ -14,7 +14,12 @@ export interface VerifyOptions {
 }
 
 /** @throws QuorateError CONFIG_INVALID */
-export function trustOf(crypto: Crypto, { cluster, views }: VerifyOptions): Trust {
+export function trustOf(crypto: Crypto, { cluster, views, ...others }: VerifyOptions): Trust {
+  // A misspelt `views` would let old keys count again.
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) {
+    throw new QuorateError("CONFIG_INVALID", `there is no option "${unknown}"; the options are cluster and views`);
+  }
   const parsed = clusterFileSchema.safeParse(typeof cluster === "string" ? jsonOf(cluster) : cluster);
   if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `cluster: ${firstIssue(parsed.error)}`);
   const { genesis, view } = clusterOf(crypto, parsed.data);
