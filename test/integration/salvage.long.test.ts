@@ -18,7 +18,7 @@ function linesOf(text: string): Record<string, unknown>[] {
   return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
 }
 
-/** As `kv range -o json` prints them. */
+/** As `kv range --stamps -o json` prints them. */
 async function dumpedKeys(file: string): Promise<object[]> {
   const records = linesOf((await kv(["snapshot", "dump", file])).out);
   return records.filter(({ type }) => type === "key").map(({ type: _, lease: __, ...entry }) => entry);
@@ -40,7 +40,7 @@ test("a running replica is refused; after SIGKILL its data founds a new cluster"
   const running = await kv(["snapshot", "salvage", nodeFile, file("running.qsnap")]);
   expect(running).toMatchObject({ code: 2, err: expect.stringContaining("a running server uses") });
   for (const key of ["large/1", "large/2", "large/1", "last"]) await client.put(key, randomBytes(900_000));
-  const entries = linesOf((await cluster.kv(["range", "-o", "json", "--timeout", "60s"])).stdout);
+  const entries = linesOf((await cluster.kv(["range", "--stamps", "-o", "json", "--timeout", "60s"])).stdout);
   await cluster.agreement();
   await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGKILL")));
 
@@ -61,7 +61,7 @@ test("a running replica is refused; after SIGKILL its data founds a new cluster"
   });
   const restored = TestCluster.over(folder);
   await restored.startAll();
-  expect(linesOf((await restored.kv(["range", "-o", "json", "--timeout", "60s"])).stdout)).toEqual(entries);
+  expect(linesOf((await restored.kv(["range", "--stamps", "-o", "json", "--timeout", "60s"])).stdout)).toEqual(entries);
 });
 
 const STORED = RELEASES.flatMap((release) => (["bft", "cft"] as const).map((mode) => ({ release, mode })));
