@@ -43,6 +43,7 @@ async function receiptInBrowser(cluster: TestCluster, key: string): Promise<stri
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   onTestFinished(() => void server.close().closeAllConnections());
   const browser = await Browser.start();
+  onTestFinished(() => browser.close());
   await browser.open(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
   await expect.poll(() => browser.ask("document.title").catch(() => ""), { timeout: 60_000 }).toBe("receipt");
   const identity = JSON.stringify(readFileSync(join(cluster.directory, "client.key"), "utf8"));
