@@ -16,6 +16,7 @@ import { type Digest, hex, latin1, sameBytes } from "../../../protocol/base/byte
 import {
   decodeStoreCommand,
   decodeStoreResult,
+  encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
 } from "../../../protocol/store/store-commands.ts";
@@ -45,6 +46,11 @@ interface Known {
   readonly point: number;
   readonly what: () => string;
 }
+
+const STAMPED_READ = encodeStoreCommand({
+  type: "stamped",
+  command: { type: "getAt", key: Uint8Array.of(1), revision: 0 },
+});
 
 const writePoint = (revision: number): number => 2 * revision;
 const readPoint = (revision: number): number => 2 * revision + 1;
@@ -96,6 +102,8 @@ export class MultiKeyChecker implements RunObserver {
 class LogIndex {
   /** Reads by the revision of the state that their answer names. */
   readonly #reads = new Map<number, Call[]>();
+  /** Reads with stamps of a revision from before level 6. They can be repeated only once that level is reached. */
+  #early: Call[] = [];
   readonly #mutations = new Map<number, ExecutedCommand>();
   /** What changed nothing, by command. */
   readonly #others = new Map<string, ExecutedCommand[]>();
@@ -121,12 +129,17 @@ class LogIndex {
     for (let between = this.#last + 1; between < revision; between++) this.#repeatReads(service, between);
     this.#last = revision;
     this.#repeatReads(service, revision);
+    if (this.#early.length > 0 && givesStamps(service)) {
+      this.#early = this.#early.filter((call) => !holdsIn(service, call));
+      this.#requireEarly();
+    }
   }
 
   #repeatReads(service: RevisedService, revision: number): void {
-    const left = this.#reads.get(revision)?.filter(({ command, result }) => {
-      const now = service.query(command);
-      return now === null || !sameBytes(now, result);
+    const left = this.#reads.get(revision)?.filter((call) => {
+      if (!asksPastStamps(call) || givesStamps(service)) return !holdsIn(service, call);
+      this.#early.push(call);
+      return false;
     });
     if (left?.length === 0) this.#reads.delete(revision);
     else if (left) this.#reads.set(revision, left);
@@ -156,6 +169,12 @@ class LogIndex {
   finish(service: RevisedService): void {
     this.before(service);
     for (const revision of this.#reads.keys()) this.#requireRead(revision);
+    this.#requireEarly();
+  }
+
+  #requireEarly(): void {
+    const [call] = this.#early;
+    if (call) throw new Violation("replay", `${describe(call)}: not so when the log reached level 6`);
   }
 
   /** Every read of the state at this revision was found to hold in it. */
@@ -283,6 +302,20 @@ class LogIndex {
       throw new Violation("replay", `${describe(call)}: the log has no such state without the key`);
     }
   }
+}
+
+function holdsIn(service: RevisedService, { command, result }: Call): boolean {
+  const now = service.query(command);
+  return now !== null && sameBytes(now, result);
+}
+
+function givesStamps(service: RevisedService): boolean {
+  const answer = service.query(STAMPED_READ);
+  return answer !== null && decodeStoreResult(answer).type === "stampedEntryAt";
+}
+
+function asksPastStamps({ decodedCommand: outer }: Call): boolean {
+  return outer.type === "stamped" && "revision" in outer.command && outer.command.revision > 0;
 }
 
 /** The index of the last change up to this revision, or -1. */

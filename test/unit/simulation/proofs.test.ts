@@ -17,6 +17,12 @@ test("most worlds in the mode bft have clients that ask for notes, and no kept s
   expect(seeds.map(drawOddPlan).filter(({ proofs }) => proofs)).toEqual([]);
 });
 
+test("stamps of a revision from before level 6 are judged when the log reaches that level", {
+  timeout: 120_000,
+}, async () => {
+  expect((await runSeed({ seed: 801_723 })).failure).toBeNull();
+});
+
 /** Proposes two batches, and votes for whatever it hears of. */
 function doubleVoter({ self, cluster, identity, crypto, random }: AttackerParts) {
   const rates = new Map([
