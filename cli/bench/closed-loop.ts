@@ -1,8 +1,9 @@
 /**
- * One phase of a closed-loop benchmark: a warm-up, then the measured time. Each client starts an operation when its
- * previous one is answered. An operation counts only if it ends in the measured time, and none outlives the phase.
+ * One phase of a benchmark: a warm-up, then the measured time. Each client starts an operation when its previous one is
+ * answered, or with a `rate` at the next arrival after that. An operation counts only if it ends in the measured time, and none outlives the phase.
  */
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
+import { Arrivals } from "./arrivals.ts";
 import type { Operation } from "./workload.ts";
 
 const LATENCY_US_MAX = 3_600_000_000;
@@ -27,6 +28,8 @@ export interface Phase {
   readonly operations: readonly Operation[];
   readonly warmupMs: number;
   readonly measureMs: number;
+  /** Random arrivals a second. */
+  readonly rate?: number | undefined;
   readonly histogram: RecordableHistogram;
   readonly onMeasure?: { begin(): void; end(): void };
   readonly onTick?: (state: { operations: number; elapsedMs: number }) => void;
@@ -42,6 +45,7 @@ export interface PhaseResult {
 /** @throws the last error, if no operation succeeded at all */
 export async function runPhase(phase: Phase): Promise<PhaseResult> {
   const { operations, warmupMs, measureMs, histogram, onMeasure, observer } = phase;
+  const arrivals = phase.rate === undefined ? null : new Arrivals(phase.rate);
   let measuring = false;
   let ended = false;
   let answered = 0;
@@ -50,7 +54,8 @@ export async function runPhase(phase: Phase): Promise<PhaseResult> {
   let lastError: unknown = null;
   const loop = async (operation: Operation): Promise<void> => {
     while (!ended) {
-      const start = performance.now();
+      const start = arrivals ? await arrivals.next() : performance.now();
+      if (ended) return;
       try {
         await operation();
       } catch (error) {
@@ -87,6 +92,7 @@ export async function runPhase(phase: Phase): Promise<PhaseResult> {
   observer?.end();
   onMeasure?.end();
   ended = true;
+  arrivals?.stop();
   await loops;
   if (answered === 0 && lastError !== null) throw lastError;
   return { operations: counted, errors, elapsedMs };

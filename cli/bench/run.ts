@@ -22,6 +22,8 @@ import { type Mix, type Operation, operationOn, prefill, type Workload } from ".
 export interface BenchOptions {
   readonly clients: number;
   readonly connections?: number;
+  /** Random arrivals a second, instead of the closed loop. */
+  readonly rate?: number;
   readonly seconds: number;
   readonly warmup: number;
   readonly valueBytes: number;
@@ -161,6 +163,7 @@ async function phaseOf(
       ...parts,
       warmupMs: run.options.warmup * 1_000,
       measureMs,
+      rate: run.options.rate,
       onTick: ({ operations, elapsedMs }) =>
         progress.update(() => ({ count: operations, share: Math.min(1, elapsedMs / measureMs) })),
     });

@@ -17,7 +17,7 @@ export function benchCommand(io: Io): Command {
   const seconds = (flags: string, text: string, range: { min: number; max: number }): Option =>
     new Option(flags, text).argParser(numberIn(range));
   return new Command("bench")
-    .description("measure throughput, latency and CPU per operation in a closed loop")
+    .description("measure throughput, latency and CPU per operation")
     .addOption(
       whole("--clients <c>", "number of clients; each sends one operation at a time", { min: 1, max: 10_000 }).default(
         100,
@@ -29,6 +29,13 @@ export function benchCommand(io: Io): Command {
         "number of connections to each replica that the clients share (default: one for each client)",
         { min: 1, max: 2_000 },
       ),
+    )
+    .addOption(
+      whole(
+        "--rate <r>",
+        "start so many operations a second at random times; --clients limits how many are under way (default: without pause)",
+        { min: 1, max: 1_000_000 },
+      ).conflicts("limit"),
     )
     .addOption(seconds("--seconds <s>", "length of each measured round", { min: 0.1, max: 3_600 }).default(10))
     .addOption(seconds("--warmup <s>", "time before each round that is not measured", { min: 0, max: 600 }).default(3))
@@ -77,6 +84,7 @@ export function benchCommand(io: Io): Command {
         examples: [
           "kv bench --clients 100 --seconds 10",
           "kv bench --clients 1000 --connections 4 --limit -o json",
+          "kv bench --rate 200 --connections 10",
           "kv bench --clients 10 --mix put=1,get=9 --value-bytes 1024",
           "kv bench --clients 100 --seconds 60 --timeline --timeout 2s",
           "kv bench --noop --request-bytes 0 --reply-bytes 4096",

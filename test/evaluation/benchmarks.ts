@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: string]> = new Map([
   ["all", ["all.ts", "every figure of docs/performance.md, in about 25 minutes"]],
   ["peers", ["etcd/peers.ts", "throughput, latency, CPU time and memory of both modes beside etcd"]],
+  ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
   ["etcd-api", ["etcd/etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],
   ["against", ["speed/against.ts", "puts beside those of another commit, or of the released package"]],
   ["transfer-against", ["speed/transfer-against.ts", "the rate of a state transfer beside that of another commit"]],

@@ -2,8 +2,11 @@
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { BENCHMARKS, commandOf, helpOf, startProgram } from "./benchmarks.ts";
+import { sitesIn } from "./harness/sites.ts";
 
 const USAGE = `npm run bench -- NAME [options]   runs a benchmark on clusters of its own; NAME --help describes it
+npm run bench -- NAME --rtt 50    the same with round trips of 50 ms between all hosts, through a proxy
+npm run bench -- NAME --sites F   the same with a table of round trips; test/evaluation/sites.txt is an example
 npm run bench -- --clients 100    options without a name: kv bench, on a cluster that runs`;
 
 const inRoot = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
@@ -26,9 +29,13 @@ async function main([name, ...options]: readonly string[]): Promise<number> {
     return 0;
   }
   if (name.startsWith("-")) return builtAndRun([inRoot("dist/cli/main.js"), "bench", name, ...options]);
-  if (!options.some(isHelp)) return builtAndRun([...commandOf(name), ...options]);
-  console.log(helpOf(name));
-  return 0;
+  if (options.some(isHelp)) {
+    console.log(helpOf(name));
+    return 0;
+  }
+  const { sites, rest } = sitesIn(options);
+  sites?.choose();
+  return builtAndRun([...commandOf(name), ...rest]);
 }
 
 process.exitCode = await main(process.argv.slice(2)).catch((error: Error) => {

@@ -12,8 +12,10 @@ import type { Readable } from "node:stream";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
 import { httpBytes } from "../../../cli/cluster/admin-port.ts";
 import { firstTaken } from "../../../cli/local/ports.ts";
+import { BACK_HOST, DelayProxy } from "../harness/delay-proxy.ts";
 import { untilFound } from "../harness/local-cluster.ts";
 import { ownBytes } from "../harness/recovery-watch.ts";
+import { Sites } from "../harness/sites.ts";
 import { type EtcdFigures, type EtcdLoad, loadFromNode } from "./etcd-load.ts";
 
 const MEMBERS = 3;
@@ -83,6 +85,9 @@ export class EtcdCluster {
   readonly #programs: EtcdPrograms;
   readonly #folder = mkdtempSync(join(tmpdir(), "quorate-etcd-"));
   readonly #running = new Set<ChildProcess>();
+  readonly #proxy: DelayProxy | null;
+  /** Clients use so many members. */
+  #endpoints = MEMBERS;
   #members: readonly { readonly pid: number; readonly url: string }[] = [];
 
   /** However this process ends, by `process.exit` too. */
@@ -97,14 +102,15 @@ export class EtcdCluster {
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
   };
 
-  private constructor(programs: EtcdPrograms) {
+  private constructor(programs: EtcdPrograms, sites: Sites | null) {
+    this.#proxy = sites && new DelayProxy("etcd", sites);
     this.#programs = programs;
     process.once("exit", this.#atExit);
   }
 
   /** Resolves when every member is healthy. @throws Error with the end of the log of a member that is not */
-  static async start(programs: EtcdPrograms): Promise<EtcdCluster> {
-    const cluster = new EtcdCluster(programs);
+  static async start(programs: EtcdPrograms, sites = Sites.chosen()): Promise<EtcdCluster> {
+    const cluster = new EtcdCluster(programs, sites);
     try {
       await cluster.#start();
       return cluster;
@@ -120,12 +126,21 @@ export class EtcdCluster {
       client: `http://${HOST}:${base + 2 * id}`,
       peer: `http://${HOST}:${base + 2 * id + 1}`,
     }));
+    await this.#proxy?.add(urls.map((_, id) => ({ id, clientPort: base + 2 * id, peerPort: base + 2 * id + 1 })));
+    const listened = (url: string): string => (this.#proxy ? url.replace(HOST, BACK_HOST) : url);
     const all = urls.map(({ peer }, id) => `member-${id}=${peer}`).join(",");
     this.#members = await Promise.all(
       urls.map(async ({ client, peer }, id) => {
         const names = ["--name", `member-${id}`, "--data-dir", join(this.#folder, `member-${id}`)];
-        const clients = ["--listen-client-urls", client, "--advertise-client-urls", client];
-        const peers = ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", all];
+        const clients = ["--listen-client-urls", listened(client), "--advertise-client-urls", client];
+        const peers = [
+          "--listen-peer-urls",
+          listened(peer),
+          "--initial-advertise-peer-urls",
+          peer,
+          "--initial-cluster",
+          all,
+        ];
         const args = [this.#log(id), this.#programs.etcd, ...names, ...clients, ...peers];
         const guard = this.#spawned("/bin/sh", ["-c", GUARD, ...args], ["pipe", "pipe", "inherit"]);
         const [pid] = (await once(guard.stdout as Readable, "data")) as [Buffer];
@@ -154,13 +169,22 @@ export class EtcdCluster {
     return child;
   }
 
+  /** Makes the first member the leader. Clients then use only this member, so that none of them pays for a detour. */
+  async leadAtFirst(): Promise<void> {
+    const statuses = await Promise.all(this.urls.map((url) => posted<EtcdStatus>(url, "maintenance/status", {})));
+    const leader = statuses.findIndex(({ header, leader }) => header.member_id === leader);
+    const targetID = statuses[0]?.header.member_id;
+    if (leader !== 0) await posted(this.urls[leader], "maintenance/transfer-leadership", { targetID });
+    this.#endpoints = 1;
+  }
+
   /** @throws Error when an operation fails */
   async measured(load: EtcdLoad): Promise<EtcdMeasured> {
     if (load.operation === "get") await this.#write(READ_KEY, load.valueBytes);
     const { benchmark } = this.#programs;
-    if (benchmark !== null) return await this.#measuredByTool(benchmark, load);
+    if (benchmark !== null && !load.fromNode) return await this.#measuredByTool(benchmark, load);
     const keys = load.operation === "put" ? KEYS : [READ_KEY];
-    return await loadFromNode(load, { urls: this.#members.map(({ url }) => url), keys, cpuUs: () => this.#cpuUs() });
+    return await loadFromNode(load, { urls: this.urls.slice(0, this.#endpoints), keys, cpuUs: () => this.#cpuUs() });
   }
 
   /**
@@ -189,15 +213,16 @@ export class EtcdCluster {
   /** The tool cannot write a key that its command line can name. */
   async #write(key: string, valueBytes: number): Promise<void> {
     const base64 = (bytes: Buffer): string => bytes.toString("base64");
-    const body = JSON.stringify({ key: base64(Buffer.from(key)), value: base64(Buffer.alloc(valueBytes, "v")) });
-    const answer = await fetch(`${this.#members[0]?.url}/v3/kv/put`, { method: "POST", body });
-    if (!answer.ok) throw new Error(`etcd refused a put: ${await answer.text()}`);
+    await posted(this.urls[0], "kv/put", {
+      key: base64(Buffer.from(key)),
+      value: base64(Buffer.alloc(valueBytes, "v")),
+    });
   }
 
   async #run(tool: string, load: EtcdLoad, wanted: number): Promise<EtcdMeasured> {
     const { operation, valueBytes, clients, connections } = load;
     const total = Math.max(OPERATIONS_MIN, TURNS_MIN * clients, Math.round(wanted));
-    const endpoints = this.#members.map(({ url }) => url).join(",");
+    const endpoints = this.urls.slice(0, this.#endpoints).join(",");
     const shared = [
       "--endpoints",
       endpoints,
@@ -237,9 +262,22 @@ export class EtcdCluster {
     const ended = [...this.#running].map((child) => once(child, "exit"));
     for (const child of this.#running) child.stdin ? child.stdin.end() : child.kill("SIGKILL");
     await Promise.all(ended);
+    await this.#proxy?.close();
     process.off("exit", this.#atExit);
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
   }
+}
+
+interface EtcdStatus {
+  readonly header: { readonly member_id: string };
+  readonly leader: string;
+}
+
+/** @throws Error when etcd refuses */
+async function posted<T>(url: string | undefined, path: string, body: object): Promise<T> {
+  const answer = await fetch(`${url}/v3/${path}`, { method: "POST", body: JSON.stringify(body) });
+  if (!answer.ok) throw new Error(`etcd refused ${path}: ${await answer.text()}`);
+  return (await answer.json()) as T;
 }
 
 /** utime, stime, cutime and cstime of this process. */

@@ -18,6 +18,10 @@ export interface EtcdLoad {
   readonly connections: number;
   readonly seconds: number;
   readonly warmup: number;
+  /** Do not use etcd's tool. */
+  readonly fromNode?: boolean;
+  /** Random arrivals a second, instead of the closed loop. Only from Node.js. */
+  readonly rate?: number | undefined;
 }
 
 export interface EtcdFigures {
@@ -54,7 +58,7 @@ export async function loadFromNode(
       },
     };
     const histogram = latencyHistogram();
-    const times = { warmupMs: load.warmup * 1_000, measureMs: load.seconds * 1_000 };
+    const times = { warmupMs: load.warmup * 1_000, measureMs: load.seconds * 1_000, rate: load.rate };
     const { operations: count, errors, elapsedMs } = await runPhase({ operations, ...times, histogram, onMeasure });
     if (errors > 0) throw new Error(`${errors} operations of etcd failed`);
     return {

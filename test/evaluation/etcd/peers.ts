@@ -9,19 +9,12 @@
  * The three lists select workloads. The table is Markdown, for docs/performance.md.
  */
 import { existsSync } from "node:fs";
-import { median } from "../../../cli/bench/report.ts";
-import type { Mode } from "../../../protocol/ordering/view.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
-import { memoryOf } from "../harness/recovery-watch.ts";
-import { measuredBy } from "../load/bench-once.ts";
-import { EtcdCluster, type EtcdPrograms, findEtcd, HOW_TO_BUILD } from "./etcd-cluster.ts";
-import type { EtcdLoad as Load } from "./etcd-load.ts";
+import { findEtcd, HOW_TO_BUILD } from "./etcd-cluster.ts";
+import { type Compared, compared, selected, startEtcd, startQuorate, withSystems } from "./systems.ts";
 
 const MINUTES_MAX = 60;
-const REQUEST_TIMEOUT_MS = 2_000;
-const REPLICAS: Readonly<Record<Mode, number>> = { cft: 3, bft: 4 };
 const CLIENTS = [
   { clients: 1_000, connections: 50, text: "1,000 clients, 50 connections" },
   { clients: 100, connections: 100, text: "100 clients, own connections" },
@@ -39,26 +32,8 @@ const OPERATIONS = [
   { operation: "get", text: "linearizable reads" },
 ] as const;
 
-interface Figures {
-  readonly opsPerSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** Of all processes; NaN where it is unknown. */
-  readonly cpuMicrosPerOp: number;
-  /** Memory of the largest replica after the load; NaN where it is unknown. */
-  readonly replicaBytes: number;
-  readonly errors: number;
-}
-
-interface System {
-  readonly name: string;
-  measured(load: Load): Promise<Figures>;
-  close(): Promise<void>;
-}
-
-interface Row extends Figures {
+interface Row extends Compared {
   readonly workload: string;
-  readonly system: string;
 }
 
 async function main(): Promise<void> {
@@ -85,8 +60,7 @@ async function main(): Promise<void> {
   const rows: Row[] = [];
   for (const values of wanted.values) {
     for (const clients of wanted.clients) {
-      const systems = await startAll(programs);
-      try {
+      await withSystems([startEtcd(programs), startQuorate("cft"), startQuorate("bft")], async (systems) => {
         for (const operations of wanted.operations) {
           const workload = `${clients.text}, ${operations.text}, ${values.text}`;
           process.stderr.write(`${workload}\n`);
@@ -98,93 +72,13 @@ async function main(): Promise<void> {
             process.stderr.write(`  ${cellsOf(row).join("  ")}\n`);
           }
         }
-      } finally {
-        await Promise.all(systems.map((system) => system.close()));
-      }
+      });
     }
   }
   process.stdout.write(options.json ? `${JSON.stringify(rows, null, 2)}\n` : `\n${markdownTable(rows)}`);
   const errors = rows.filter((row) => row.errors > 0);
   for (const row of errors) process.stderr.write(`${row.errors} errors: ${row.system}, ${row.workload}\n`);
   if (errors.length > 0) process.exitCode = 1;
-}
-
-/** Returns the choices that a list with commas names, or all of them if there is no list. @throws Error when a name is unknown */
-function selected<T>(choices: readonly T[], nameOf: (one: T) => string | number, list?: string): readonly T[] {
-  if (list === undefined) return choices;
-  return list.split(",").map((name) => {
-    const found = choices.find((one) => String(nameOf(one)) === name);
-    if (found === undefined)
-      throw new Error(`no workload has "${name}"; choose from ${choices.map(nameOf).join(", ")}`);
-    return found;
-  });
-}
-
-async function startAll(programs: EtcdPrograms): Promise<System[]> {
-  const started = await Promise.allSettled([startEtcd(programs), startQuorate("cft"), startQuorate("bft")]);
-  const systems = started.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
-  const failed = started.find((one) => one.status === "rejected");
-  if (failed === undefined) return systems;
-  await Promise.all(systems.map((system) => system.close()));
-  throw failed.reason;
-}
-
-async function startEtcd(programs: EtcdPrograms): Promise<System> {
-  const cluster = await EtcdCluster.start(programs);
-  return {
-    name: `etcd ${programs.version}, 3 members${programs.benchmark === null ? ", load from Node.js" : ""}`,
-    async measured(load) {
-      const figures = await cluster.measured(load);
-      return { ...figures, replicaBytes: cluster.memberBytes ?? Number.NaN, errors: 0 };
-    },
-    close: () => cluster.close(),
-  };
-}
-
-async function startQuorate(mode: Mode): Promise<System> {
-  const { server } = programsIn("dist");
-  const replicas = REPLICAS[mode];
-  const cluster = await LocalCluster.start({ replicas, mode, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
-  return {
-    name: mode === "cft" ? `Quorate, crash mode, ${replicas} replicas` : `Quorate, ${replicas} replicas`,
-    async measured(load) {
-      // etcd's tool reads a single key.
-      const what = load.operation === "put" ? ["--mix", "put=1,get=0"] : ["--mix", "put=0,get=1", "--keys", "1"];
-      const one = await measuredBy(cluster.path, load, [...what, "--value-bytes", String(load.valueBytes)]);
-      const memory = [...memoryOf(cluster).values()];
-      return {
-        opsPerSecond: one.opsPerSecond,
-        p50Ms: one.latencyMs.p50,
-        p99Ms: one.latencyMs.p99,
-        cpuMicrosPerOp: one.cpuMicrosPerOp.client + (one.cpuMicrosPerOp.replicas ?? Number.NaN),
-        replicaBytes: memory.length === 0 ? Number.NaN : Math.max(...memory),
-        errors: one.errors,
-      };
-    },
-    close: () => cluster.close(),
-  };
-}
-
-/** Every system gets the load once in each round. */
-async function compared(systems: readonly System[], load: Load, rounds: number): Promise<Omit<Row, "workload">[]> {
-  const measured = new Map<System, Figures[]>(systems.map((system) => [system, []]));
-  for (let round = 0; round < rounds; round++) {
-    for (const system of round % 2 === 0 ? systems : [...systems].reverse()) {
-      measured.get(system)?.push(await system.measured(load));
-    }
-  }
-  return [...measured].map(([{ name }, all]) => {
-    const middle = (of: (one: Figures) => number): number => median(all.map(of));
-    return {
-      system: name,
-      opsPerSecond: middle((one) => one.opsPerSecond),
-      p50Ms: middle((one) => one.p50Ms),
-      p99Ms: middle((one) => one.p99Ms),
-      cpuMicrosPerOp: middle((one) => one.cpuMicrosPerOp),
-      replicaBytes: middle((one) => one.replicaBytes),
-      errors: all.reduce((sum, { errors }) => sum + errors, 0),
-    };
-  });
 }
 
 const COLUMNS = ["workload", "system", "ops/s", "p50 / p99 ms", "CPU us/op", "MB a replica"];
@@ -199,7 +93,7 @@ function markdownTable(rows: readonly Row[]): string {
   return `${[line(COLUMNS), rule, ...cells.map(line)].join("\n")}\n`;
 }
 
-function cellsOf(row: Omit<Row, "workload">): string[] {
+function cellsOf(row: Compared): string[] {
   return [
     row.system,
     figure(row.opsPerSecond),

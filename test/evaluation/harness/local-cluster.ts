@@ -24,6 +24,8 @@ import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { NodeFile } from "../../../server/config.ts";
 import type { TransferProgress } from "../../../server/transfer/transfer.ts";
 import { run } from "../../integration/programs.ts";
+import { BACK_HOST, DelayProxy } from "./delay-proxy.ts";
+import { Sites } from "./sites.ts";
 
 const BASE_PORT_MIN = 20_000;
 const BASE_PORTS = 10_000;
@@ -46,6 +48,8 @@ export interface LocalClusterOptions {
   readonly clients?: "open" | "listed";
   /** Further settings of every replica. */
   readonly settings?: Partial<NodeFile>;
+  /** Puts a delaying proxy before the ports for clients and replicas. Default: `Sites.chosen()`. */
+  readonly sites?: Sites | null;
   /** What runs instead of `server` for some replicas. */
   readonly programs?: ReadonlyMap<number, ReplicaProgram>;
 }
@@ -80,6 +84,7 @@ export class LocalCluster {
   readonly #programs: ReadonlyMap<number, ReplicaProgram>;
   readonly #processes = new Map<number, ReplicaProcess>();
   readonly #ended = new Set<number>();
+  readonly #proxy: DelayProxy | null;
   #file: ClusterFile;
 
   /** However this process ends, by `process.exit` too. */
@@ -94,15 +99,18 @@ export class LocalCluster {
     this.#options = options;
     this.#server = options.server;
     this.#programs = options.programs ?? new Map();
+    this.#proxy = options.sites ? new DelayProxy("quorate", options.sites) : null;
     process.once("exit", this.#atExit);
   }
 
   /** Writes the files and starts every replica. @throws Error with the last words of one that did not start */
-  static async start(options: LocalClusterOptions): Promise<LocalCluster> {
+  static async start(given: LocalClusterOptions): Promise<LocalCluster> {
+    const options = { sites: Sites.chosen(), ...given };
     const folder = mkdtempSync(join(tmpdir(), "quorate-evaluation-"));
     let cluster: LocalCluster | null = null;
     try {
       cluster = new LocalCluster(folder, await writeFiles(folder, options), options);
+      await cluster.#proxy?.add(cluster.file.members);
       for (const { id } of cluster.file.members) await cluster.startOne(id);
       return cluster;
     } catch (error) {
@@ -172,15 +180,19 @@ export class LocalCluster {
     const basePort = String(await freeBasePort());
     await this.#kv(kv, ["init", "--join", "--dir", home, "--id", String(id), "--base-port", basePort]);
     configure(join(home, "node.yaml"), this.#options);
+    await this.#proxy?.add([this.#joining(id)]);
     await this.startOne(id);
   }
 
   /** `kv view add` of a replica that was started to join, until it is a member. @throws Error with what `kv` said */
   async addToView(kv: URL, id: number): Promise<void> {
-    const path = join(this.home(id), JOIN_FILE);
-    await this.#kv(kv, ["view", "add", path, "--yes"]);
-    const { member } = JSON.parse(readFileSync(path, "utf8")) as { member: unknown };
-    this.#file = { ...this.#file, members: [...this.#file.members, memberSchema.parse(member)] };
+    await this.#kv(kv, ["view", "add", join(this.home(id), JOIN_FILE), "--yes"]);
+    this.#file = { ...this.#file, members: [...this.#file.members, this.#joining(id)] };
+  }
+
+  #joining(id: number): ClusterFile["members"][number] {
+    const { member } = JSON.parse(readFileSync(join(this.home(id), JOIN_FILE), "utf8")) as { member: unknown };
+    return memberSchema.parse(member);
   }
 
   /** `kv view remove`: that replica is to end by itself then. @throws Error with what `kv` said */
@@ -289,6 +301,7 @@ export class LocalCluster {
   async close(): Promise<void> {
     for (const replica of this.#processes.values()) replica.kill("SIGKILL");
     await Promise.all([...this.#processes.values()].map((replica) => replica.exited));
+    await this.#proxy?.close();
     process.off("exit", this.#atExit);
     rmSync(this.folder, { recursive: true, force: true });
   }
@@ -332,10 +345,11 @@ async function freeBasePort(): Promise<number> {
   throw new Error("found no free ports for another replica");
 }
 
-function configure(path: string, { requestTimeoutMs, settings }: LocalClusterOptions): void {
+function configure(path: string, { requestTimeoutMs, settings, sites }: LocalClusterOptions): void {
   // Releases that this one is compared with may not know the setting `admin`.
   const { admin: _, ...node } = parseYaml(readFileSync(path, "utf8")) as NodeFile;
-  writeFileSync(path, yamlText({ ...node, requestTimeoutMs, ...settings }));
+  const behindProxy = sites ? { listen: { host: BACK_HOST, adminHost: HOST } } : {};
+  writeFileSync(path, yamlText({ ...node, requestTimeoutMs, ...behindProxy, ...settings }));
 }
 
 /** @throws Error naming what was awaited */

@@ -10,6 +10,8 @@ export interface Load {
   readonly connections: number;
   readonly seconds: number;
   readonly warmup: number;
+  /** Random arrivals a second, instead of the closed loop. */
+  readonly rate?: number | undefined;
 }
 
 /** What `kv bench -o json` ends with, as far as evaluations look at it. */
@@ -27,9 +29,10 @@ export async function measuredBy(
   what: readonly string[],
   kv: URL = programsIn("dist").kv,
 ): Promise<Measured> {
-  const { clients, connections, seconds, warmup } = load;
+  const { clients, connections, seconds, warmup, rate } = load;
   const [program, ...before] = programCommand(kv);
   const how = ["--clients", String(clients), "--connections", String(connections)];
+  if (rate !== undefined) how.push("--rate", String(rate));
   const long = ["--seconds", String(seconds), "--warmup", String(warmup), "-o", "json"];
   const child = spawn(program, [...before, "--cluster", cluster, "bench", ...what, ...how, ...long], {
     stdio: ["ignore", "pipe", "pipe"],

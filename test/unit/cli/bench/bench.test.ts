@@ -1,6 +1,7 @@
 /** The benchmark's own arithmetic: what counts as an operation, medians, CPU, and the answers of the echo processes. */
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { Arrivals } from "../../../../cli/bench/arrivals.ts";
 import { latencyHistogram, runPhase } from "../../../../cli/bench/closed-loop.ts";
 import { CpuTotal, cpuUsOfMetrics, cpuUsOfStat } from "../../../../cli/bench/cpu.ts";
 import { ECHO_CLUSTER, echoReplies } from "../../../../cli/bench/echo-replies.ts";
@@ -33,6 +34,24 @@ describe("a closed loop", () => {
     expect(result.operations).toBeGreaterThan(0);
     expect(histogram.count).toBe(result.operations);
     expect(result.elapsedMs).toBeGreaterThan(0);
+  });
+
+  test("with a rate, clients wait for arrivals, and the phase ends although the next ones are far away", async () => {
+    let begun = 0;
+    const operations = Array.from({ length: 1_000 }, () => async () => void begun++);
+    await runPhase({ operations, rate: 0.001, warmupMs: 0, measureMs: 20, histogram: latencyHistogram() });
+    expect(begun).toBeLessThan(5);
+  });
+
+  test("arrivals come at their mean rate with uneven gaps, and one that waited counts from when it was due", async () => {
+    vi.useFakeTimers({ toFake: ["performance"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const arrivals = new Arrivals(100);
+    vi.advanceTimersByTime(1_000_000);
+    const times = await Promise.all(Array.from({ length: 10_000 }, () => arrivals.next()));
+    const gaps = times.slice(1).map((time, at) => time - (times[at] as number));
+    expect(gaps.reduce((sum, gap) => sum + gap) / gaps.length / 100).toBeCloseTo(0.1, 1.7);
+    expect(gaps.filter((gap) => gap > 10).length / gaps.length).toBeCloseTo(1 / Math.E, 1);
   });
 
   test("operations of the warm-up do not count", async () => {
