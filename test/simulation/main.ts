@@ -18,6 +18,7 @@ const USAGE = `npm run sim -- [options]
   --from S       the first of them (default: a fresh one, printed)
   --workers W    processes (default: one per core)
   --keep-going   run all seeds, whatever fails
+  --distant      machines and clients stand at sites with long and uneven delays
   --seed S       one seed alone
   --trace        what happens in it, line by line
   --odd          that seed with odd settings, as test/unit/simulation/run.test.ts keeps it
@@ -37,11 +38,17 @@ const SEEDS = 1_000;
 const SEED_MAX = 1_000_000_000;
 const PROGRESS_MS = 10_000;
 
+interface Task {
+  readonly seed: number;
+  readonly distant: boolean;
+}
+
 interface Batch {
   readonly from: number;
   readonly seeds: number;
   readonly workers: number;
   readonly keepGoing: boolean;
+  readonly distant: boolean;
 }
 
 async function main(args: readonly string[]): Promise<number> {
@@ -56,6 +63,7 @@ async function main(args: readonly string[]): Promise<number> {
       seed: { type: "string" },
       trace: { type: "boolean", default: false },
       "keep-going": { type: "boolean", default: false },
+      distant: { type: "boolean", default: false },
       odd: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
@@ -70,6 +78,7 @@ async function main(args: readonly string[]): Promise<number> {
     seeds: values.seeds === undefined ? SEEDS : numberOf(values.seeds),
     workers: values.workers === undefined ? availableParallelism() : numberOf(values.workers),
     keepGoing: values["keep-going"],
+    distant: values.distant,
   });
 }
 
@@ -79,16 +88,19 @@ function numberOf(text: string): number {
   return number;
 }
 
-async function one(seed: number, { trace, odd }: { trace: boolean; odd: boolean }): Promise<number> {
+async function one(
+  seed: number,
+  { trace, odd, distant }: Record<"trace" | "odd" | "distant", boolean>,
+): Promise<number> {
   const startedMs = performance.now();
   const observers = () => planted(process.env.QUORATE_SIM_PLANT);
   const listener = trace ? { listener: (line: string) => void process.stdout.write(`${line}\n`) } : {};
-  const report = await runSeed({ seed, observers, ...listener, ...(odd ? { plan: drawOddPlan(seed) } : {}) });
+  const report = await runSeed({ seed, distant, observers, ...listener, ...(odd ? { plan: drawOddPlan(seed) } : {}) });
   const totals = new Totals();
   totals.add(report);
   for (const line of totals.lines((performance.now() - startedMs) / 1000)) console.log(line);
   console.log(`trace digest ${report.digest}`);
-  for (const line of failureLines(report)) console.log(line);
+  for (const line of failureLines(report, distant)) console.log(line);
   return report.failure?.exit ?? 0;
 }
 
@@ -104,13 +116,14 @@ async function many(batch: Batch): Promise<number> {
   }, PROGRESS_MS);
   let next = batch.from;
   const end = batch.from + batch.seeds;
-  const take = (): number | null => {
+  const { distant } = batch;
+  const take = (): Task | null => {
     if (next >= end || (totals.failures.length > 0 && !batch.keepGoing)) return null;
-    return next++;
+    return { seed: next++, distant };
   };
   const report = (done: Report): void => {
     totals.add(done);
-    for (const line of failureLines(done)) console.log(line);
+    for (const line of failureLines(done, distant)) console.log(line);
   };
   const finish = (): void => {
     clearInterval(progress);
@@ -124,13 +137,13 @@ async function many(batch: Batch): Promise<number> {
       process.kill(process.pid, signal);
     });
   }
-  await runPool<number, Report>({
+  await runPool<Task, Report>({
     script: worker.script,
     execArgv: NODE_OPTIONS,
     processes: batch.workers,
     take,
     done: (_, done) => report(done),
-    died: (seed, why) => report(crashed(seed, why)),
+    died: ({ seed }, why) => report(crashed(seed, why)),
   });
   finish();
   return totals.failures.reduce((exit, { failure }) => Math.max(exit, failure?.exit ?? 0), 0);

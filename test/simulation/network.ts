@@ -60,6 +60,8 @@ export class Network {
   readonly scheduler: Scheduler;
   readonly trace: Trace;
   profile: Profile = CALM;
+  /** One-way, beside what the profile draws. Healing does not change it. */
+  distanceUs: (from: Endpoint, to: Endpoint) => number = () => 0;
   /** Called when a path opened. */
   onOpened: () => void = () => undefined;
   readonly #size: number;
@@ -123,7 +125,7 @@ export class Network {
   /** When a packet sent now from `from` arrives at `to`. */
   arrivalUs(from: Endpoint, to: Endpoint): number {
     const { scheduler, profile } = this;
-    let delayUs = profile.minUs + scheduler.exponential(profile.meanUs);
+    let delayUs = this.distanceUs(from, to) + profile.minUs + scheduler.exponential(profile.meanUs);
     if (profile.tailChance > 0 && scheduler.random.chance(profile.tailChance))
       delayUs += scheduler.random.next() * profile.tailUs;
     return Math.max(scheduler.nowUs + delayUs, this.#cloggedUntilUs[from * this.#size + to] as number);

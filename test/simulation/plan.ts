@@ -8,6 +8,7 @@ import type { ConsensusOptions } from "../../server/consensus/state/contract.ts"
 import { drawSteps, type StepsPlan } from "./approved-steps.ts";
 import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";
+import type { Distances } from "./distances.ts";
 import { type LeasePlan, withLeaseTrouble } from "./leases/plan.ts";
 import { CALM, type Profile } from "./network.ts";
 import { type ProofsPlan, withProofs } from "./proofs/plan.ts";
@@ -69,6 +70,8 @@ export interface Plan {
   /** It ends earlier after so many events. Without this limit, a few busy worlds take most of the real time. */
   readonly eventsMax: number;
   readonly profile: Profile;
+  /** Added to the delays of the profile. */
+  readonly distances?: Distances;
   /** Mean virtual time between two faults of each enabled kind. */
   readonly everyUs: ReadonlyMap<Recurring, number>;
   readonly downUs: number;

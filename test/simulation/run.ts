@@ -14,6 +14,7 @@ import { NOTES_JUDGED } from "./checkers/notes.ts";
 import { assertLinearizable } from "./checkers/wire-history.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
 import { CROWDING_ENDPOINTS, Crowding } from "./crowding.ts";
+import { distanceUs, withDistances } from "./distances.ts";
 import { Faults } from "./faults.ts";
 import { LEASE_ENDPOINTS } from "./leases/programs.ts";
 import { timeLiar } from "./leases/time-lies.ts";
@@ -64,6 +65,8 @@ export interface RunOptions {
   readonly observers?: (world: World) => readonly RunObserver[];
   /** Replaces what the seed draws. */
   readonly plan?: Plan;
+  /** Adds long and uneven delays. */
+  readonly distant?: boolean;
 }
 
 export interface Failure {
@@ -88,9 +91,10 @@ export interface Report {
 }
 
 export async function runSeed(options: RunOptions): Promise<Report> {
-  const { seed, listener } = options;
-  if (!options.plan && !options.attackers && isServiceSeed(seed)) return runService(options);
-  const plan = options.plan ?? drawPlan(seed);
+  const { seed, listener, distant } = options;
+  if (!options.plan && !options.attackers && !distant && isServiceSeed(seed)) return runService(options);
+  const near = options.plan ?? drawPlan(seed);
+  const plan = distant ? withDistances(near) : near;
   const { n, f, mode, clients, workload, consensus, checkpointPeriod, signedRequests, rights, rotation } = plan;
   const store = new DecidedStore();
   const world = new World({
@@ -115,6 +119,8 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     ...(listener ? { listener } : {}),
     observers: (made) => [checkersFor(made, plan, store), ...(options.observers?.(made) ?? [])],
   });
+  const { distances } = plan;
+  if (distances) world.network.distanceUs = (from, to) => distanceUs(distances, from, to);
   const tactics = new Set<string>();
   const drawn = ({ rates }: Character): void => rates.forEach((_, name) => void tactics.add(name));
   const { attackers = [liars({ aboutClients: plan.liesAboutClients, drawn })] } = options;
@@ -183,6 +189,7 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
     `level: ${level} ${plan.released ? "from the start" : "at the end"}`,
     `settings: ${settings}, ${liars}`,
     ...(plan.steps ? [`approved steps: ${plan.released ? "at level 6" : "across the upgrades"}`] : []),
+    ...(plan.distances ? ["delays: long and uneven"] : []),
     ...(plan.workload.largeShare ? ["values: large"] : []),
     ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
     ...(["mallory", "strangers", "visitors", "crowded", "rights", "leases"] as const)

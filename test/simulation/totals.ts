@@ -62,13 +62,13 @@ function seconds(us: number): string {
 }
 
 /** The one command that runs a seed again. */
-export function replayOf(report: Report): string {
-  return `npm run sim -- --seed ${report.seed} --trace`;
+export function replayOf(report: Report, distant = false): string {
+  return `npm run sim -- --seed ${report.seed}${distant ? " --distant" : ""} --trace`;
 }
 
-export function failureLines(report: Report): string[] {
+export function failureLines(report: Report, distant = false): string[] {
   const { failure, seed } = report;
   if (!failure) return [];
   const detail = failure.exit === 127 ? failure.stack : failure.message;
-  return [`seed ${seed} failed (${failure.exit}): ${detail}`, `  ${replayOf(report)}`];
+  return [`seed ${seed} failed (${failure.exit}): ${detail}`, `  ${replayOf(report, distant)}`];
 }

@@ -3,5 +3,7 @@ import { planted } from "./planted.ts";
 import { serveTasks } from "./pool.ts";
 import { type Report, runSeed } from "./run.ts";
 
-serveTasks<number, Report>((seed) => runSeed({ seed, observers: () => planted(process.env.QUORATE_SIM_PLANT) }));
+serveTasks<{ seed: number; distant: boolean }, Report>((task) =>
+  runSeed({ ...task, observers: () => planted(process.env.QUORATE_SIM_PLANT) }),
+);
 process.on("disconnect", () => process.exit(0));

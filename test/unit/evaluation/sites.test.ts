@@ -29,16 +29,17 @@ test.skipIf(process.platform !== "linux")(
   "the proxy passes all bytes in order, and then the end",
   async () => {
     const sent = Buffer.from(Array.from({ length: 500_000 }, (_, at) => at).join());
-    const servers = [0, 1].map(() => createServer((socket) => socket.once("data", () => socket.end(sent))));
+    const back = createServer((socket) => socket.once("data", () => socket.end(sent)));
+    const servers = [createServer(), createServer()];
     await Promise.all(servers.map((server) => once(server.listen(0, FRONT_HOST), "listening")));
     const [clientPort = 0, peerPort = 0] = servers.map((server) => (server.address() as AddressInfo).port);
     await Promise.all(servers.map((server) => once(server.close(), "close")));
     const proxy = new DelayProxy("quorate", Sites.even(20));
     onTestFinished(async () => {
-      servers[0]?.close();
+      back.close();
       await proxy.close();
     });
-    await once(servers[0].listen(clientPort, BACK_HOST), "listening");
+    await once(back.listen(clientPort, BACK_HOST), "listening");
     await proxy.add([{ id: 0, clientPort, peerPort }]);
     const socket = connect(clientPort, FRONT_HOST);
     socket.write("hello");

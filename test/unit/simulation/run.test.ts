@@ -115,11 +115,15 @@ describe("seeds", () => {
     const elsewhere = (seed: number): Promise<Report> =>
       new Promise((resolve) => {
         child.once("message", (report) => resolve(report as Report));
-        child.send({ task: seed });
+        child.send({ task: { seed } });
       });
     for (const seed of [21, 4]) expect(await elsewhere(seed)).toEqual(await runSeed({ seed }));
     child.disconnect();
   });
+
+  it("hold at sites with long and uneven delays", async () => {
+    for (const seed of [1, 2, 3]) expect(explained(await runSeed({ seed, distant: true }))).toBe("clean");
+  }, 120_000);
 
   it("without faults decide everything under the first leader", async () => {
     const drawn = drawPlan(5);
