@@ -98,6 +98,9 @@ export class Connection {
   #closed = false;
   #greeted = false;
   #greetedTimeMs: number | null = null;
+  #greetedAt = 0;
+  /** From the AUTH to the WELCOME: at least a round trip. */
+  handshakeMs = 0;
   /** Only on a plain channel, which is not ready before the probe is answered (plain-gateway.ts). */
   #probe: Probe | null = null;
   #clusterTimeMs: number | null = null;
@@ -371,6 +374,7 @@ export class Connection {
 
   #welcomed(channel: Channel): void {
     this.#ready = true;
+    this.handshakeMs = this.#options.clock.monotonicMs() - this.#greetedAt;
     this.#timer?.cancel();
     this.#timer = null;
     this.#clusterTimeMs = this.#greetedTimeMs;
@@ -398,8 +402,9 @@ export class Connection {
       return;
     }
     this.#greeted = true;
+    this.#greetedAt = clock.monotonicMs();
     const timeMs = timeIn(crypto, cluster, hello.nonce);
-    this.#greetedTimeMs = timeMs === null ? null : timeMs - clock.monotonicMs();
+    this.#greetedTimeMs = timeMs === null ? null : timeMs - this.#greetedAt;
     const { position, credentials } = this.#place;
     const encrypted = channel.encrypts === true;
     channel.send(

@@ -25,6 +25,8 @@ const SAMPLE_MS = 4_000;
 const SAMPLE_MS_PER_KIB = 10;
 /** Extends `SAMPLE_MS` in a slow cluster by the time of so many answers. Otherwise a large part of the requests would be samples. */
 const SAMPLE_LATENCIES = 32;
+/** A larger request goes to the leader even against its advice. At 100 Mbit/s, three more copies of this size take 16 ms. */
+const DIRECT_BYTES_MAX = 64 * 1024;
 const DISTRUST_MS_MIN = 10_000;
 const DISTRUST_MS_MAX = 600_000;
 /** An answer of the leader may take twice as long as a sample, plus this. Any further time is its *delay*. */
@@ -130,8 +132,9 @@ export class LeaderRoute {
 
   choose(bytes: number, now: number): Route {
     const position = this.#position;
-    const member = this.#replicas.connections[position]?.member.id;
-    if (member === undefined || now < (this.#distrust.get(member)?.untilMs ?? 0)) return SAMPLE;
+    const leader = this.#replicas.connections[position];
+    if (!leader || now < (this.#distrust.get(leader.member.id)?.untilMs ?? 0)) return SAMPLE;
+    if (leader.collectorHint?.direct && bytes <= DIRECT_BYTES_MAX) return SAMPLE;
     const { acceptedMs, slowSamples, late } = this.#conduct;
     const pauseMs = SAMPLE_MS + SAMPLE_MS_PER_KIB * Math.floor(bytes / 1_024) + SAMPLE_LATENCIES * acceptedMs;
     const doubts = slowSamples > 0 || late > 0 || this.#conduct.delayMs(this.#sampleMs) >= DELAY_MS_MAX;

@@ -17,6 +17,8 @@ const SAMPLED = 31;
 const SAMPLE_MS = 2_000;
 const QUORUM_WAIT_MS_MIN = 50;
 const ALL_WAIT_MS_MIN = 100;
+/** Until a read was answered, the handshakes tell how far away the replicas are. */
+const FIRST_WAIT_HANDSHAKES = 2;
 const WAIT_MS_MAX = 1_000;
 /** A caller with less time than this has none for a second attempt, so all replicas get its read. */
 const HURRY_MS = 1_000;
@@ -40,7 +42,16 @@ export class ReadRoute {
 
   /** After this time, a read to a quorum goes to all replicas, and a read to all replicas is ordered. */
   waitMs({ type }: Route): number {
-    return Math.min(WAIT_MS_MAX, this.#latency.waitMs(type === "quorum" ? QUORUM_WAIT_MS_MIN : ALL_WAIT_MS_MIN));
+    const leastMs = type === "quorum" ? QUORUM_WAIT_MS_MIN : ALL_WAIT_MS_MIN;
+    const firstMs = this.#latency.usualMs === 0 ? FIRST_WAIT_HANDSHAKES * this.#handshakeMs : 0;
+    return Math.min(WAIT_MS_MAX, Math.max(firstMs, this.#latency.waitMs(leastMs)));
+  }
+
+  /** Of the quickest quorum. A member that delays its handshake counts only if the client had to wait for it anyway. */
+  get #handshakeMs(): number {
+    const { connections, view } = this.#replicas;
+    const times = connections.filter(({ ready }) => ready).map(({ handshakeMs }) => handshakeMs);
+    return times.sort((a, b) => a - b)[view.quorum - 1] ?? 0;
   }
 
   choose(calls: readonly Call[], now: number): Route {

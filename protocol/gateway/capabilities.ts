@@ -62,6 +62,8 @@ export interface CollectorHint {
   readonly regency: number;
   /** The sender is the leader, and collects replies at the moment. */
   readonly collects: boolean;
+  /** The sender collects, but advises against it for small requests: the members are far apart, and have CPU time to spare. */
+  readonly direct: boolean;
   /** The sender refuses commands that add keys. Clients send these to all replicas then, because only a quorum's refusal ends a request. */
   readonly full: boolean;
 }
@@ -87,6 +89,7 @@ export type SignalAnswer =
 const HINT_BYTES = 9;
 const COLLECTS = 1;
 const FULL = 2;
+const DIRECT = 4;
 /** Bits of the first byte of CAPABILITIES. Unknown bits and further bytes are ignored. */
 const SEALED_REQUESTS = 1;
 
@@ -114,7 +117,7 @@ export function encodeAddresses(list: Uint8Array | null): Uint8Array {
 
 export function encodeLeader(hint: CollectorHint | null): Uint8Array {
   if (!hint) return encodeLinks(SIGNALS.ASK_LEADER, []);
-  const flags = (hint.collects ? COLLECTS : 0) | (hint.full ? FULL : 0);
+  const flags = (hint.collects ? COLLECTS : 0) | (hint.full ? FULL : 0) | (hint.direct ? DIRECT : 0);
   return encodeLinks(SIGNALS.ASK_LEADER, [new Writer(HINT_BYTES).u32(hint.view).u32(hint.regency).u8(flags).finish()]);
 }
 
@@ -165,5 +168,6 @@ export function readLinks(reader: Reader): Links | SignalAnswer {
 
 function readHint(reader: Reader): CollectorHint {
   const [view, regency, flags] = [reader.u32(), reader.u32(), reader.u8()];
-  return { view, regency, collects: (flags & COLLECTS) !== 0, full: (flags & FULL) !== 0 };
+  const has = (flag: number): boolean => (flags & flag) !== 0;
+  return { view, regency, collects: has(COLLECTS), direct: has(DIRECT), full: has(FULL) };
 }

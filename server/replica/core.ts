@@ -219,6 +219,11 @@ export class Core {
     return this.#regency.isSynced && this.leader === this.#context.self;
   }
 
+  /** As the leader, it advises clients to send small requests to all replicas. */
+  get wantsDirect(): boolean {
+    return this.#ordering.wantsDirect;
+  }
+
   step(input: Input): readonly Effect[] {
     assert(!this.#stepping, "step is not re-entrant");
     this.#stepping = true;

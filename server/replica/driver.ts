@@ -64,7 +64,9 @@ export class Driver {
   #links: Links | null = null;
   #gateway: Gateway | null = null;
   #turnDue = false;
-  #told = { regency: -1, collects: false, full: false };
+  /** An input has given the core the time, and the next turn follows at once. A timer that asks for a turn gives none. */
+  #timeKnown = false;
+  #told = { regency: -1, collects: false, direct: false, full: false };
   /** What the links and the gateway were last told to require. */
   #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
@@ -213,7 +215,7 @@ export class Driver {
     const able = this.recovered && !behind && !this.draining && !this.space.diskFull;
     // With a cautious or crowded leader, clients must send their requests to the other replicas as well.
     const collects = leads && able && !queue.cautious && !queue.crowded && faultModel !== "malicious" && rotation === 0;
-    return { view, regency, collects, full: this.space.refusesSome };
+    return { view, regency, collects, direct: collects && this.core.wantsDirect, full: this.space.refusesSome };
   }
 
   place(): { readonly view: number; readonly regency: number } {
@@ -282,8 +284,9 @@ export class Driver {
     if (this.#shutdown.closing) return;
     this.guard(() => {
       // After an idle time the core would otherwise use the time of its last tick.
-      const timed = !this.#turnDue && this.#giveTime("time");
+      const timed = !this.#timeKnown && this.#giveTime("time");
       if (this.#step(input) || timed || !isVote(input)) this.schedule();
+      this.#timeKnown = this.#turnDue;
     });
   }
 
@@ -307,6 +310,7 @@ export class Driver {
 
   readonly #turn = (): void => {
     this.#turnDue = false;
+    this.#timeKnown = false;
     this.guard(() => {
       this.#giveTime("tick");
       this.#links?.flush();
@@ -321,9 +325,10 @@ export class Driver {
 
   /** Tells the clients when their `collector` hint has changed. */
   #tellClients(): void {
-    const { regency, collects, full } = this.collector;
-    if (regency === this.#told.regency && collects === this.#told.collects && full === this.#told.full) return;
-    this.#told = { regency, collects, full };
+    const { regency, collects, direct, full } = this.collector;
+    const told = this.#told;
+    if (regency === told.regency && collects === told.collects && direct === told.direct && full === told.full) return;
+    this.#told = { regency, collects, direct, full };
     this.#gateway?.collectorChanged?.();
   }
 

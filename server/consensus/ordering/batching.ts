@@ -2,7 +2,7 @@
  * When the leader proposes, and what (protocol section 4.1). An idle leader proposes at once. Under load it waits for
  * most sessions and clients of the last two batches, because clients that were answered together come back together. It
  * waits at most two durations of an instance, or up to four while that fills the batches; but not where leaders take
- * turns, because others would blame it (leader-record.ts).
+ * turns, because others would blame it (leader-record.ts). Over distance it waits only for a `ClosedLoop`.
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
@@ -12,6 +12,7 @@ import type { Request } from "../../../protocol/ordering/request.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
+import { Distance } from "./distance.ts";
 
 /** The longest wait, in durations of the last instance. It grows by a step with a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
@@ -20,18 +21,24 @@ const WAIT_STEP = 0.25;
 /** One client may come later than the others by this part of an instance. */
 const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
+/** The longest wait for a closed loop, as a part of T. */
+const LOOP_WAIT_SHARE = 1 / 4;
 
 export class Batching {
+  readonly distance = new Distance();
   readonly #queue: RequestQueue;
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
   readonly #returning: Returning;
+  /** Null where leaders take turns. */
+  readonly #closedLoop: ClosedLoop | null;
   /** How long after the last decision all clients but one were back; null while they are not. */
   #othersBackUs: number | null = null;
   #backUs: number[] = [];
   #decidedUs = 0;
   #proposedUs = 0;
+  #proposedBytes = 0;
   #instanceUs = 0;
   #waitInstances = WAIT_INSTANCES_MIN;
   #emptyWanted = false;
@@ -40,6 +47,7 @@ export class Batching {
   constructor(queue: RequestQueue, options: ConsensusOptions, rotation: number, founding = new Founding([], 0)) {
     this.#queue = queue;
     this.#returning = new Returning(queue);
+    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue);
     this.#founding = founding;
     this.#options = options;
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
@@ -64,6 +72,10 @@ export class Batching {
     this.#instanceUs = this.#proposedUs === 0 ? 0 : nowUs - this.#proposedUs;
     // Another leader's batch is as good as the empty one that was wanted.
     if (this.#proposedUs === 0) this.#emptyWanted = false;
+    else {
+      this.distance.decided({ requests: requests.length, bytes: this.#proposedBytes, tookUs: this.#instanceUs }, nowUs);
+      if (this.distance.far) this.#closedLoop?.decided(requests);
+    }
     this.#proposedUs = 0;
   }
 
@@ -72,10 +84,20 @@ export class Batching {
     if (this.#founding.waits) return 0;
     const readyUs = this.#queue.readyUs(nowUs);
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
-    if (this.#returning.back) return 0;
-    if (this.#othersBackUs === null && this.#returning.backButOne) this.#othersBackUs = nowUs - sinceUs;
-    const untilUs = sinceUs + Math.min(this.#longestWaitUs, this.#waitForOneUs);
+    const untilUs = sinceUs + (this.distance.far ? this.#waitForLoopUs : this.#waitForMostUs(nowUs - sinceUs));
     return nowUs < untilUs ? untilUs : 0;
+  }
+
+  /** No longer than a batch of the missing callers would delay the others, and not so long that the leader seems slow. */
+  get #waitForLoopUs(): number {
+    if (!this.#closedLoop?.incomplete) return 0;
+    return Math.min(this.#instanceUs, this.#options.requestTimeoutMs * 1_000 * LOOP_WAIT_SHARE);
+  }
+
+  #waitForMostUs(waitedUs: number): number {
+    if (this.#returning.back) return 0;
+    if (this.#othersBackUs === null && this.#returning.backButOne) this.#othersBackUs = waitedUs;
+    return Math.min(this.#longestWaitUs, this.#waitForOneUs);
   }
 
   get #longestWaitUs(): number {
@@ -122,7 +144,37 @@ export class Batching {
       outlined: level >= SPEED_LEVEL && !requests.some(reconfigures),
       ...at,
     });
+    this.#proposedBytes = batch.length;
     return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };
+  }
+}
+
+const STEADY_DECISIONS = 8;
+
+/**
+ * A fixed number of callers, each of which sends its next command when it has the answer. In two groups, each waits for the other's
+ * instance; in one batch nobody waits. They show by the number of commands that are ordered or pending at a decision, which never changes.
+ * With random arrivals it does, and there a wait would only lose time.
+ */
+class ClosedLoop {
+  readonly #queue: RequestQueue;
+  #commands = 0;
+  #steady = 0;
+
+  constructor(queue: RequestQueue) {
+    this.#queue = queue;
+  }
+
+  /** `requests` have left the queue. */
+  decided(requests: readonly Request[]): void {
+    let commands = this.#queue.pendingCommands;
+    for (const request of requests) commands += request.commands.length;
+    this.#steady = commands === this.#commands ? this.#steady + 1 : 1;
+    this.#commands = commands;
+  }
+
+  get incomplete(): boolean {
+    return this.#steady >= STEADY_DECISIONS && this.#queue.pendingCommands < this.#commands;
   }
 }
 

@@ -132,6 +132,11 @@ export class Ordering implements Listener {
     return this.acting === this.#context.self && this.permission.obstructs(this.#running);
   }
 
+  /** See distance.ts. */
+  get wantsDirect(): boolean {
+    return this.#batching.distance.wantsDirect;
+  }
+
   get bufferedMessages(): number {
     return this.#future.size;
   }

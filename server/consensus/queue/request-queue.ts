@@ -67,9 +67,10 @@ export class RequestQueue {
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
   #waiting = 0;
-  /** Pending requests that are not `unseen`. `#cost` and `#clientsSeen` count the same ones. */
+  /** Pending requests that are not `unseen`. `#cost`, `#commands` and `#clientsSeen` count the same ones. */
   #seen = 0;
   #cost = 0;
+  #commands = 0;
   #clientsSeen = 0;
   readonly #admission = new Admission();
   readonly #debts = new Debts();
@@ -120,6 +121,10 @@ export class RequestQueue {
 
   pendingOf(client: Digest): number {
     return this.#clients.get(client)?.seen ?? 0;
+  }
+
+  get pendingCommands(): number {
+    return this.#commands;
   }
 
   get pendingCost(): number {
@@ -209,6 +214,7 @@ export class RequestQueue {
     this.#limits.count(entry, sign);
     this.#seen += sign;
     this.#cost += sign * cost;
+    this.#commands += sign * request.commands.length;
     const queue = this.#clients.get(request.client);
     if (!queue) return;
     queue.seen += sign;

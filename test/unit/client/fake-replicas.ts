@@ -454,7 +454,7 @@ export class FakeCluster implements Transport {
 
   #tellLeader({ events, replica }: FakeConnection): void {
     const regency = this.regency ?? 0;
-    const honest = { view: replica.view.id, regency, collects: this.leader === replica, full: false };
+    const honest = { view: replica.view.id, regency, collects: this.leader === replica, direct: false, full: false };
     const hint = { ...honest, ...replica.hint };
     events.onFrame(encodeLeader(this.regency === null ? null : hint));
   }

@@ -57,7 +57,7 @@ const frames = [
     mac,
     [0, 1].map((replica) => ({ replica, mac: utf8(mac) })),
   ),
-  encodeLeader({ view: 0, regency: 0, collects: false, full: false }),
+  encodeLeader({ view: 0, regency: 0, collects: false, direct: false, full: false }),
 ];
 
 /** A guild of replica 3 alone, which has heard of the genesis. */

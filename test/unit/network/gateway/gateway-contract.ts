@@ -49,7 +49,7 @@ class Server implements GatewayEvents {
   administrator: Uint8Array | null = null;
   echo = false;
   chain: readonly Uint8Array[] = [];
-  hint: CollectorHint = { view: VIEW, regency: 0, collects: false, full: false };
+  hint: CollectorHint = { view: VIEW, regency: 0, collects: false, direct: false, full: false };
   turnedAway = 0;
 
   onFull(): void {

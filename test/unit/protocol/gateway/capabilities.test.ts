@@ -31,7 +31,7 @@ test.each([
   expect(decodeGatewayFrame(Buffer.from(`04${number}00`, "hex"))).toEqual(answer);
 });
 
-const HINT = { view: 1, regency: 2, collects: true, full: false };
+const HINT = { view: 1, regency: 2, collects: true, direct: false, full: false };
 
 test.each<[string, Uint8Array, SignalAnswer]>([
   ["04ffffffff010000000107", encodeAddresses(Uint8Array.of(7)), { type: "ADDRESSES", list: Buffer.of(7) }],
@@ -56,7 +56,13 @@ test.each([0, 0xffff_fffd])("%i is the number of a view", (fromView) => {
 });
 
 test("a hint about the leader decodes to itself, and to nothing if it has another length", () => {
-  const hints = fc.record({ view: fc.nat(), regency: fc.nat(), collects: fc.boolean(), full: fc.boolean() });
+  const hints = fc.record({
+    view: fc.nat(),
+    regency: fc.nat(),
+    collects: fc.boolean(),
+    direct: fc.boolean(),
+    full: fc.boolean(),
+  });
   fc.assert(
     fc.property(hints, (hint) => {
       expect(decodeGatewayFrame(encodeLeader(hint))).toEqual({ type: "LEADER", hint });
