@@ -462,10 +462,11 @@ export class KvStore implements Store, StoreHistory {
       header = { key, createRevision, version: version + 1, lease };
       writeChange(writer, revision, header, value, stamp);
     }
-    this.#entries.add(changeName(revision, index), writer.view());
+    const entry = writer.view();
+    this.#entries.add(changeName(revision, index), entry);
     this.#record({ slot, revision, index, bytes: writer.length }, header);
     this.#written(key);
-    this.#tell(key, slot, revision, writer.view());
+    this.#tell(key, slot, revision, entry);
   }
 
   /** The listener gets the string of the key table, so that keeping it costs no memory. */

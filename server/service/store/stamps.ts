@@ -20,6 +20,7 @@ export interface RevisionTime {
 export class Stamps {
   readonly #entries: CountedEntries;
   readonly #encoded = new Writer(STAMP_BYTES);
+  #bytes: Uint8Array | null = null;
   #timeMs = 0;
   #writer = STORE_WRITER;
   #since: RevisionTime | null = null;
@@ -32,7 +33,7 @@ export class Stamps {
     if (timeMs === this.#timeMs && writer === this.#writer) return;
     this.#timeMs = timeMs;
     this.#writer = writer;
-    this.#encoded.reset();
+    this.#bytes = null;
   }
 
   get timeMs(): number {
@@ -41,8 +42,8 @@ export class Stamps {
 
   /** Encoded once for all changes of a request. Valid until the next `use`. */
   get bytes(): Uint8Array {
-    if (this.#encoded.length === 0) writeStamp(this.#encoded, this.#timeMs, this.#writer);
-    return this.#encoded.view();
+    this.#bytes ??= writeStamp(this.#encoded.reset(), this.#timeMs, this.#writer).view();
+    return this.#bytes;
   }
 
   /** Null before the first batch at level 6. */
