@@ -23,6 +23,7 @@ const PARTS = [
   "peers --clients 1 --value-bytes 100 --operations put --seconds 4 --warmup 30 --rounds 1",
   "peers --clients 1 --value-bytes 100 --operations get --seconds 2 --warmup 3 --rounds 1",
   "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 2 --rounds 1",
+  "distance --seconds 3 --warmup 2 --rounds 1",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "reads --seconds 3 --warmup 2 --rounds 2",
   "mirror",
@@ -46,7 +47,7 @@ const PARTS = [
 
 type Part = [name: string, ...options: string[]];
 
-const NEED_ETCD = ["peers", "etcd-api"];
+const NEED_ETCD = ["peers", "distance", "etcd-api"];
 const PART_MS_MAX = 300_000;
 /** Of the progress that a failed part has printed. */
 const LAST_LINES = 8;
