@@ -20,6 +20,7 @@ import { compactCommand, countCommand, historyCommand } from "./commands/history
 import { adminKeyCommand, clientKeyCommand, idCommand } from "./commands/id.ts";
 import { exportCommand, importCommand } from "./commands/import.ts";
 import { initCommand } from "./commands/init.ts";
+import { leaderCommand } from "./commands/leader.ts";
 import { leaseCommand } from "./commands/lease.ts";
 import { lockCommand } from "./commands/lock.ts";
 import { mirrorCommand } from "./commands/mirror.ts";
@@ -104,6 +105,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
     recoverCommand(io),
     clientCommand(io),
     viewCommand(io),
+    leaderCommand(io),
     nameCommand(io),
     proposalCommand(io),
     benchCommand(io),

@@ -25,7 +25,7 @@
  * }
  * ```
  */
-export type { Administration, ClientList, ClientRights, GrantOptions } from "./admin/administration.ts";
+export type { Administration, ClientList, ClientRights, GrantOptions, LeaderMove } from "./admin/administration.ts";
 export {
   type AdministrationConnectOptions,
   type ConnectOptions,

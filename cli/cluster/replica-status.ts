@@ -48,6 +48,7 @@ const statusSchema = z.object({
         connected: z.boolean(),
         votes: z.boolean().optional(),
         roundTripMs: z.number().min(0).max(60_000).nullish(),
+        leastRoundTripMs: z.number().min(0).max(60_000).nullish(),
       }),
     )
     .max(REPLICAS_MAX)

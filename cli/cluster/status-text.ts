@@ -1,11 +1,13 @@
 /** The replicas' unproven reports, as the output of `kv status`. */
 
 import { versionText } from "../../files/version.ts";
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
+import { leaderAdvice } from "./leader-advice.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "./measurements.ts";
 import {
   levelInForce,
@@ -92,6 +94,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     ...mirroredLines(cluster),
     ...diskLines(cluster),
     ...(wide ? roundTripTable(cluster) : roundTripLines(cluster)),
+    ...leaderLines(cluster, wide),
     ...triedLines(cluster),
     ...recoveryLines(cluster),
     ...alarmLines(cluster, nowMs),
@@ -207,6 +210,22 @@ function roundTripTable({ replicas }: ClusterStatus): string[] {
   return [tableText(["round trips (ms)", ...ids.map((to) => `to ${to}`)], rows).trimEnd()];
 }
 
+function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
+  const advice = leaderAdvice(cluster);
+  if (!advice) return [];
+  const { leader, quickest, moveTo, estimates } = advice;
+  const times = new Map(estimates.map((each) => [each.leader, `${millisecondsText(each.milliseconds)} ms`]));
+  const present = leader !== null && leader !== quickest && times.has(leader);
+  const others = present ? `, ${times.get(leader)} with the present leader, replica ${leader}` : "";
+  const stays = leader === quickest ? "; it leads" : present && moveTo === null ? "; a move would gain little" : "";
+  const first = (levelOf(cluster) ?? HARDENING_LEVEL) < HARDENING_LEVEL ? " (after kv view upgrade)" : "";
+  return [
+    `quickest leader: replica ${quickest} (messages of a put: about ${times.get(quickest)}${others})${stays}`,
+    ...(wide ? [`with each leader: ${[...times].map(([id, time]) => `replica ${id} ${time}`).join(", ")}`] : []),
+    ...(moveTo === null ? [] : [`for quicker writes${first}: kv leader move ${moveTo}`]),
+  ];
+}
+
 function triedLines({ replicas }: ClusterStatus): string[] {
   return replicas.flatMap(({ replica, host, tried }) =>
     tried === undefined ? [] : [printableText(`replica ${replica} at ${host}: ${tried}`)],
@@ -270,5 +289,5 @@ export function statusJson(cluster: ClusterStatus): string {
     const build = { version: status.version ?? null, commit: status.commit ?? null };
     return { ...who, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });
-  return `${JSON.stringify({ ...cluster, replicas })}\n`;
+  return `${JSON.stringify({ ...cluster, replicas, leaderAdvice: leaderAdvice(cluster) ?? undefined })}\n`;
 }

@@ -8,6 +8,7 @@ import { STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { isLoopback } from "../../server/ports/this-machine.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, newestFile, openKv } from "../cluster/session.ts";
+import type { MoveLeader } from "../etcd/administration.ts";
 import type { ApiServerOptions } from "../etcd/api-server.ts";
 import { loadEtcd } from "../etcd/load.ts";
 import type { ReplicaReport } from "../etcd/reports.ts";
@@ -16,6 +17,7 @@ import { type Address, addressParser } from "../input/hosts.ts";
 import { usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
+import { administered, administratorsOf } from "../view/administrators.ts";
 
 /** The default of `--timeout`. */
 const TIMEOUT_MS = 10_000;
@@ -23,7 +25,7 @@ const TIMEOUT_MS = 10_000;
 /** How long the API server waits for the report of a replica. */
 const REPORT_MS = 1_000;
 
-type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn">;
+type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn" | "moveLeader">;
 
 interface EtcdOptions {
   readonly listen: Address;
@@ -31,6 +33,7 @@ interface EtcdOptions {
   readonly tlsCert?: string;
   readonly tlsKey?: string;
   readonly tlsClientCa?: string;
+  readonly adminKey?: readonly string[];
 }
 
 export function etcdCommand(io: Io): Command {
@@ -45,6 +48,7 @@ export function etcdCommand(io: Io): Command {
     .option("--tls-cert <file>", "use TLS, with this certificate (PEM)")
     .option("--tls-key <file>", "the private key of the certificate (PEM)")
     .option("--tls-client-ca <file>", "accept only clients with a certificate from this authority (PEM)")
+    .option("--admin-key <file...>", "let etcd's clients move the leader, with these administrators' key files")
     .addHelpText(
       "after",
       helpTail({
@@ -52,7 +56,8 @@ export function etcdCommand(io: Io): Command {
           "Programs for etcd connect to this address as they connect to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
           "A quorum of replicas gives each answer, so the programs get correct answers even if some replicas lie. The programs have all\n" +
           "rights of this client's key, and need no password. So other machines can connect only with --allow-remote; then also use\n" +
-          "--tls-client-ca. The command runs until Ctrl-C.",
+          "--tls-client-ca. With --admin-key, etcdctl move-leader ID makes the replica ID the leader; the keys serve nothing else. The\n" +
+          "command runs until Ctrl-C.",
         examples: ["kv etcd", "kv etcd --listen 127.0.0.1:12379"],
       }),
     )
@@ -64,10 +69,11 @@ export function etcdCommand(io: Io): Command {
       const connect = () => openKv(globals, io, session);
       const ask = () => reportsOf(globals);
       const warn = (text: string): void => void io.stderr.write(`kv: ${text}\n`);
+      const moveLeader = options.adminKey && (await moverOf(io, globals, options.adminKey));
       await withLastingKv(
         globals,
         io,
-        (kv, { asked }) => serve(kv, { ...wanted, connect, ask, warn }, io, asked),
+        (kv, { asked }) => serve(kv, { ...wanted, connect, ask, warn, moveLeader }, io, asked),
         session,
       );
     });
@@ -84,6 +90,13 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
   if (tlsCert === undefined && tlsKey === undefined && tlsClientCa === undefined) return listen;
   if (tlsCert === undefined || tlsKey === undefined) throw usageError("TLS needs both --tls-cert and --tls-key");
   return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
+}
+
+/** Reads the key files once now, so that a wrong one stops the start. */
+async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
+  const cluster = chooseCluster(globals);
+  await administratorsOf(cluster, adminKey);
+  return (replica) => administered({ globals, io, cluster, adminKey }, (opened) => opened.moveLeader(replica));
 }
 
 /** Leaves out the replicas that do not answer soon. */

@@ -58,14 +58,17 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "another one is being taken), LOG (instances kept), DISK (size of the data directory) and WATCHES (of clients). From level 2 on,\n" +
           "a line below the table shows how much history the cluster keeps. Another shows the shortest and the longest round trip between\n" +
           "replicas; -o table shows all of them. NAME appears if members have names and a quorum confirms them. --timeout limits\n" +
-          "the wait for each replica (default: 2s). For each mirrored prefix, a line shows which replicas keep its tree.",
+          "the wait for each replica (default: 2s). For each mirrored prefix, a line shows which replicas keep its tree.\n" +
+          "Another names the quickest leader, and the command that moves there if this saves 10 % and 5 ms. Its estimate is the time that\n" +
+          "the messages of one put travel, for clients beside the replicas, without the f worst served.",
         json:
           '{"mode":"bft","n":4,"f":1,"quorum":3,"rotation":0,"reachable":4,"replicas":[{"replica":0,"name":"alice" or null,"signKey","reachable":true,"view":0,"regency":0,' +
           '"leader":0,"decided":12,"executed":12,"revision":"40","lag":0,"level":2,"levelNewest":2,"state":"voting","historyDigest":"…",' +
           '"version":"0.2.0","commit":"1a2b3c4d","roundTrips":[{"to":1,"milliseconds":12.4}],' +
           '"recovery":null,"alarms":[],"checkpoints":{},"log":{},"disk":{},"history":null,"watches":0,"mirrored":[]}]}, the last eight as in /status where the replica\n' +
-          'has them; for a replica that does not answer {"replica":1,"name","signKey","reachable":false,"state":"not running"}. With --watch a\n' +
-          "line each time",
+          'has them; for a replica that does not answer {"replica":1,"name","signKey","reachable":false,"state":"not running"}. If the round\n' +
+          'trips allow it, also "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +
+          "With --watch a line each time",
         examples: [
           "kv status",
           "kv status -o table",

@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 import type Long from "long";
 import { encodeStoreResult, type StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
-import { authenticationOff, EtcdError, status } from "./errors.ts";
+import { authenticationOff, badTransferee, codeOf, EtcdError, status } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
 import type { Header } from "./messages.ts";
 import { pageCommand } from "./moment.ts";
@@ -41,14 +41,28 @@ export class ClusterService {
   }
 }
 
+/** Failures of a move that keep their text. None is UNAVAILABLE, after which etcd's clients would repeat the call. */
+const MOVE_STATUS: Readonly<Record<string, number>> = {
+  REFUSED: status.FAILED_PRECONDITION,
+  LEVEL_TOO_LOW: status.FAILED_PRECONDITION,
+  TIMEOUT: status.FAILED_PRECONDITION,
+  NOT_ADMINISTRATOR: status.PERMISSION_DENIED,
+};
+
 const ACTION = { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 } as const;
+
+/** Makes a replica the leader, with the keys of administrators. */
+export type MoveLeader = (replica: number) => Promise<unknown>;
 
 export class MaintenanceService {
   readonly #store: Store;
   readonly #reports: Reports;
+  readonly #move: MoveLeader | undefined;
+  #moving = false;
 
-  constructor(store: Store, reports: Reports) {
+  constructor(store: Store, reports: Reports, move: MoveLeader | undefined) {
     this.#store = store;
+    this.#move = move;
     this.#reports = reports;
   }
 
@@ -78,6 +92,27 @@ export class MaintenanceService {
   /** The store needs no defragmentation. etcd also answers without a header. */
   async defragment(): Promise<object> {
     return {};
+  }
+
+  /** The target is a replica's id. The API server is the leader that etcd's clients see, so its own id changes nothing. */
+  async moveLeader({ targetID }: { readonly targetID: Long }): Promise<object> {
+    if (targetID.equals(this.#store.memberId)) return {};
+    if (!this.#move) {
+      const todo = "start kv etcd with --admin-key, or use: kv leader move";
+      throw new EtcdError(status.PERMISSION_DENIED, `only administrators may move the leader; ${todo}`);
+    }
+    if (targetID.high !== 0 || targetID.low < 0) throw badTransferee();
+    if (this.#moving) throw new EtcdError(status.FAILED_PRECONDITION, "another move is under way; try again after it");
+    this.#moving = true;
+    try {
+      await this.#move(targetID.low);
+    } catch (error) {
+      const code = MOVE_STATUS[codeOf(error) ?? ""];
+      throw code === undefined ? error : new EtcdError(code, (error as Error).message);
+    } finally {
+      this.#moving = false;
+    }
+    return { header: await this.#store.newestHeader() };
   }
 
   async hash() {

@@ -9,6 +9,7 @@ import { createServer as createHttp2Server, Http2ServerRequest, Http2ServerRespo
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { systemClock } from "../../client/base/clock.ts";
 import type { Kv } from "../../client/kv/kv.ts";
+import type { MoveLeader } from "./administration.ts";
 import { type TlsFiles, tlsServer } from "./certificates.ts";
 import { grpcListener, isGrpc } from "./grpc.ts";
 import { JsonServer } from "./json.ts";
@@ -27,6 +28,8 @@ export interface ApiServerOptions {
   /** Opens another connection with the same client key; the API server closes it when it ends. */
   readonly connect: () => Promise<Kv<unknown>>;
   readonly ask: AskReplicas;
+  /** Without it, MoveLeader is refused. */
+  readonly moveLeader?: MoveLeader | undefined;
   readonly tls?: TlsFiles | undefined;
   /** For faults that do not end the API server. */
   readonly warn: (text: string) => void;
@@ -71,7 +74,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
   const address = addressText(listener.address() as AddressInfo);
   const reports = new Reports(ask);
   const leader = new Leader(store, clock);
-  const routes = routesOf(servicesOf(store, scheme, reports), leader);
+  const routes = routesOf(servicesOf(store, scheme, reports, options.moveLeader), leader);
   const grpc = grpcListener(routes, address);
   const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address);
   // The body of a watch may stay open. Other upgrades, such as `curl --http2` asks for, get a plain answer.

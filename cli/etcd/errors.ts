@@ -51,6 +51,7 @@ export const leaseExists = etcd(status.FAILED_PRECONDITION, "lease already exist
 export const leaseTooLong = etcd(status.OUT_OF_RANGE, "too large lease TTL");
 export const permissionDenied = etcd(status.PERMISSION_DENIED, "permission denied");
 export const authenticationOff = etcd(status.FAILED_PRECONDITION, "authentication is not enabled");
+export const badTransferee = etcd(status.FAILED_PRECONDITION, "bad leader transferee");
 export const noLeader = etcd(status.UNAVAILABLE, "no leader");
 export const stopped = etcd(status.UNAVAILABLE, "server stopped");
 export const timedOut = etcd(status.UNAVAILABLE, "request timed out");

@@ -1,5 +1,5 @@
 /** The calls that the API server serves, each with its handler (docs/reference/etcd.md). */
-import { AuthService, ClusterService, MaintenanceService } from "./administration.ts";
+import { AuthService, ClusterService, MaintenanceService, type MoveLeader } from "./administration.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import { KvService } from "./kv-service.ts";
 import { LeaseService } from "./lease-service.ts";
@@ -31,11 +31,11 @@ const streaming = (answer: Streaming): Handler => ({ streams: true, answer });
 
 const SERVING = 1;
 
-export function servicesOf(store: Store, scheme: "http" | "https", reports: Reports): Services {
+export function servicesOf(store: Store, scheme: "http" | "https", reports: Reports, move?: MoveLeader): Services {
   const kv = new KvService(store);
   const lease = new LeaseService(store);
   const cluster = new ClusterService(store, scheme);
-  const maintenance = new MaintenanceService(store, reports);
+  const maintenance = new MaintenanceService(store, reports, move);
   const auth = new AuthService(store);
   const lock = new LockService(store);
   const election = new ElectionService(store);
@@ -67,6 +67,7 @@ export function servicesOf(store: Store, scheme: "http" | "https", reports: Repo
       Defragment: unary(() => maintenance.defragment()),
       Hash: unary(() => maintenance.hash()),
       HashKV: unary((request) => maintenance.hashKV(request)),
+      MoveLeader: unary((request) => maintenance.moveLeader(request)),
     },
     "etcdserverpb.Auth": {
       AuthStatus: unary(() => auth.authStatus()),

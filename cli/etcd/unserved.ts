@@ -8,7 +8,6 @@ export const UNSERVED: Readonly<Record<string, string>> = {
   ...of("etcdserverpb.Maintenance", "a snapshot of etcd cannot hold this store; save one with: kv snapshot save", [
     "Snapshot",
   ]),
-  ...of("etcdserverpb.Maintenance", "the replicas choose their leader themselves; see: kv status", ["MoveLeader"]),
   ...of("etcdserverpb.Maintenance", "this store is not etcd; see: kv view upgrade", ["Downgrade"]),
   ...of("etcdserverpb.Auth", USERS, [
     "AuthEnable",

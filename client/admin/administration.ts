@@ -22,9 +22,11 @@ import {
   type ListedClient,
   type Listing,
 } from "../../protocol/ordering/grants.ts";
+import { encodeMove, moveFault } from "../../protocol/ordering/move.ts";
 import { encodeClientEncryption, encodeClientLimit, encodeRetention } from "../../protocol/ordering/settings.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { boundOf } from "../base/arguments.ts";
+import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
 import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
 import type { Clock, Transport } from "../base/ports.ts";
@@ -45,6 +47,8 @@ import {
 const VALID_MS = 60_000;
 const TIMEOUT_MS = 5_000;
 const ATTEMPTS_MAX = 8;
+/** How often `moveLeader` looks at what the replicas have told. This sends nothing. */
+const LOOK_MS = 5;
 /** Higher than every client's id. The list from here on is empty, but names the highest number of a statement. */
 const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
 
@@ -86,6 +90,13 @@ export interface ClientList {
   readonly clients: readonly ClientRights[];
 }
 
+/** The result of `moveLeader`. */
+export interface LeaderMove {
+  /** The leader before the call; null if the replicas had not said it. */
+  readonly previous: number | null;
+  readonly leader: number;
+}
+
 export interface AdministrationOptions {
   readonly cluster: ClusterFile;
   /** At least `administratorThreshold` keys. The client connects with the first. */
@@ -109,6 +120,7 @@ export class Administration implements AsyncDisposable {
   readonly #cluster: ReturnType<typeof clusterOf>;
   readonly #session: Session;
   readonly #timeoutMs: number;
+  readonly #clock: Clock;
 
   private constructor(
     options: AdministrationOptions,
@@ -119,6 +131,7 @@ export class Administration implements AsyncDisposable {
     this.#options = options;
     this.#cluster = cluster;
     this.#timeoutMs = timeoutMs;
+    this.#clock = clock;
     const numbers = options.sessionNumbers ?? processNumbers;
     this.#session = new Session({
       cluster,
@@ -272,6 +285,37 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
+   * Makes this replica the leader, and resolves once it leads. No request of any client is lost. It leads until it fails
+   * or stops, or the members change.
+   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if it is no member, or leaders take turns; TIMEOUT
+   * if it does not take over, for example because it is down or far behind
+   * @example
+   * ```ts
+   * const { previous } = await administration.moveLeader(2);
+   * ```
+   */
+  async moveLeader(replica: number, options: CallOptions = {}): Promise<LeaderMove> {
+    const body = moveBody(replica);
+    const { timeoutMs = this.#timeoutMs, signal } = options;
+    await this.#page(LAST_ID, options);
+    const fault = moveFault(this.#session.chain.newest, replica);
+    if (fault !== null) throw new QuorateError("REFUSED", fault);
+    const previous = this.#session.leader;
+    await this.#order("move", body, options).catch(insteadOfNotAdministrator(levelTooLow(HARDENING_LEVEL)));
+    const untilMs = this.#clock.monotonicMs() + timeoutMs;
+    while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs && !signal?.aborted) {
+      await pause(this.#clock, LOOK_MS, signal);
+    }
+    // Its regency has begun, but only an ordered request shows that it leads.
+    await this.#page(LAST_ID, options);
+    const { leader } = this.#session;
+    if (leader === replica) return { previous, leader };
+    const now = leader === null ? "" : `, and replica ${leader} leads`;
+    const todo = "it must run and have caught up; look at kv status, then try again";
+    throw new QuorateError("TIMEOUT", `replica ${replica} has not taken over${now}; ${todo}`, { leader });
+  }
+
+  /**
    * Lists the founding clients and all clients with a grant, in the order of their ids.
    * @throws the errors of `grant`
    */
@@ -314,12 +358,8 @@ export class Administration implements AsyncDisposable {
     { body, tooLow }: { readonly body: Uint8Array; readonly tooLow: QuorateError },
     options: CallOptions,
   ): Promise<void> {
-    // If the cluster answers a list, enough administrators have signed. So a NOT_ADMINISTRATOR after it means that the
-    // level is too low.
     await this.#page(LAST_ID, options);
-    await this.#order(type, body, options).catch((error: unknown) => {
-      throw error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR" ? tooLow : error;
-    });
+    await this.#order(type, body, options).catch(insteadOfNotAdministrator(tooLow));
   }
 
   async #order(type: StatementType, body: Uint8Array, options: CallOptions): Promise<void> {
@@ -346,6 +386,22 @@ export class Administration implements AsyncDisposable {
     );
     return submitStatement(this.#session, signed, { timeoutMs, signal });
   }
+}
+
+/**
+ * If the cluster has answered a list, enough administrators have signed. So a NOT_ADMINISTRATOR after it means that the
+ * level is too low.
+ */
+function insteadOfNotAdministrator(tooLow: QuorateError): (error: unknown) => never {
+  return (error) => {
+    throw error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR" ? tooLow : error;
+  };
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+export function moveBody(replica: number): Uint8Array {
+  if (Number.isInteger(replica) && replica >= 0 && replica < 2 ** 32) return encodeMove(replica);
+  throw new QuorateError("INVALID_ARGUMENT", `${replica} is not the id of a replica; kv status lists them`);
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */

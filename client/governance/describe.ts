@@ -24,6 +24,7 @@ import {
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeUpgrade, type Statement, type StatementType } from "../../protocol/ordering/administration.ts";
 import { decodeGrant, decodeRevocation, type Grant } from "../../protocol/ordering/grants.ts";
+import { decodeMove, moveFault } from "../../protocol/ordering/move.ts";
 import {
   decodeClientEncryption,
   decodeClientLimit,
@@ -112,6 +113,8 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
       return historyWords(decodeRetention(body));
     case "encryption":
       return { title: encryptionText(decodeClientEncryption(body)) };
+    case "move":
+      return moveWords(context, decodeMove(body));
     case "upgrade":
       return upgradeWords(decodeUpgrade(body));
     case "list":
@@ -125,6 +128,13 @@ function historyWords(limits: Retention): Words {
   const { seconds, changes, bytes } = HISTORY_LIMITS;
   const isTooLow = limits.seconds < seconds.min || limits.changes < changes.min || limits.bytes < bytes.min;
   return { title: historyText(limits), fault: isTooLow ? "with so little history, watches would end" : null };
+}
+
+function moveWords({ chain, names, later = [] }: DescriptionContext, leader: ReplicaId): Words {
+  const view = later.at(-1) ?? chain.newest;
+  const member = memberOf(view, leader);
+  const named = member && names.has(hex(member.signKey)) ? ` of ${whoIs(names, member.signKey)}` : "";
+  return { title: `make replica ${leader}${named} the leader`, fault: moveFault(view, leader) };
 }
 
 function upgradeWords(level: number): Words {

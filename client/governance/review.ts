@@ -86,6 +86,7 @@ const LEVELS: Partial<Record<StatementType, number>> = {
   history: STORE_LEVEL,
   encryption: ENCRYPTION_LEVEL,
   name: HARDENING_LEVEL,
+  move: HARDENING_LEVEL,
 };
 
 export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
@@ -258,6 +259,7 @@ class Course implements NamedView {
 const KINDS: Partial<Record<StatementType, string>> = {
   reconfigure: "change of members or administrators",
   revoke: "revocation",
+  move: "move of the leader",
 };
 
 /** The first step that is more than a preparation, and the kinds of the others, so that none can hide behind it. */

@@ -37,6 +37,7 @@ import {
   grantBody,
   historyBody,
   limitBody,
+  moveBody,
   namingBody,
   revocationBody,
 } from "../admin/administration.ts";
@@ -61,7 +62,7 @@ export interface JoiningParty {
 }
 
 /**
- * What a proposal changes. `name` needs level 6. The `threshold` of a change of parties is by default the new quorum if
+ * What a proposal changes. `name` and `moveLeader` need level 6. The `threshold` of a change of parties is by default the new quorum if
  * it was the quorum before, and otherwise stays.
  */
 export type ProposedChange =
@@ -73,6 +74,7 @@ export type ProposedChange =
   | { readonly type: "limitClients"; readonly maxClients: number }
   | { readonly type: "limitHistory"; readonly limits: HistoryLimits }
   | { readonly type: "requireEncryption"; readonly required: boolean }
+  | { readonly type: "moveLeader"; readonly replica: ReplicaId }
   | { readonly type: "upgrade"; readonly to?: number | undefined }
   | { readonly type: "name"; readonly names: readonly KeyName[] }
   | { readonly type: "add"; readonly member: Member; readonly name?: string | undefined }
@@ -120,6 +122,8 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
       return [{ type: "history", body: historyBody(change.limits) }];
     case "requireEncryption":
       return [{ type: "encryption", body: encodeClientEncryption(change.required) }];
+    case "moveLeader":
+      return [{ type: "move", body: moveBody(change.replica) }];
     case "upgrade":
       return upgradeSteps(context.level, change.to ?? LEVEL_NEWEST);
     case "name":

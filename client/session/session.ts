@@ -11,7 +11,7 @@ import { type KnownAddresses, reachedAt } from "../../protocol/membership/addres
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { encodeResolve, type ResolveTarget } from "../../protocol/ordering/request.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { decodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import type { Clock, Transport } from "../base/ports.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
@@ -30,6 +30,7 @@ import { Sender } from "../requests/sender.ts";
 import { type SessionNumbers, SessionOpening } from "../requests/session-opening.ts";
 import type { Wanted } from "../watch/stream.ts";
 import { type Subscription, Watches } from "../watch/watches.ts";
+import { toldLeader } from "./told-leader.ts";
 
 const QUEUE_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -145,6 +146,11 @@ export class Session {
 
   get replicas(): ReplicaState[] {
     return this.#replicas.states;
+  }
+
+  /** Not proven, and without meaning where leaders take turns. */
+  get leader(): ReplicaId | null {
+    return toldLeader(this.#replicas);
   }
 
   get polls(): Polls {

@@ -33,6 +33,7 @@ export const STATEMENT_TYPES = [
   "history",
   "encryption",
   "name",
+  "move",
 ] as const;
 export type StatementType = (typeof STATEMENT_TYPES)[number];
 

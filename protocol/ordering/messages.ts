@@ -203,11 +203,9 @@ const message = union({
   // 27 was PASSIVE. Releases of level 5 still send it on a link whose other end names this number, so it is never used again.
   /** Whether the sender takes part in ordering, and how its h(0) begins. Only for health checks. */
   HEALTH: [28, { ...place, votes: bool, genesis: u32 }],
-  /**
-   * Measures the round trip, only for reports. `stampUs` is the sender's monotonic clock modulo 2^32. `echoUs` returns
-   * the receiver's last stamp, which arrived `heldUs` ago, or is 0.
-   */
-  TIMING: [29, { ...place, stampUs: u32, echoUs: u32, heldUs: u32 }],
+  // 29 had another form of TIMING, and is never used again.
+  /** Measures the round trip, only for reports. The receiver returns the nonce at once, as an `echo`. */
+  TIMING: [30, { ...place, nonce: u53, echo: bool }],
 });
 
 export type Message = Infer<typeof message>;

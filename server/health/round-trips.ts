@@ -1,28 +1,30 @@
 /**
  * The round-trip time of each link, as the replica's process sees it: with the time that a message waits behind others
- * and for the event loop. A TIMING leaves in the frame of each HEALTH, so measuring causes no frame and no wake-up. It
- * returns the peer's last stamp and says how long it was held, so the two clocks need not agree.
+ * and for the event loop. A *probe* is a random number that leaves with a HEALTH, and that the peer returns at once.
  *
- * Only reports use this. A liar can make the time of its own links anything up to `ROUND_TRIP_US_MAX`, at both ends.
- * It cannot change that of a link between two others.
+ * Only reports use this. A liar can make its own links look slower. It cannot make them look faster at the other end,
+ * because it cannot return a number before it has got it, nor change the time of a link between two others.
  */
-import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import { randomInt } from "node:crypto";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { lowerMedian } from "../consensus/state/median.ts";
 
-type Timing = Pick<MessageOf<"TIMING">, "stampUs" | "echoUs" | "heldUs">;
+/** Each echo wakes two idle processes, so probes are rare once a link has `RECENT_SAMPLES`. */
+const PROBE_MS = 4_000;
+const RECENT_SAMPLES = 5;
+const SAMPLES_MAX = 16;
+/** After this time a probe counts as lost, and a link without an echo has no figure. */
+const LOST_MS = 10_000;
+/** A correct peer sends at most two probes a second. */
+const ECHO_MS_MIN = 100;
 
-/** A link that is silent for so long is closed. */
-const ROUND_TRIP_US_MAX = 10_000_000;
-/** The figure is the median of the samples of this period. */
-const WINDOW_MS = 5_000;
-const SAMPLES_MAX = 10;
-const NO_ECHO = 0;
-
-interface Peer {
-  /** The last stamp that is not returned yet. */
-  heard: { readonly stampUs: number; readonly atMs: number } | null;
-  readonly samples: { readonly us: number; readonly atMs: number }[];
+class Peer {
+  /** When each unanswered probe was sent, by its nonce. */
+  readonly probes = new Map<number, number>();
+  probedMs = Number.NEGATIVE_INFINITY;
+  echoedMs = Number.NEGATIVE_INFINITY;
+  sampledMs = Number.NEGATIVE_INFINITY;
+  samplesMs: number[] = [];
 }
 
 export class RoundTrips {
@@ -34,43 +36,57 @@ export class RoundTrips {
     this.#nowMs = nowMs;
   }
 
-  /** What to send to this peer now. */
-  timingFor(replica: ReplicaId): Timing {
-    const nowMs = this.#nowMs();
+  /** Forgets all other links. A replica that comes back may stand at another site. */
+  keepOnly(connected: readonly ReplicaId[]): void {
+    for (const replica of this.#peers.keys()) if (!connected.includes(replica)) this.#peers.delete(replica);
+  }
+
+  /** The nonce to send now, or null if no probe is due. */
+  probe(replica: ReplicaId): number | null {
     const peer = this.#peer(replica);
-    const { heard } = peer;
-    peer.heard = null;
-    const stampUs = stampAt(nowMs) || 1;
-    if (!heard) return { stampUs, echoUs: NO_ECHO, heldUs: 0 };
-    return { stampUs, echoUs: heard.stampUs, heldUs: stampAt(nowMs - heard.atMs) };
+    const nowMs = this.#nowMs();
+    if (peer.samplesMs.length >= RECENT_SAMPLES && nowMs - peer.probedMs < PROBE_MS) return null;
+    for (const [nonce, sentMs] of peer.probes) if (nowMs - sentMs > LOST_MS) peer.probes.delete(nonce);
+    if (nowMs - peer.sampledMs > LOST_MS) peer.samplesMs = [];
+    const nonce = randomInt(2 ** 47);
+    peer.probes.set(nonce, nowMs);
+    peer.probedMs = nowMs;
+    return nonce;
   }
 
-  received(from: ReplicaId, { stampUs, echoUs, heldUs }: Timing): void {
-    const atMs = this.#nowMs();
-    const peer = this.#peer(from);
-    peer.heard = { stampUs, atMs };
-    const sinceUs = (stampAt(atMs) - echoUs) >>> 0;
-    if (echoUs === NO_ECHO || sinceUs > ROUND_TRIP_US_MAX || heldUs > sinceUs) return;
-    peer.samples.push({ us: sinceUs - heldUs, atMs });
-    if (peer.samples.length > SAMPLES_MAX) peer.samples.shift();
+  /** Whether to answer a probe of this peer. Counts the answer, too. */
+  mayEcho(replica: ReplicaId): boolean {
+    const peer = this.#peer(replica);
+    const nowMs = this.#nowMs();
+    if (nowMs - peer.echoedMs < ECHO_MS_MIN) return false;
+    peer.echoedMs = nowMs;
+    return true;
   }
 
-  /** Null without a recent sample, as with a replica of an earlier release. */
+  echoed(replica: ReplicaId, nonce: number): void {
+    const peer = this.#peers.get(replica);
+    const sentMs = peer?.probes.get(nonce);
+    if (!peer || sentMs === undefined) return;
+    peer.probes.delete(nonce);
+    peer.sampledMs = this.#nowMs();
+    const milliseconds = Math.round((peer.sampledMs - sentMs) * 1_000) / 1_000;
+    if (milliseconds <= LOST_MS) peer.samplesMs = [...peer.samplesMs, milliseconds].slice(-SAMPLES_MAX);
+  }
+
+  /** The median of the recent samples. Null without one, as with a replica of an earlier release. */
   milliseconds(replica: ReplicaId): number | null {
-    const fromMs = this.#nowMs() - WINDOW_MS;
-    const recent = this.#peers.get(replica)?.samples.filter(({ atMs }) => atMs >= fromMs) ?? [];
-    const us = lowerMedian(recent.map((sample) => sample.us));
-    return us === null ? null : us / 1_000;
+    return lowerMedian(this.#peers.get(replica)?.samplesMs.slice(-RECENT_SAMPLES) ?? []);
+  }
+
+  /** The least of about a minute, which shows the distance and hardly the load. */
+  leastMs(replica: ReplicaId): number | null {
+    const samples = this.#peers.get(replica)?.samplesMs ?? [];
+    return samples.length === 0 ? null : Math.min(...samples);
   }
 
   #peer(replica: ReplicaId): Peer {
-    const peer = this.#peers.get(replica) ?? { heard: null, samples: [] };
+    const peer = this.#peers.get(replica) ?? new Peer();
     this.#peers.set(replica, peer);
     return peer;
   }
-}
-
-/** Microseconds modulo 2^32. */
-function stampAt(milliseconds: number): number {
-  return Math.round(milliseconds * 1_000) >>> 0;
 }

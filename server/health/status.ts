@@ -73,8 +73,10 @@ export interface PeerStatus {
   readonly abstainingUntil: number | null;
   /** Bytes that wait to be sent to it. */
   readonly queuedBytes: number;
-  /** The median round-trip time of the link in the last 5 s; null without a link, or if its release cannot measure. */
+  /** The median round-trip time of the link in the last 20 s; null without a link, or if its release cannot measure. */
   readonly roundTripMs?: number | null;
+  /** The least round-trip time of the last minute, which load hardly changes. */
+  readonly leastRoundTripMs?: number | null;
 }
 
 /**
@@ -290,6 +292,7 @@ export class Health implements AdminRoutes {
         abstainingUntil: status ? abstentionIn(status) : null,
         queuedBytes: links?.queuedBytes(id) ?? 0,
         roundTripMs: connected.has(id) ? voters.roundTrips.milliseconds(id) : null,
+        leastRoundTripMs: connected.has(id) ? voters.roundTrips.leastMs(id) : null,
       };
     });
   }

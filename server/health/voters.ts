@@ -8,7 +8,7 @@
 import { bytesOf } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
-import { decodeMessage, encodeMessage } from "../../protocol/ordering/messages.ts";
+import { decodeMessage, encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Links } from "../network/base/contract.ts";
 import type { Alarm } from "../ports/alarm.ts";
@@ -29,13 +29,14 @@ const STUCK_TIMEOUTS = 5;
 const OTHER_FILE = "other members were started with another version of cluster.json; kv status says what differs";
 
 export class Voters {
-  /** Its messages travel with HEALTH. */
   readonly roundTrips = new RoundTrips(() => performance.now());
   readonly #stuckMs: number;
   readonly #genesis: number;
   /** `differs`: the member was started with another cluster file, so its votes are for another history. */
   readonly #said = new Map<ReplicaId, { readonly votes: boolean; readonly differs: boolean; look: number }>();
   #alarm: Alarm | null = null;
+  /** Those of the last look. */
+  #links: Links | null = null;
   #looks = 0;
   #told = false;
   /** Since when requests or a new leader are awaited, without a decision. */
@@ -59,13 +60,21 @@ export class Voters {
     const message = decodeMessage(payload);
     if (isRejection(message)) return false;
     if (message.type === "TIMING") {
-      this.roundTrips.received(from, message);
+      this.#onTiming(from, message);
       return true;
     }
     if (message.type !== "HEALTH") return false;
     const differs = message.genesis !== this.#genesis;
     this.#said.set(from, { votes: message.votes && !differs, differs, look: this.#looks });
     return true;
+  }
+
+  #onTiming(from: ReplicaId, timing: MessageOf<"TIMING">): void {
+    if (timing.echo) this.roundTrips.echoed(from, timing.nonce);
+    else if (this.#links?.knows(from, "TIMING") && this.roundTrips.mayEcho(from)) {
+      this.#links.send(from, encodeMessage({ ...timing, echo: true }));
+      this.#links.flush();
+    }
   }
 
   /** A member of an earlier release says nothing, and counts while it is connected. */
@@ -93,12 +102,15 @@ export class Voters {
     this.#told = this.#hindrance(stage) === null;
     if (stage.type !== "replica" && stage.type !== "transfer") return;
     const { links } = stage;
+    this.#links = links;
+    this.roundTrips.keepOnly(links.connected());
     const place = replica?.place() ?? { view: 0, regency: 0 };
     const payload = encodeMessage({ type: "HEALTH", ...place, votes: this.#told, genesis: this.#genesis });
     for (const peer of links.connected()) {
       if (links.knows(peer, "HEALTH")) links.send(peer, payload);
       if (!links.knows(peer, "TIMING")) continue;
-      links.send(peer, encodeMessage({ type: "TIMING", ...place, ...this.roundTrips.timingFor(peer) }));
+      const nonce = this.roundTrips.probe(peer);
+      if (nonce !== null) links.send(peer, encodeMessage({ type: "TIMING", ...place, nonce, echo: false }));
     }
     links.flush();
   }

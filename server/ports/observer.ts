@@ -13,6 +13,8 @@ export interface DriverObserver {
   equivocated(equivocation: Equivocation): void;
   suspected(leader: ReplicaId, reason: string): void;
   regencyInstalled(regency: number, leader: ReplicaId): void;
+  /** Administrators chose this leader. With a `hindrance`, this replica does not ask for it. */
+  moveOrdered(leader: ReplicaId, hindrance: "silent" | "behind" | null): void;
   fetched(kind: "batch" | "history"): void;
   /** A damaged store was set aside and begun anew. */
   repaired(): void;

@@ -36,6 +36,14 @@ export function observerOf(
       metrics.regencyChanges++;
       logger.info({ regency, leader }, "another leader");
     },
+    moveOrdered: (leader, hindrance) => {
+      if (hindrance !== null) {
+        logger.warn({ leader }, `administrators chose another leader, but it is ${hindrance}; not asking for it`);
+        return;
+      }
+      metrics.leaderMoves++;
+      logger.info({ leader }, "administrators chose another leader");
+    },
     fetched: (kind) => metrics.countFetch(kind),
     repaired: () => {
       metrics.repairs++;

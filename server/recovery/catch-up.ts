@@ -161,6 +161,11 @@ export class CatchUp {
     return this.#claims.countUpTo(instance, sinceUs);
   }
 
+  /** See `Claims.heightOf`. */
+  heightOf(replica: ReplicaId, sinceUs: number): number | null {
+    return this.#claims.heightOf(replica, sinceUs);
+  }
+
   /** See `Claims.abstainingUntil`. */
   get abstainingUntil(): number {
     return this.#claims.abstainingUntil(this.#context.nowUs);

@@ -51,6 +51,12 @@ export class Claims {
     return count;
   }
 
+  /** Null unless the member has sent a STATUS since `sinceUs`. */
+  heightOf(replica: ReplicaId, sinceUs: number): number | null {
+    const heardUs = this.#heardUs.get(replica);
+    return heardUs !== undefined && heardUs >= sinceUs ? this.of(replica) : null;
+  }
+
   get highest(): number {
     return this.#sorted()[0] ?? 0;
   }

@@ -14,6 +14,7 @@ import { Caution } from "../consensus/forwarding/caution.ts";
 import { Forwarding } from "../consensus/forwarding/forwarding.ts";
 import { Relay } from "../consensus/forwarding/relay.ts";
 import { Vouching } from "../consensus/forwarding/vouching.ts";
+import { LeaderMove } from "../consensus/leader-change/leader-move.ts";
 import { LeaderWatch } from "../consensus/leader-change/leader-watch.ts";
 import { Synchronization } from "../consensus/leader-change/synchronization.ts";
 import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
@@ -68,6 +69,7 @@ export class Core {
   readonly #synchronization: Synchronization;
   readonly #suspicion: Suspicion;
   readonly #leaderWatch: LeaderWatch;
+  readonly #leaderMove: LeaderMove;
   readonly #catchUp: CatchUp;
   readonly #forwarding: Forwarding;
   readonly #relay: Relay;
@@ -111,6 +113,7 @@ export class Core {
       wakeTime,
       catchUp,
     });
+    this.#leaderMove = new LeaderMove(context, { regency, chain: ordering.chain, synchronization, catchUp });
     this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion);
     this.#relay = new Relay(context, queue, regency, ordering);
     this.#serving = new Serving(context, regency, ordering, voteRecovery, synchronization);
@@ -136,6 +139,7 @@ export class Core {
       vouching,
       caution,
       this.#leaderWatch,
+      this.#leaderMove,
       synchronization,
       this.#provenEnd,
     ];
@@ -265,6 +269,9 @@ export class Core {
         }
         this.#catchUp.resume();
         this.#wakeTime.executed();
+        return;
+      case "move":
+        this.#leaderMove.executed(input);
         return;
       case "compared":
         this.#catchUp.compared(input.member, { instance: input.instance, digest: input.theirs }, input.ours);

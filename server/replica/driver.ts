@@ -423,6 +423,9 @@ export class Driver {
       case "regency":
         this.#parts.observer.regencyInstalled(effect.regency, effect.leader);
         return;
+      case "move":
+        this.#parts.observer.moveOrdered(effect.leader, effect.hindrance);
+        return;
       case "mustSign":
         this.authenticity.demandSignatures(effect.client);
         return;
@@ -497,6 +500,8 @@ export class Driver {
     this.intake.pauses.ordered(requests);
     const costs = resultCosts(replies, instance, this.#parts.executor.work);
     this.#step({ type: "executed", instance, tookUs, timestampMs, costs });
+    const { move } = this.#parts.executor;
+    if (move !== null) this.#step({ type: "move", instance, leader: move });
     this.#viewChange.leaveIfOver();
   }
 

@@ -33,7 +33,7 @@ import { uncountedCommands } from "../../protocol/ordering/command-count.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../protocol/ordering/settings.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
 import { ADMINISTRATION_KEY, Administration } from "./administration.ts";
 import type { Answer, BatchPlace } from "./client-records.ts";
@@ -42,6 +42,7 @@ import type { Resource, Service, ServiceFactory, ServiceSpaceUse, StoredState } 
 import { Grants, mayDoAll, mayReadAll, permits } from "./grants.ts";
 import { Level } from "./level.ts";
 import { Membership, VIEW_KEY } from "./membership.ts";
+import { judgeMove } from "./move.ts";
 import { Names } from "./names.ts";
 import { StatementRecord } from "./record.ts";
 import { SETTINGS, Setting } from "./settings.ts";
@@ -157,6 +158,7 @@ export class Executor {
   #takenInstance: number;
   #work: Map<Digest, number> | null = null;
   #queryCost = 0;
+  #move: ReplicaId | null = null;
 
   /** @throws QuorateError LEVEL_UNKNOWN if the state has a level of a later release */
   constructor(options: ExecutorOptions) {
@@ -257,6 +259,11 @@ export class Executor {
     return this.#work;
   }
 
+  /** The leader that administrators chose in the last batch, if any. It is no part of the state. */
+  get move(): ReplicaId | null {
+    return this.#move;
+  }
+
   get revision(): number {
     return this.#service.revision ?? this.#applied.instance;
   }
@@ -327,6 +334,7 @@ export class Executor {
     assert(instance === this.#applied.instance + 1, "batches are executed in order, each once");
     assert(timestampMs >= this.#applied.timestampMs, "agreed time never goes back: the voters have checked it");
     this.#work = null;
+    this.#move = null;
     this.#clients.beginBatch(timestampMs);
     const place: MutablePlace = { instance, timestampMs, index: 0, upgrades: upgrade !== undefined };
     const context: Context = {
@@ -561,6 +569,11 @@ export class Executor {
         return this.#settings[type].change(body, this.#level.inForce);
       case "name":
         return this.#names.change(body);
+      case "move": {
+        const { result, leader } = judgeMove(this.view, body);
+        this.#move = leader ?? this.#move;
+        return result;
+      }
       case "list":
         return this.#grants.list(body, { nowMs, number: this.#administration.number });
       case "invite":

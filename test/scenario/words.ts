@@ -140,6 +140,8 @@ export function effectWords(names: Names, effect: Effect): string | null {
       return `has evidence against ${effect.equivocation.replica}`;
     case "viewLink":
       return `has the link to the next view, after i${effect.link.instance}`;
+    case "move":
+      return `is told that ${effect.leader} shall lead`;
     case "levelUnknown":
       return `stops: ${effect.error.message}`;
     case "transfer":

@@ -235,6 +235,7 @@ export class Machine {
         equivocated: () => undefined,
         suspected: (_leader, reason) => trace.count(`suspected: ${reason.split(" ")[0]}`),
         regencyInstalled: (regency, leader) => watcher.regency(this, { regency, leader }),
+        moveOrdered: (_leader, hindrance) => trace.count(`moves: ${hindrance ?? "followed"}`),
         fetched: (kind) => trace.count(`fetched: ${kind}`),
         repaired: () => trace.count("repaired"),
         checkpoint: () => trace.count("checkpoints"),

@@ -10,6 +10,7 @@ import type { Workload } from "./client.ts";
 import type { ClockJumps } from "./clock-faults.ts";
 import type { Distances } from "./distances.ts";
 import { type LeasePlan, withLeaseTrouble } from "./leases/plan.ts";
+import { drawMoves, type MovesPlan } from "./moves.ts";
 import { CALM, type Profile } from "./network.ts";
 import { type ProofsPlan, withProofs } from "./proofs/plan.ts";
 import { type Random, seeded } from "./random.ts";
@@ -95,6 +96,8 @@ export interface Plan {
   readonly proofs?: ProofsPlan;
   /** Are approved steps sent in any order and many times? */
   readonly steps?: StepsPlan;
+  /** Do administrators move the leader? */
+  readonly moves?: MovesPlan;
   /** Does one client lie as well? */
   readonly mallory: boolean;
   /** Do clients come that prove their requests to some replicas only, each under a new identity? */
@@ -138,7 +141,7 @@ export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
   const plan = withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
-  const drawn = withProofs(withSteps(withLeaseTrouble(plan, seed), seed), seed);
+  const drawn = withMoves(withProofs(withSteps(withLeaseTrouble(plan, seed), seed), seed), seed);
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
     ? drawn
@@ -150,6 +153,12 @@ function withSteps(plan: Plan, seed: number): Plan {
   const random = seeded(seed ^ STEPS_SALT);
   if (!random.chance(0.3) || plan.leases?.calm) return plan;
   return { ...plan, steps: drawSteps(random), storeUs: plan.storeUs ?? (random.next() * plan.safetyUs) / 4 };
+}
+
+/** A calm world judges the times of leases, which each new leader prolongs. */
+function withMoves(plan: Plan, seed: number): Plan {
+  const moves = drawMoves(seed);
+  return moves && plan.storeUs !== null && !plan.leases?.calm ? { ...plan, moves } : plan;
 }
 
 function withClientTrouble(plan: Plan, random: Random): Plan {

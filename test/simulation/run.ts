@@ -22,6 +22,7 @@ import { LeaseTrouble } from "./leases/trouble.ts";
 import { liars, lyingOnce } from "./liars.ts";
 import type { Machine } from "./machine.ts";
 import { MALLORY_ENDPOINTS, Mallory } from "./mallory.ts";
+import { Moves } from "./moves.ts";
 import { drawPlan, type Plan } from "./plan.ts";
 import { Askers } from "./proofs/askers.ts";
 import { MIRRORED } from "./proofs/plan.ts";
@@ -190,6 +191,7 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
     `settings: ${settings}, ${liars}`,
     ...(plan.steps ? [`approved steps: ${plan.released ? "at level 6" : "across the upgrades"}`] : []),
     ...(plan.distances ? ["delays: long and uneven"] : []),
+    ...(plan.moves ? ["leader: moved by administrators"] : []),
     ...(plan.workload.largeShare ? ["values: large"] : []),
     ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
     ...(["mallory", "strangers", "visitors", "crowded", "rights", "leases"] as const)
@@ -228,6 +230,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   const registrar = plan.mallory && plan.rights ? new Registrar(world) : null;
   const reconfigurer = plan.joining > 0 ? new Reconfigurer(world) : null;
   const steps = plan.steps && new ApprovedSteps(world, { seed: plan.steps.seed, limits: !plan.crowded });
+  const moves = plan.moves && new Moves(world, plan.moves);
   world.start();
   if (plan.released) await founding(world);
   mallory?.start();
@@ -238,6 +241,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   leases?.start();
   reconfigurer?.start();
   steps?.start();
+  moves?.start();
   askers?.start(plan.safetyUs);
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
@@ -259,6 +263,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   leases?.stop();
   reconfigurer?.stop();
   steps?.stop();
+  moves?.stop();
   // Those who use level 2 wait for it.
   if (plan.storeUs === null) upgrader?.stop();
   world.tell((observer) => observer.healed?.({ nowUs: world.nowUs }));

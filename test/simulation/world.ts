@@ -110,6 +110,7 @@ export class World {
   onStarted: (machine: Machine) => void = () => undefined;
   onRetired: (machine: Machine) => void = () => undefined;
   onEffects: (machine: Machine, effects: readonly Effect[]) => void = () => undefined;
+  readonly effectWatchers: ((machine: Machine, effect: Effect) => void)[] = [];
   onWrote: (machine: Machine) => void = () => undefined;
   /** A client sends this request for the first time. */
   onRequest: (endpoint: number, request: Request) => void = () => undefined;
@@ -441,6 +442,7 @@ export class World {
   #effects(machine: Machine, effects: readonly Effect[]): void {
     this.onEffects(machine, effects);
     for (const effect of effects) {
+      for (const watch of this.effectWatchers) watch(machine, effect);
       if (effect.type === "decide") this.#decided(machine, effect);
       else if (effect.type === "mustSign") this.trace.count("a client must sign");
       else if (effect.type === "equivocated" && machine.trusted)

@@ -17,6 +17,7 @@ service Maintenance {
   rpc Defragment(DefragmentRequest) returns (DefragmentResponse);
   rpc Hash(HashRequest) returns (HashResponse);
   rpc HashKV(HashKVRequest) returns (HashKVResponse);
+  rpc MoveLeader(MoveLeaderRequest) returns (MoveLeaderResponse);
 }
 
 service Auth {
@@ -97,6 +98,14 @@ message HashKVResponse {
   uint32 hash = 2;
   int64 compact_revision = 3;
   int64 hash_revision = 4;
+}
+
+message MoveLeaderRequest {
+  uint64 targetID = 1;
+}
+
+message MoveLeaderResponse {
+  ResponseHeader header = 1;
 }
 
 message AuthStatusRequest {}

@@ -117,6 +117,10 @@ export class Synchronization implements Listener {
     this.#want(this.#regency.number + 1);
   }
 
+  askFor(regency: number): void {
+    this.#want(regency);
+  }
+
   onFloor(regency: number): void {
     this.#want(regency);
   }

@@ -61,6 +61,8 @@ export type Input =
       readonly timestampMs: number;
       readonly costs: ResultCosts;
     }
+  /** Administrators chose this leader in the instance that was just executed. */
+  | { readonly type: "move"; readonly instance: number; readonly leader: ReplicaId }
   /** A member that is behind decided `theirs` where this replica's journal has `ours`. */
   | {
       readonly type: "compared";
@@ -127,6 +129,8 @@ export type Effect =
   | { readonly type: "viewLink"; readonly link: Link }
   | { readonly type: "suspect"; readonly leader: ReplicaId; readonly reason: string }
   | { readonly type: "regency"; readonly regency: number; readonly leader: ReplicaId }
+  /** Administrators chose this leader just now. With a `hindrance`, this replica does not ask for it. */
+  | { readonly type: "move"; readonly leader: ReplicaId; readonly hindrance: "silent" | "behind" | null }
   /** W members could not authenticate this client, so only its signed requests count from now on. */
   | { readonly type: "mustSign"; readonly client: Digest }
   /** A member sent what no correct replica sends. */

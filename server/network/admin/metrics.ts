@@ -69,6 +69,7 @@ export class Metrics {
   clockErrorSeconds = 0;
   heldProposals = 0;
   regencyChanges = 0;
+  leaderMoves = 0;
   repairs = 0;
   rootMismatches = 0;
   alarms = 0;
@@ -250,6 +251,11 @@ export class Metrics {
         () => this.heldProposals,
       ],
       ["quorate_leader_handovers_total", "Turns of leaders that ended in order since the start", () => this.handovers],
+      [
+        "quorate_leader_moves_total",
+        "Leader changes that administrators ordered since the start",
+        () => this.leaderMoves,
+      ],
       ["quorate_regency_changes_total", "Regencies installed since the start", () => this.regencyChanges],
       [
         "quorate_root_mismatches_total",

@@ -13,6 +13,7 @@ import { FOLLOWER_BUGS } from "./followers.ts";
 import { FOUNDING_BUGS } from "./founding.ts";
 import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
 import { HASH_TREE_BUGS } from "./hash-trees.ts";
+import { LEADER_MOVE_BUGS } from "./leader-moves.ts";
 import { LEASE_BUGS } from "./leases.ts";
 import { LEVEL_BUGS } from "./levels.ts";
 import { LIVENESS_BUGS } from "./liveness.ts";
@@ -76,6 +77,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...VIEW_BUGS,
   ...REMOVED_MEMBER_BUGS,
   ...TIME_BUGS,
+  ...LEADER_MOVE_BUGS,
   ...LEASE_BUGS,
   ...ADMINISTRATOR_BUGS,
   ...ADDRESS_BUGS,

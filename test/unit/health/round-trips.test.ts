@@ -1,62 +1,70 @@
-/** Round-trip times between two replicas whose clocks have nothing in common. */
+/** Round-trip times from probes that the other end returns at once. */
 import { expect, test } from "vitest";
 import { RoundTrips } from "../../../server/health/round-trips.ts";
 
-/** Replica 0's stamps overflow in the second second. */
-function pair() {
+function measured() {
   const time = { ms: 0 };
-  const zero = new RoundTrips(() => 2 ** 32 / 1_000 - 1_300 + time.ms);
-  const one = new RoundTrips(() => 77 + time.ms);
-  const exchange = (oneWayMs: number): void => {
-    for (const [from, sender, receiver] of [
-      [0, zero, one],
-      [1, one, zero],
-    ] as const) {
-      const timing = sender.timingFor(1 - from);
-      time.ms += oneWayMs;
-      receiver.received(from, timing);
-      time.ms += 200;
+  const trips = new RoundTrips(() => time.ms);
+  /** Looks twice a second, and returns how many probes were sent. `null`: the peer does not answer. */
+  const pass = (seconds: number, roundTripMs: number | null, peer = 1): number => {
+    let probes = 0;
+    for (const untilMs = time.ms + 1_000 * seconds; time.ms < untilMs; time.ms += 500 - (roundTripMs ?? 0)) {
+      const nonce = trips.probe(peer);
+      time.ms += roundTripMs ?? 0;
+      if (nonce !== null) probes++;
+      if (nonce !== null && roundTripMs !== null) trips.echoed(peer, nonce);
     }
+    return probes;
   };
-  return { time, zero, one, exchange };
+  return { time, trips, pass };
 }
 
-test("both ends measure the link without the time that a stamp was held, also when the stamps overflow", () => {
-  const { zero, one, exchange } = pair();
-  expect(zero.milliseconds(1)).toBeNull();
-  exchange(20);
-  for (let round = 0; round < 5; round++) {
-    exchange(20);
-    expect([zero.milliseconds(1), one.milliseconds(0)]).toEqual([40, 40]);
-  }
+test("a new link is measured at once, and then seldom", () => {
+  const { trips, pass } = measured();
+  expect([trips.milliseconds(1), trips.leastMs(1)]).toEqual([null, null]);
+  expect(pass(2.5, 40)).toBe(5);
+  expect([trips.milliseconds(1), trips.leastMs(1)]).toEqual([40, 40]);
+  expect(pass(40, 40)).toBe(10);
 });
 
-test("one slow sample does not show, a slower link does, and a silent one has no figure", () => {
-  const { time, zero, exchange } = pair();
-  for (const oneWayMs of [1, 1, 1, 1, 300]) exchange(oneWayMs);
-  expect(zero.milliseconds(1)).toBe(2);
-  for (let round = 0; round < 10; round++) exchange(30);
-  expect(zero.milliseconds(1)).toBe(60);
-  time.ms += 5_001;
-  expect(zero.milliseconds(1)).toBeNull();
+test("one slow sample does not show, a slower link does, and the least time follows after a minute", () => {
+  const { trips, pass } = measured();
+  pass(2, 2);
+  pass(0.5, 300);
+  expect(trips.milliseconds(1)).toBe(2);
+  pass(12, 60);
+  expect([trips.milliseconds(1), trips.leastMs(1)]).toEqual([60, 2]);
+  pass(52, 60);
+  expect(trips.leastMs(1)).toBe(60);
 });
 
-test("a stamp is returned once, so a lost link leaves no old stamp for a restarted peer", () => {
-  const { zero, exchange } = pair();
-  exchange(1);
-  expect(zero.timingFor(1).echoUs).not.toBe(0);
-  expect(zero.timingFor(1)).toMatchObject({ echoUs: 0, heldUs: 0 });
+test("a link that is silent or lost has no figure", () => {
+  const { trips, pass } = measured();
+  pass(3, 5, 2);
+  pass(3, 5);
+  pass(15, null);
+  expect([trips.leastMs(1), trips.leastMs(2)]).toEqual([null, 5]);
+  trips.keepOnly([1]);
+  expect(trips.leastMs(2)).toBeNull();
 });
 
-test("a liar gets no figure below 0 or above 10 s, and changes no other link", () => {
-  const { time, zero, exchange } = pair();
-  exchange(5);
-  const { stampUs } = zero.timingFor(2);
-  time.ms += 3;
-  zero.received(2, { stampUs: 1, echoUs: stampUs, heldUs: 3_001 });
-  zero.received(2, { stampUs: 1, echoUs: stampUs - 10_000_000, heldUs: 0 });
-  zero.received(2, { stampUs: 1, echoUs: stampUs + 4_000, heldUs: 0 });
-  expect(zero.milliseconds(2)).toBeNull();
-  for (let flood = 0; flood < 1_000; flood++) zero.received(2, { stampUs: 1, echoUs: stampUs, heldUs: 3_000 });
-  expect([zero.milliseconds(1), zero.milliseconds(2)]).toEqual([10, 0]);
+test("a liar cannot make its link look faster: only the echo of its own probe counts, and only once", () => {
+  const { time, trips } = measured();
+  const [own, others] = [trips.probe(2) as number, trips.probe(1) as number];
+  time.ms += 1;
+  for (const guess of [0, own + 1, others]) trips.echoed(2, guess);
+  expect(trips.leastMs(2)).toBeNull();
+  time.ms += 79;
+  trips.echoed(2, own);
+  trips.probe(2);
+  time.ms += 1;
+  trips.echoed(2, own);
+  expect([trips.leastMs(2), trips.leastMs(1)]).toEqual([80, null]);
+});
+
+test("a flood of probes gets few echoes", () => {
+  const { time, trips } = measured();
+  let echoes = 0;
+  for (; time.ms < 1_000; time.ms++) if (trips.mayEcho(2)) echoes++;
+  expect(echoes).toBe(10);
 });

@@ -72,13 +72,15 @@ test("a member counts while it says so and is not silent; one of an earlier rele
   expect(voting()).toEqual([OLD]);
 });
 
-test("the longest TIMING is measured, and goes no further", () => {
+test("the longest TIMING is measured or returned at once, and goes no further", () => {
   const { voters, sent, pass } = watched();
   pass(0.5);
-  const [, { stampUs }] = sent[1] as [number, { stampUs: number }];
-  const most = { view: 2 ** 32 - 1, regency: 2 ** 32 - 1, stampUs: 2 ** 32 - 1 };
-  expect(voters.received(2, encodeMessage({ type: "TIMING", ...most, echoUs: 2 ** 31, heldUs: 2 ** 31 }))).toBe(true);
-  voters.received(1, encodeMessage({ type: "TIMING", ...most, echoUs: stampUs, heldUs: 0 }));
+  const [, { nonce }] = sent[1] as [number, { nonce: number }];
+  const most = { type: "TIMING", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, nonce: 2 ** 53 - 1 } as const;
+  sent.length = 0;
+  for (const from of [1, 1, 2]) expect(voters.received(from, encodeMessage({ ...most, echo: false }))).toBe(true);
+  voters.received(1, encodeMessage({ ...most, nonce, echo: true }));
+  expect(sent).toEqual([[1, { ...most, echo: true }]]);
   expect([1, 2].map((peer) => voters.roundTrips.milliseconds(peer))).toEqual([expect.any(Number), null]);
 });
 

@@ -121,6 +121,7 @@ class World {
         equivocated: nobody,
         suspected: nobody,
         regencyInstalled: nobody,
+        moveOrdered: nobody,
         fetched: ignored,
         repaired: () => {
           this.repairs++;

@@ -108,7 +108,7 @@ const messages: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: fc.constant("ROOT" as const), ...place, instance: whole, root: digest, signature }),
   fc.record({ type: fc.constant("REPLY_MACS" as const), ...place, instance: whole, macs: bytes(80) }),
   fc.record({ type: fc.constant("HEALTH" as const), ...place, votes: fc.boolean(), genesis: small }),
-  fc.record({ type: fc.constant("TIMING" as const), ...place, stampUs: small, echoUs: small, heldUs: small }),
+  fc.record({ type: fc.constant("TIMING" as const), ...place, nonce: small, echo: fc.boolean() }),
 );
 
 /** Nested byte strings come back as views or Buffers: compare contents. */

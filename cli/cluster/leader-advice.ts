@@ -1,0 +1,89 @@
+/**
+ * Which leader would be quickest, by the round trips that the replicas report (docs/operating/leader.md).
+ *
+ * The *estimate* for a leader follows one put through the protocol: request, PROPOSE, WRITE (not in crash mode), ACCEPT,
+ * replies. A message takes half a round trip, and each step waits for the quickest quorum. One client is assumed beside
+ * each replica, and the n-f best served ones count.
+ *
+ * A link counts with the longer time of its two ends, and a correct end never measures too little. So a liar
+ * 1. cannot lower its own estimate;
+ * 2. cannot raise that of another member above what it would be if the liar were down;
+ * 3. is advised only if it is no slower than the present leader would be with the liar's links at 0 ms. So it gains
+ *    nothing from making the present leader look slow.
+ */
+import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
+import type { StatusAnswer } from "./replica-status.ts";
+
+/** A move is advised if it saves this share of the time, and so many milliseconds, which load alone seldom causes. */
+const GAIN_SHARE_MIN = 0.1;
+const GAIN_MS_MIN = 5;
+
+export interface Sizes {
+  readonly mode: Mode;
+  readonly n: number;
+  readonly f: number;
+  readonly quorum: number;
+}
+
+export interface Estimate {
+  readonly leader: ReplicaId;
+  readonly milliseconds: number;
+}
+
+export interface LeaderAdvice {
+  /** As a quorum reports it; null during a leader change. */
+  readonly leader: ReplicaId | null;
+  readonly quickest: ReplicaId;
+  /** Null unless a move is worth it. */
+  readonly moveTo: ReplicaId | null;
+  /** For each member that could lead now, the quickest first. */
+  readonly estimates: readonly Estimate[];
+}
+
+/** The round trip between two members; infinite without a link. */
+export type Distance = (from: ReplicaId, to: ReplicaId) => number;
+
+export function estimateMs(sizes: Sizes, ids: readonly ReplicaId[], distance: Distance, leader: ReplicaId): number {
+  const delayMs: Distance = (from, to) => (from === to ? 0 : distance(from, to) / 2);
+  const ascending = (times: number[]): number[] => times.sort((a, b) => (a < b ? -1 : 1));
+  const quorumAt = (to: ReplicaId, sentMs: ReadonlyMap<ReplicaId, number>): number =>
+    ascending([...sentMs].map(([from, ms]) => ms + delayMs(from, to)))[sizes.quorum - 1] ?? Number.POSITIVE_INFINITY;
+  const afterVotes = (sentMs: ReadonlyMap<ReplicaId, number>) =>
+    new Map(ids.map((id) => [id, Math.max(delayMs(leader, id), quorumAt(id, sentMs))]));
+  const proposed = new Map(ids.map((id) => [id, delayMs(leader, id)]));
+  const decided = afterVotes(sizes.mode === "bft" ? afterVotes(proposed) : proposed);
+  const counted = sizes.n - sizes.f;
+  const puts = ascending(ids.map((client) => delayMs(client, leader) + quorumAt(client, decided))).slice(0, counted);
+  return puts.length < counted ? Number.POSITIVE_INFINITY : puts.reduce((sum, ms) => sum + ms, 0) / counted;
+}
+
+/** Null where leaders take turns, and if too few links have a figure. */
+export function leaderAdvice(
+  cluster: Sizes & { readonly rotation: number; readonly replicas: readonly StatusAnswer[] },
+): LeaderAdvice | null {
+  if (cluster.rotation > 0 || cluster.n === 1) return null;
+  const reports = new Map(cluster.replicas.flatMap(({ replica, status }) => (status ? [[replica, status]] : [])));
+  const said: Distance = (from, to) =>
+    reports.get(from)?.peers?.find(({ replica }) => replica === to)?.leastRoundTripMs ?? Number.POSITIVE_INFINITY;
+  const distance: Distance = (one, other) => Math.max(said(one, other), said(other, one));
+  const ids = [...reports].flatMap(([id, { votes }]) => (votes === false ? [] : [id]));
+  const estimates = ids
+    .map((leader) => ({ leader, milliseconds: estimateMs(cluster, ids, distance, leader) }))
+    .filter(({ milliseconds }) => Number.isFinite(milliseconds))
+    .map(({ leader, milliseconds }) => ({ leader, milliseconds: Math.round(milliseconds * 1_000) / 1_000 }))
+    .sort((a, b) => a.milliseconds - b.milliseconds);
+  const [first] = estimates;
+  if (!first) return null;
+  const named = [...reports.values()].map(({ leader }) => leader);
+  const leader = named.find((id) => named.filter((other) => other === id).length >= cluster.quorum) ?? null;
+  const present = estimates.find((estimate) => estimate.leader === leader);
+  const isWorthIt = ({ leader: chosen, milliseconds }: Estimate): boolean => {
+    if (!present) return false;
+    if (present.milliseconds - milliseconds < Math.max(GAIN_MS_MIN, GAIN_SHARE_MIN * present.milliseconds))
+      return false;
+    if (cluster.mode === "cft" || cluster.f === 0) return true;
+    const withoutDoubt: Distance = (from, to) => (from === chosen || to === chosen ? 0 : distance(from, to));
+    return milliseconds <= estimateMs(cluster, ids, withoutDoubt, present.leader);
+  };
+  return { leader, quickest: first.leader, moveTo: estimates.find(isWorthIt)?.leader ?? null, estimates };
+}

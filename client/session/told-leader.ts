@@ -1,0 +1,12 @@
+/** Who leads, by what the gateways tell a client (protocol section 3, "One answer for all"). */
+import { leaderOf, type ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Replicas } from "../connections/replicas.ts";
+import { credibleMaximum } from "../requests/quorum.ts";
+
+/** The leader of the highest regency that W members name. Null while fewer than a quorum have named theirs. */
+export function toldLeader({ view, connections }: Pick<Replicas, "view" | "connections">): ReplicaId | null {
+  const regencies = connections.flatMap(({ ready, collectorHint: hint }) =>
+    ready && hint?.view === view.id ? [hint.regency] : [],
+  );
+  return regencies.length < view.quorum ? null : leaderOf(view, credibleMaximum(view, regencies), 0);
+}

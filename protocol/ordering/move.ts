@@ -1,0 +1,22 @@
+/** The body of a MOVE, with which administrators choose the leader (protocol section 5, "Moving the leader"). */
+import { Reader, Writer } from "../base/layout.ts";
+import { memberOf, type ReplicaId, type View } from "./view.ts";
+
+export function encodeMove(leader: ReplicaId): Uint8Array {
+  return new Writer(4).u32(leader).finish();
+}
+
+/** @throws Malformed */
+export function decodeMove(body: Uint8Array): ReplicaId {
+  const reader = new Reader(body);
+  const leader = reader.u32();
+  reader.end();
+  return leader;
+}
+
+/** Why this replica cannot be made the leader, or null. The texts are results, so their level fixes them. */
+export function moveFault(view: View, leader: ReplicaId): string | null {
+  if (view.rotation > 0) return "the members of this cluster lead in turn, so none can be chosen";
+  if (memberOf(view, leader)) return null;
+  return `replica ${leader} is not a member; the members are ${view.members.map(({ id }) => id).join(", ")}`;
+}

@@ -1,0 +1,71 @@
+/**
+ * Turns an executed MOVE into a STOP for the next regency of the chosen member (protocol section 5, "Moving the leader").
+ * The rest is an ordinary leader change, so nothing here can affect agreement.
+ *
+ * Invariants
+ * 1. A replica acts on a MOVE only in the regency in which it got the batch in a PROPOSE. So all that act ask for the same
+ *    regency, and a MOVE from the journal, from the log of others or from a SYNC has no effect.
+ * 2. The chosen member gets one regency and no favour: it is judged and replaced like any leader.
+ * 3. A replica asks only for a member that it knows to be alive and nearly up to date.
+ */
+import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Chain } from "../ordering/chain.ts";
+import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { LedInstance, Listener } from "../state/listener.ts";
+import type { Regency } from "../state/regency.ts";
+import type { Synchronization } from "./synchronization.ts";
+
+/** In instances. The STATUS of a distant member is some hundreds behind when the others are near each other and busy. */
+const LAG_MAX = 1_000;
+
+export interface MoveParts {
+  readonly regency: Regency;
+  readonly chain: Chain;
+  readonly synchronization: Synchronization;
+  readonly catchUp: {
+    /** The member's last decided instance by its own word; null unless it has sent a STATUS since `sinceUs`. */
+    heightOf(replica: ReplicaId, sinceUs: number): number | null;
+  };
+}
+
+export class LeaderMove implements Listener {
+  readonly #context: CoreContext;
+  readonly #parts: MoveParts;
+  /** All decided instances above this one were proposed to this replica in the installed regency. */
+  #staleUpTo: number;
+
+  constructor(context: CoreContext, parts: MoveParts) {
+    this.#context = context;
+    this.#parts = parts;
+    this.#staleUpTo = parts.chain.lastDecided.instance;
+  }
+
+  onDecided(led: LedInstance | null): void {
+    if (led === null) this.#staleUpTo = this.#parts.chain.lastDecided.instance;
+  }
+
+  onRegency(): void {
+    this.#staleUpTo = this.#parts.chain.lastDecided.instance;
+  }
+
+  executed({ instance, leader }: { readonly instance: number; readonly leader: ReplicaId }): void {
+    const { view, self, observes } = this.#context;
+    const { regency, chain, synchronization } = this.#parts;
+    if (observes || instance <= this.#staleUpTo || leader === chain.leader) return;
+    const hindrance = leader === self ? null : this.#hindrance(leader, instance);
+    this.#context.emit({ type: "move", leader, hindrance });
+    // The leader only joins the others. They would follow a first STOP of it into the very next regency.
+    if (hindrance !== null || chain.leader === self) return;
+    const next = view.members.map((_, ahead) => regency.number + ahead);
+    const chosen = next.find((number) => leaderOf(view, number, instance) === leader);
+    if (chosen !== undefined) synchronization.askFor(chosen);
+  }
+
+  #hindrance(leader: ReplicaId, instance: number): "silent" | "behind" | null {
+    const { nowUs, options } = this.#context;
+    const height = this.#parts.catchUp.heightOf(leader, nowUs - ALIVE_HEARTBEATS * options.statusIntervalMs * 1_000);
+    if (height === null) return "silent";
+    return height < instance - LAG_MAX ? "behind" : null;
+  }
+}

@@ -1,0 +1,88 @@
+/** Which leader `kv status` advises. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { type Distance, estimateMs, leaderAdvice, type Sizes } from "../../../../cli/cluster/leader-advice.ts";
+import type { ReplicaStatus } from "../../../../cli/cluster/replica-status.ts";
+import { statusJson, statusTable } from "../../../../cli/cluster/status-text.ts";
+
+const FOUR: Sizes = { mode: "bft", n: 4, f: 1, quorum: 3 };
+const THREE: Sizes = { mode: "cft", n: 3, f: 1, quorum: 2 };
+const IDS = [0, 1, 2, 3];
+/** Replica 0 is far from the others. */
+const FAR: Distance = (from, to) => (from === 0 || to === 0 ? 100 : 4);
+
+function clusterOf(sizes: Sizes, said: Distance, changed: (id: number) => Partial<ReplicaStatus> | null = () => ({})) {
+  const ids = IDS.slice(0, sizes.n);
+  const replicas = ids.map((replica) => {
+    const peers = ids.map((to) => ({ replica: to, connected: true, leastRoundTripMs: said(replica, to) }));
+    const at = { view: 0, regency: 0, leader: 0, decided: 1, executed: 1, revision: "0", historyDigest: "", level: 6 };
+    const more = changed(replica);
+    const status = more && { replica, cluster: "", ...at, peers, ...more };
+    return { replica, host: "", adminPort: 0, status, problem: null };
+  });
+  return { ...sizes, rotation: 0, reachable: ids.length, replicas };
+}
+
+test("the estimate counts the message delays of each mode; the client beside the leader saves one", () => {
+  expect(estimateMs(FOUR, IDS, () => 60, 0)).toBe((120 + 150 + 150) / 3);
+  expect(estimateMs(THREE, [0, 1, 2], () => 60, 0)).toBe((60 + 90) / 2);
+});
+
+test.each([FOUR, THREE])("a far leader should hand over to a near member, in mode $mode", (sizes) => {
+  expect(leaderAdvice(clusterOf(sizes, FAR))).toMatchObject({ leader: 0, quickest: 1, moveTo: 1 });
+  expect(leaderAdvice(clusterOf(sizes, FAR, () => ({ leader: 2 })))).toMatchObject({ leader: 2, moveTo: null });
+});
+
+test("the text and the JSON name the times and the command", () => {
+  const cluster = clusterOf(FOUR, FAR);
+  expect(statusTable(cluster).trimEnd().split("\n").slice(-2)).toEqual([
+    "quickest leader: replica 1 (messages of a put: about 9.3 ms, 105 ms with the present leader, replica 0)",
+    "for quicker writes: kv leader move 1",
+  ]);
+  expect(statusTable(cluster, { wide: true })).toContain("with each leader: replica 1 9.3 ms, replica 2 9.3 ms");
+  expect(statusTable(clusterOf(FOUR, FAR, () => ({ level: 5 })))).toContain("(after kv view upgrade): kv leader");
+  expect(statusTable(clusterOf(FOUR, FAR, () => ({ leader: 1 })))).toMatch(/9\.3 ms\); it leads\n$/);
+  expect(JSON.parse(statusJson(cluster)).leaderAdvice).toEqual(leaderAdvice(cluster));
+});
+
+test("no move is advised for a small gain, during a leader change, or where leaders take turns", () => {
+  expect(leaderAdvice(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))?.moveTo).toBeNull();
+  expect(leaderAdvice(clusterOf(FOUR, (from, to) => 100 + FAR(from, to) / 10))?.moveTo).toBeNull();
+  expect(leaderAdvice(clusterOf(FOUR, FAR, (id) => ({ leader: id % 2 })))).toMatchObject({
+    leader: null,
+    moveTo: null,
+  });
+  expect(leaderAdvice({ ...clusterOf(FOUR, FAR), rotation: 100 })).toBeNull();
+});
+
+test("a member that is down, does not vote or cannot measure is in no quorum, and is not advised", () => {
+  for (const report of [null, { votes: false }, { peers: [] }]) {
+    const advice = leaderAdvice(clusterOf(FOUR, FAR, (id) => (id === 1 ? report : {})));
+    expect(advice?.estimates.map(({ leader }) => leader).sort()).toEqual([0, 2, 3]);
+    expect(advice?.estimates[0]?.milliseconds).toBeGreaterThan(100);
+  }
+  expect(leaderAdvice(clusterOf(FOUR, FAR, (id) => (id < 2 ? null : {})))).toBeNull();
+});
+
+test("a far member that claims to be near, and to lead, changes nothing", () => {
+  const said: Distance = (from, to) => (from === 0 ? 0 : FAR(from, to));
+  const honest = leaderAdvice(clusterOf(FOUR, FAR, () => ({ leader: 1 })));
+  expect(leaderAdvice(clusterOf(FOUR, said, (id) => ({ leader: id === 0 ? 0 : 1 })))).toEqual(honest);
+});
+
+test("whatever a liar adds to its links, it is advised only if it is really no slower than the leader", () => {
+  const LIAR = 3;
+  const ms = fc.constantFrom(0, 2, 10, 40, 100, 300);
+  const times = (length: number) => fc.array(ms, { minLength: length, maxLength: length });
+  const check = (links: number[], added: number[]): void => {
+    const real: Distance = (from, to) => links[4 * Math.min(from, to) + Math.max(from, to)] as number;
+    const said: Distance = (from, to) => (from === LIAR ? 0 : real(from, to) + (to === LIAR ? (added[from] ?? 0) : 0));
+    const advice = leaderAdvice(clusterOf(FOUR, said));
+    for (const { leader, milliseconds } of advice?.estimates ?? []) {
+      if (leader !== LIAR) expect(milliseconds).toBeLessThan(estimateMs(FOUR, [0, 1, 2], real, leader) + 0.001);
+    }
+    if (advice?.moveTo !== LIAR) return;
+    expect(estimateMs(FOUR, IDS, real, LIAR)).toBeLessThan(estimateMs(FOUR, IDS, real, 0) + 0.001);
+  };
+  fc.assert(fc.property(times(16), times(3), check), { numRuns: 3_000, seed: 1 });
+});

@@ -1,0 +1,37 @@
+/** The execution of a MOVE (protocol section 5, "Moving the leader"). */
+import { expect, test } from "vitest";
+import { EMPTY } from "../../../protocol/base/bytes.ts";
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
+import { encodeMove } from "../../../protocol/ordering/move.ts";
+import { judgeMove } from "../../../server/service/move.ts";
+import { type Bench, only } from "./fixtures.ts";
+import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
+
+/** The result, and the leader that the core is told. */
+function order(at: Bench, body: Uint8Array, number: number) {
+  const reply = only(at.batch([statement("move", body, { number: NOW * 1000 + number })]));
+  return [decodeAdministrationResult(reply.result ?? EMPTY), at.executor.move];
+}
+
+test("a MOVE counts once, in its batch, and is recorded", () => {
+  const at = benchAt(HARDENING_LEVEL);
+  const { next } = at.executor.record;
+  expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, 0]);
+  expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, null]);
+  expect(order(at, encodeMove(0), 10)).toEqual([{ type: "overtaken" }, null]);
+  expect(at.executor.record.next).toBe(next + 1);
+});
+
+test("it is refused for a stranger, for other bytes, and where leaders take turns", () => {
+  const at = benchAt(HARDENING_LEVEL);
+  expect(order(at, encodeMove(99), 10)).toMatchObject([{ code: "REFUSED" }, null]);
+  expect(order(at, Uint8Array.of(0), 11)).toMatchObject([{ code: "INVALID_ARGUMENT" }, null]);
+  const inTurn = { ...at.executor.view, rotation: 100 };
+  expect(judgeMove(inTurn, encodeMove(0))).toMatchObject({ result: { code: "REFUSED" }, leader: null });
+});
+
+test("below level 6 it is no statement, as for earlier releases", () => {
+  const at = benchAt(HARDENING_LEVEL - 1);
+  expect(order(at, encodeMove(0), 10)).toMatchObject([{ message: "the bytes are no statement" }, null]);
+});
