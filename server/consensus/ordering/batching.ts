@@ -2,7 +2,7 @@
  * When the leader proposes, and what (protocol section 4.1). An idle leader proposes at once. Under load it waits for
  * most sessions and clients of the last two batches, because clients that were answered together come back together. It
  * waits at most two durations of an instance, or up to four while that fills the batches; but not where leaders take
- * turns, because others would blame it (leader-record.ts). Over distance it waits only for a `ClosedLoop`.
+ * turns, because others would blame it (leader-record.ts). Over distance it waits only for a closed loop (closed-loop.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
@@ -12,6 +12,7 @@ import type { Request } from "../../../protocol/ordering/request.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
+import { ClosedLoop } from "./closed-loop.ts";
 import { Distance } from "./distance.ts";
 
 /** The longest wait, in durations of the last instance. It grows by a step with a full batch, and shrinks otherwise. */
@@ -21,7 +22,7 @@ const WAIT_STEP = 0.25;
 /** One client may come later than the others by this part of an instance. */
 const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
-/** The longest wait for a closed loop, as a part of T. */
+/** The longest wait for a closed loop, as a part of T. After a longer one the leader could seem slow. */
 const LOOP_WAIT_SHARE = 1 / 4;
 
 export class Batching {
@@ -84,14 +85,14 @@ export class Batching {
     if (this.#founding.waits) return 0;
     const readyUs = this.#queue.readyUs(nowUs);
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
-    const untilUs = sinceUs + (this.distance.far ? this.#waitForLoopUs : this.#waitForMostUs(nowUs - sinceUs));
+    const waitedUs = nowUs - sinceUs;
+    const untilUs = sinceUs + (this.distance.far ? this.#waitForLoopUs(waitedUs) : this.#waitForMostUs(waitedUs));
     return nowUs < untilUs ? untilUs : 0;
   }
 
-  /** No longer than a batch of the missing callers would delay the others, and not so long that the leader seems slow. */
-  get #waitForLoopUs(): number {
-    if (!this.#closedLoop?.incomplete) return 0;
-    return Math.min(this.#instanceUs, this.#options.requestTimeoutMs * 1_000 * LOOP_WAIT_SHARE);
+  #waitForLoopUs(waitedUs: number): number {
+    const longestUs = this.#options.requestTimeoutMs * 1_000 * LOOP_WAIT_SHARE;
+    return Math.min(longestUs, this.#closedLoop?.waitUs({ waitedUs, instanceUs: this.#instanceUs }) ?? 0);
   }
 
   #waitForMostUs(waitedUs: number): number {
@@ -146,35 +147,6 @@ export class Batching {
     });
     this.#proposedBytes = batch.length;
     return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };
-  }
-}
-
-const STEADY_DECISIONS = 8;
-
-/**
- * A fixed number of callers, each of which sends its next command when it has the answer. In two groups, each waits for the other's
- * instance; in one batch nobody waits. They show by the number of commands that are ordered or pending at a decision, which never changes.
- * With random arrivals it does, and there a wait would only lose time.
- */
-class ClosedLoop {
-  readonly #queue: RequestQueue;
-  #commands = 0;
-  #steady = 0;
-
-  constructor(queue: RequestQueue) {
-    this.#queue = queue;
-  }
-
-  /** `requests` have left the queue. */
-  decided(requests: readonly Request[]): void {
-    let commands = this.#queue.pendingCommands;
-    for (const request of requests) commands += request.commands.length;
-    this.#steady = commands === this.#commands ? this.#steady + 1 : 1;
-    this.#commands = commands;
-  }
-
-  get incomplete(): boolean {
-    return this.#steady >= STEADY_DECISIONS && this.#queue.pendingCommands < this.#commands;
   }
 }
 

@@ -1,0 +1,53 @@
+/**
+ * Notices a *closed loop*: a fixed number of callers, each of which sends its next command when it has the answer (protocol section 4,
+ * "Distance"). In two batches each group waits for the other's instance, and in one batch nobody waits. So the leader waits for all of them.
+ * With random arrivals a wait would only lose time.
+ *
+ * The *population* is the number of commands that are ordered or pending at a decision. That of a closed loop has a maximum which it
+ * reaches again and again. That of random arrivals has none.
+ *
+ * Invariant: whatever clients send, the wait ends one instance after the decision, or half an instance after the first request.
+ */
+import type { Request } from "../../../protocol/ordering/request.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
+
+/** A closed loop has reached its population so often, and never exceeded it. */
+const REACHED_MIN = 5;
+/** After so many smaller populations in a row, callers have left. Before that, they may be on their way. */
+const MISSED_MAX = 3;
+/** The answers to a large batch take a while, so its callers come back over this part of an instance. */
+const SPREAD_SHARE = 1 / 2;
+/** So many instances after a decision, the leader counts as idle. */
+const IDLE_INSTANCES = 2;
+
+export class ClosedLoop {
+  readonly #queue: Pick<RequestQueue, "pendingCommands">;
+  #population = 0;
+  #reached = 0;
+  #missed = 0;
+  /** How long after the last decision the first request was ready. */
+  #firstUs: number | null = null;
+
+  constructor(queue: Pick<RequestQueue, "pendingCommands">) {
+    this.#queue = queue;
+  }
+
+  /** `requests` have left the queue. */
+  decided(requests: readonly Pick<Request, "commands">[]): void {
+    this.#firstUs = null;
+    let population = this.#queue.pendingCommands;
+    for (const { commands } of requests) population += commands.length;
+    if (population < this.#population && ++this.#missed < MISSED_MAX) return;
+    this.#reached = population === this.#population ? this.#reached + 1 : 1;
+    this.#population = population;
+    this.#missed = 0;
+  }
+
+  /** Asked while a request is ready. The wait, like `waitedUs`, counts from the last decision. */
+  waitUs({ waitedUs, instanceUs }: { readonly waitedUs: number; readonly instanceUs: number }): number {
+    if (this.#reached < REACHED_MIN || this.#queue.pendingCommands >= this.#population) return 0;
+    this.#firstUs ??= waitedUs;
+    if (this.#firstUs > IDLE_INSTANCES * instanceUs) return 0;
+    return Math.max(instanceUs, this.#firstUs + SPREAD_SHARE * instanceUs);
+  }
+}
