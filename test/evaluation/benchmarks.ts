@@ -10,6 +10,10 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
   ["etcd-api", ["etcd/etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],
   ["against", ["speed/against.ts", "puts beside those of another commit, or of the released package"]],
+  [
+    "lone-put",
+    ["speed/lone-put.ts", "the latency of one client in the first seconds and when warm, beside a yardstick"],
+  ],
   ["transfer-against", ["speed/transfer-against.ts", "the rate of a state transfer beside that of another commit"]],
   ["modes", ["speed/modes.ts", "crash mode beside the normal mode, for f = 1 to 3"]],
   ["reads", ["speed/reads.ts", "unordered gets beside ordered ones"]],

@@ -1,0 +1,80 @@
+/**
+ * The latency of one client's puts on four new replicas, in the first seconds and after a warm-up, beside a yardstick (in-turn.ts).
+ *
+ *   npm run bench -- lone-put --skeleton FILE
+ *   npm run bench -- lone-put --seconds 8 --warmup 30 --rounds 3
+ *
+ * The skeleton is a program that has the messages, signatures and synced write of a put, but no other rule. It is run as
+ * `node FILE FIRST_PORT SECONDS`, uses four ports, and prints JSON with `p50` in milliseconds. Without one, nothing is required.
+ */
+import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
+import { promisify } from "node:util";
+import { firstTaken } from "../../../cli/local/ports.ts";
+import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
+import { type Case, comparedInTurn, type Figure, ratioOf } from "../harness/in-turn.ts";
+import { LocalCluster } from "../harness/local-cluster.ts";
+import { programsIn } from "../harness/programs.ts";
+import { measuredBy } from "../load/bench-once.ts";
+
+const MINUTES_MAX = 30;
+const REPLICAS = 4;
+const REQUEST_TIMEOUT_MS = 2_000;
+const SKELETON_PORTS = { from: 30_000, below: 32_000 };
+
+/** Median latencies. */
+interface Latencies {
+  readonly firstMs: number;
+  readonly warmMs: number;
+}
+
+const FIGURES: readonly (Figure<Latencies> & { readonly ratioMax: number })[] = [
+  { name: "p50 ms at first", digits: 2, of: ({ firstMs }) => firstMs, ratioMax: 1.5 },
+  { name: "p50 ms when warm", digits: 2, of: ({ warmMs }) => warmMs, ratioMax: 1.3 },
+];
+
+function ofCluster(server: URL, { seconds, warmup }: { seconds: number; warmup: number }): Promise<Latencies> {
+  return LocalCluster.during({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }, async (cluster) => {
+    const after = async (warmupSeconds: number): Promise<number> => {
+      const load = { clients: 1, connections: 1, seconds, warmup: warmupSeconds };
+      const { latencyMs, errors } = await measuredBy(cluster.path, load, []);
+      if (errors > 0) throw new Error(`${errors} puts have failed`);
+      return latencyMs.p50;
+    };
+    return { firstMs: await after(0), warmMs: await after(Math.max(0, warmup - seconds)) };
+  });
+}
+
+async function firstFreePort(): Promise<number> {
+  for (let first = SKELETON_PORTS.from; first < SKELETON_PORTS.below; first += REPLICAS) {
+    const addresses = Array.from({ length: REPLICAS }, (_, index) => ({ host: "127.0.0.1", port: first + index }));
+    if ((await firstTaken(addresses)) === null) return first;
+  }
+  throw new Error("there are no free ports for the skeleton");
+}
+
+/** The skeleton has so little code that one measurement serves for both figures. */
+async function ofSkeleton(file: string, seconds: number): Promise<Latencies> {
+  const { stdout } = await promisify(execFile)(process.execPath, [file, `${await firstFreePort()}`, `${seconds}`]);
+  const { p50 } = JSON.parse(stdout) as { readonly p50: number };
+  return { firstMs: p50, warmMs: p50 };
+}
+
+await evaluate("lone-put", MINUTES_MAX, async () => {
+  const options = numbersFrom({ seconds: 8, warmup: 30, rounds: 3 }, ["skeleton"]);
+  const { skeleton: file } = options;
+  const { server } = programsIn("dist");
+  if (!existsSync(server)) throw new Error("the compiled programs are missing; run: npm run build");
+  if (file !== undefined && !existsSync(file)) throw new Error(`--skeleton: there is no file ${file}`);
+  const cases: Case<Latencies>[] = [{ name: "Quorate", measure: () => ofCluster(server, options) }];
+  if (file !== undefined) cases.unshift({ name: "skeleton", measure: () => ofSkeleton(file, options.seconds) });
+  const [skeleton, quorate] = await comparedInTurn(cases, FIGURES, options.rounds);
+  if (!skeleton || !quorate) return;
+  const findings = new Findings();
+  for (const figure of FIGURES) {
+    const ratio = ratioOf(figure, quorate, skeleton);
+    const { name, ratioMax } = figure;
+    findings.require(`${name}, divided by the skeleton's`, `at most ${ratioMax}`, ratio.toFixed(2), ratio <= ratioMax);
+  }
+  conclude(findings, options.json);
+});
