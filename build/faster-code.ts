@@ -19,22 +19,66 @@ export function edited(source: string, edits: readonly Edit[]): string {
 /**
  * Replaces each `#name` by the property `$name`. For a private member V8 first loads its key, and checks the object's
  * class at each call. Only the optimizing compiler removes this work, and much of a replica's code runs too rarely for
- * it.
+ * it. For the same reason, a getter that only returns a private field is removed, and the field gets its name.
  */
 export function withPlainMembers(source: string): string {
   if (!source.includes("#")) return source;
   const file = ts.createSourceFile("source.ts", source, ts.ScriptTarget.ESNext);
   const edits: Edit[] = [];
-  const visit = (node: ts.Node, suffix: string): void => {
-    if (ts.isPrivateIdentifier(node)) {
-      edits.push({ start: node.getStart(file), end: node.end, text: `$${node.text.slice(1)}${suffix}` });
-    }
-    // A class and its base class may have private members of the same name.
-    const inner = ts.isClassLike(node) && isDerived(node) ? `$${node.name?.text ?? node.pos}` : suffix;
-    ts.forEachChild(node, (child) => visit(child, inner));
+  const replace = (node: ts.Node, text: string): void => {
+    edits.push({ start: node.getStart(file), end: node.end, text });
   };
-  visit(file, "");
+  /** `names` has the new names of the private members that `node` can use. */
+  const visit = (node: ts.Node, names: ReadonlyMap<string, string>): void => {
+    if (ts.isPrivateIdentifier(node)) replace(node, names.get(node.text) ?? node.text);
+    const getters = ts.isClassLike(node) ? plainGetters(node) : NO_GETTERS;
+    const inner = ts.isClassLike(node) ? new Map([...names, ...plainNames(node, getters)]) : names;
+    const removed = new Set<ts.Node>(getters.values());
+    ts.forEachChild(node, (child) => (removed.has(child) ? replace(child, "") : visit(child, inner)));
+  };
+  visit(file, new Map());
   return edited(source, edits);
+}
+
+/** By the private field that each returns. */
+type Getters = ReadonlyMap<string, ts.GetAccessorDeclaration>;
+const NO_GETTERS: Getters = new Map();
+
+/** None in a derived class, where a getter of the base class could be in the way. */
+function plainGetters(node: ts.ClassLikeDeclaration): Getters {
+  if (isDerived(node)) return NO_GETTERS;
+  const fields = node.members.filter(ts.isPropertyDeclaration).map(nameOf);
+  const setters = node.members.filter(ts.isSetAccessor).map(nameOf);
+  const getters = new Map<string, ts.GetAccessorDeclaration>();
+  for (const getter of node.members.filter(ts.isGetAccessor)) {
+    const field = returnedMember(getter);
+    const replaceable = ts.isIdentifier(getter.name) && !getter.modifiers && !setters.includes(nameOf(getter));
+    if (field !== null && fields.includes(field) && replaceable) getters.set(field, getter);
+  }
+  return getters;
+}
+
+/** `#name` if the getter begins with `return this.#name`. */
+function returnedMember({ body }: ts.GetAccessorDeclaration): string | null {
+  const first = body?.statements[0];
+  const value = first && ts.isReturnStatement(first) ? first.expression : undefined;
+  if (!value || !ts.isPropertyAccessExpression(value) || value.expression.kind !== ts.SyntaxKind.ThisKeyword)
+    return null;
+  return ts.isPrivateIdentifier(value.name) ? value.name.text : null;
+}
+
+function plainNames(node: ts.ClassLikeDeclaration, getters: Getters): [string, string][] {
+  // A class and its base class may have private members of the same name.
+  const suffix = isDerived(node) ? `$${node.name?.text ?? node.pos}` : "";
+  const privates = node.members.map(nameOf).filter((name) => name.startsWith("#"));
+  return privates.map((name) => {
+    const getter = getters.get(name);
+    return [name, getter ? nameOf(getter) : `$${name.slice(1)}${suffix}`];
+  });
+}
+
+function nameOf({ name }: ts.ClassElement): string {
+  return name && ts.isMemberName(name) ? name.text : "";
 }
 
 function isDerived({ heritageClauses }: ts.ClassLikeDeclaration): boolean {

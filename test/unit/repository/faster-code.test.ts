@@ -17,6 +17,35 @@ describe("the changes that make the programs faster", () => {
     expect(runInNewContext(withPlainMembers(source))).toBe("1,2");
   });
 
+  it("turn a getter that only returns a private field into that field", () => {
+    const source =
+      "class A { #n = 1; get count() { return this.#n; } add() { this.#n++; } } const a = new A(); a.add(); a.count";
+    const changed = withPlainMembers(source);
+    expect(changed).not.toContain("get ");
+    expect(runInNewContext(changed)).toBe(2);
+  });
+
+  it.each([
+    ["computes", "class A { #n = 1; get x() { return this.#n + 1; } } new A().x"],
+    [
+      "has a setter",
+      "class A { #n = 0; get x() { return this.#n; } set x(n) { this.#n = 2 * n; } } a = new A(); a.x = 1; a.x",
+    ],
+    ["returns another getter", "class A { get #n() { return 2; } get x() { return this.#n; } } new A().x"],
+    [
+      "shares its field",
+      "class A { #n = 1; get x() { return this.#n; } get y() { return this.#n; } } a = new A(); a.x + a.y",
+    ],
+    [
+      "overrides",
+      "class A { get x() { return 1; } } class B extends A { #n = 2; get x() { return this.#n; } } new B().x",
+    ],
+  ])("keep a getter that %s", (_, source) => {
+    const changed = withPlainMembers(source);
+    expect(changed).toContain("get x()");
+    expect(runInNewContext(changed)).toBe(2);
+  });
+
   it("make constants of variables that nothing changes", () => {
     expect(withConstants("var a = {}, b, c = 1; a.c = c; a[c]++; let d = 1;")).toBe(
       "const a = {};var b;const c = 1; a.c = c; a[c]++; let d = 1;",
