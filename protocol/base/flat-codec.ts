@@ -288,7 +288,7 @@ export class FlatUnion {
 
   add(variant: Variant): void {
     const { tag, type, fields } = variant;
-    if (tag > SHORT_MAX || fields.count >= SHORT_MAX) return;
+    if (tag > 0xff || fields.count >= SHORT_MAX) return;
     this.#byTag[tag] = variant;
     this.#byType.set(type, variant);
   }
@@ -298,17 +298,16 @@ export class FlatUnion {
     const variant = this.#byType.get(message.type as string);
     if (!variant) return undefined;
     const { tag, fields } = variant;
-    const out = allocate(2 + fields.length(message));
+    const out = allocate(1 + headLength(tag) + fields.length(message));
     out[0] = LIST + fields.count + 1;
-    out[1] = tag;
-    fields.write(out, 2, message);
+    fields.write(out, writeHead(out, 1, NUMBER, tag), message);
     return out;
   }
 
   decode(bytes: Uint8Array): Item | undefined {
-    const variant = this.#byTag[bytes[1] as number];
+    const input = new FlatInput(bytes, 1);
+    const variant = this.#byTag[input.head(NUMBER)];
     if (!variant || bytes[0] !== LIST + variant.fields.count + 1) return undefined;
-    const input = new FlatInput(bytes, 2);
     const message = variant.fields.read(input, { type: variant.type });
     return input.isComplete ? message : undefined;
   }

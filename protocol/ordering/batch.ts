@@ -41,6 +41,7 @@ const OUTLINED_BYTES_MIN = 512;
 export const UNSTATED_MS_MAX = 1_000;
 /** Without requests and without an elapsed time. */
 export const BATCH_HEADER_BYTES = 24;
+const TIMESTAMP_AT = 12;
 /** The length before each request. */
 export const BATCH_REQUEST_HEADER_BYTES = 4;
 
@@ -103,6 +104,13 @@ export function holdsUpgrade(bytes: Uint8Array): boolean {
 export function isOutlined(bytes: Uint8Array): boolean {
   const magic = magicOf(bytes);
   return magic === OUTLINED_MAGIC || magic === TIMED_MAGIC;
+}
+
+/** Looks only at the header; 0 if there is none. */
+export function timestampIn(bytes: Uint8Array): number {
+  return bytes.length < BATCH_HEADER_BYTES
+    ? 0
+    : readU32(bytes, TIMESTAMP_AT) * 2 ** 32 + readU32(bytes, TIMESTAMP_AT + 4);
 }
 
 function magicOf(bytes: Uint8Array): number | null {

@@ -228,6 +228,11 @@ export class Core {
     return this.#ordering.wantsDirect;
   }
 
+  /** This replica has voted in the running instance. Until the decision, a tick finds nothing to do before its timer. */
+  get voting(): boolean {
+    return this.#regency.isSynced && this.#ordering.chain.running.ballot.answered && !this.#vouching.hasNews;
+  }
+
   step(input: Input): readonly Effect[] {
     assert(!this.#stepping, "step is not re-entrant");
     this.#stepping = true;
@@ -326,6 +331,9 @@ export class Core {
         this.#voteRecovery.sawVote(from, message);
         return this.#ordering.receive(from, message);
       case "PROPOSE":
+        // No tick need follow (`voting`).
+        this.#wakeForTimers();
+        return this.#ordering.receive(from, message);
       case "SIGNED_ACCEPT":
         return this.#ordering.receive(from, message);
       case "STATUS":
@@ -427,7 +435,11 @@ export class Core {
     this.#ordering.propose();
     // Every tick sets the next timer, or one that fires slightly early would be the last.
     this.#context.emit({ type: "wake", atUs: this.#statusAtUs + intervalUs });
-    if (this.#waiting) this.#context.emit({ type: "wake", atUs: this.#timersAtUs + TIMERS_INTERVAL_US });
+    if (this.#waiting) this.#wakeForTimers();
+  }
+
+  #wakeForTimers(): void {
+    this.#context.emit({ type: "wake", atUs: this.#timersAtUs + TIMERS_INTERVAL_US });
   }
 
   get #waiting(): boolean {

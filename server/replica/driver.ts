@@ -279,13 +279,19 @@ export class Driver {
     this.archive.connected(peer);
   }
 
-  /** Work that can wait, such as execution, follows in the next turn. A vote without an effect needs no turn. */
+  /**
+   * Work that can wait, such as execution, follows in the next turn. Between the own WRITE and the decision there is none, so votes
+   * leave at once, and a vote without an effect needs nothing.
+   */
   input(input: Input): void {
     if (this.#shutdown.closing) return;
     this.guard(() => {
       // After an idle time the core would otherwise use the time of its last tick.
       const timed = !this.#timeKnown && this.#giveTime("time");
-      if (this.#step(input) || timed || !isVote(input)) this.schedule();
+      if (this.#step(input) || timed || !isVote(input)) {
+        if (advancesBallot(input) && this.core.voting && !this.#execution.due) this.#links?.flush();
+        else this.schedule();
+      }
       this.#timeKnown = this.#turnDue;
     });
   }
@@ -341,8 +347,9 @@ export class Driver {
   #step(input: Input): boolean {
     this.#recent.add(input);
     const effects = this.core.step(input);
+    if (effects.length === 0) return false;
     for (const effect of effects) this.#perform(effect);
-    return effects.length > 0;
+    return true;
   }
 
   // ---- effects
@@ -567,6 +574,11 @@ export class Driver {
     this.trees.stop();
     this.#viewChange.close();
   }
+}
+
+function advancesBallot(input: Input): boolean {
+  if (input.type === "message") return input.message.type === "PROPOSE" || isVote(input);
+  return input.type === "verified" || input.type === "journaled";
 }
 
 function isVote(input: Input): boolean {

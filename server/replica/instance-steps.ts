@@ -7,6 +7,7 @@
  * ones, with at most one entry for each member and step.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
+import { timestampIn } from "../../protocol/ordering/batch.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Decision } from "../consensus/state/contract.ts";
@@ -74,6 +75,8 @@ export class StepRecorder {
   #kept: readonly Kept[] = [];
   #lastDecided: number;
   #lastSecond = 0;
+  /** The last proposed instance, if its batch is not the first of its second. */
+  #skipped = 0;
 
   constructor(options: StepsOptions) {
     this.#options = options;
@@ -94,16 +97,21 @@ export class StepRecorder {
       case "PROPOSE": {
         // Any member can send a PROPOSE, but only the leader's counts.
         if (from !== this.#options.leader(message.regency, message.instance)) return;
+        if (secondOf(timestampIn(message.batch)) <= this.#lastSecond) {
+          this.#skipped = message.instance;
+          return;
+        }
+        this.#skipped = 0;
         const record = this.#recordOf(message);
         if (record) record.proposed ??= { atUs: this.#options.nowUs(), leader: from };
         return;
       }
       case "WRITE":
-        this.#vote(this.#recordOf(message)?.writes, from, message.digest);
+        if (message.instance !== this.#skipped) this.#vote(this.#recordOf(message)?.writes, from, message.digest);
         return;
       case "ACCEPT":
       case "SIGNED_ACCEPT":
-        this.#vote(this.#recordOf(message)?.accepts, from, message.digest);
+        if (message.instance !== this.#skipped) this.#vote(this.#recordOf(message)?.accepts, from, message.digest);
         return;
       default:
     }
@@ -131,7 +139,7 @@ export class StepRecorder {
   /** Keeps the record if the batch is the first of its second. One that was learned from the log has no record. */
   decided({ instance, digest, batch: { timestampMs, requests } }: Decision): void {
     this.#lastDecided = instance;
-    const second = Math.floor(timestampMs / 1_000);
+    const second = secondOf(timestampMs);
     if (second <= this.#lastSecond) return;
     this.#lastSecond = second;
     const record = this.#running[instance % SLOTS];
@@ -148,6 +156,10 @@ export class StepRecorder {
     const last = this.#kept.at(-1);
     if (last?.instance === instance) last.executedAtUs = this.#options.nowUs();
   }
+}
+
+function secondOf(timestampMs: number): number {
+  return Math.floor(timestampMs / 1_000);
 }
 
 function stepsOf({ instance, proposed, writes, accepts, decision, executedAtUs }: Kept): InstanceSteps {

@@ -133,6 +133,11 @@ export class Vouching implements Listener {
     this.#news.clear();
   }
 
+  /** The next `tick` has something to say. */
+  get hasNews(): boolean {
+    return this.#news.size > 0;
+  }
+
   #listens(member: ReplicaId): boolean {
     return this.#context.nowUs - (this.#asking.get(member)?.askedUs ?? Number.NEGATIVE_INFINITY) <= ASK_LASTS_US;
   }

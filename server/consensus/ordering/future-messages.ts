@@ -53,7 +53,6 @@ export class FutureMessages {
   }
 
   take(instance: number): readonly { readonly from: ReplicaId; readonly message: OrderingMessage }[] {
-    if (this.#byInstance.size === 0) return [];
     const held = this.#byInstance.get(instance);
     if (!held) return [];
     this.#remove(instance, () => true);
@@ -62,6 +61,10 @@ export class FutureMessages {
 
   dropBelow(instance: number): void {
     for (const other of this.#byInstance.keys()) if (other < instance) this.#remove(other, () => true);
+  }
+
+  get isEmpty(): boolean {
+    return this.#byInstance.size === 0;
   }
 
   get size(): number {

@@ -382,16 +382,20 @@ export class Ordering implements Listener {
     let before: RunningInstance;
     do {
       before = this.#running;
-      for (const running of this.#voted()) {
-        if (this.#context.view.mode === "cft") this.#voting.adopt(running);
-        else {
-          this.#voting.write(running);
-          this.#voting.certify(running);
-        }
-        this.#voting.accept(running, running.ballot);
-      }
+      const revoted = this.#revoted;
+      if (revoted) this.#vote(revoted);
+      this.#vote(before);
       this.#decide();
     } while (this.#running !== before);
+  }
+
+  #vote(running: RunningInstance): void {
+    if (this.#context.view.mode === "cft") this.#voting.adopt(running);
+    else {
+      this.#voting.write(running);
+      this.#voting.certify(running);
+    }
+    this.#voting.accept(running, running.ballot);
   }
 
   /** Runs after the verification and after the journal write, which finish in any order. */
@@ -474,6 +478,7 @@ export class Ordering implements Listener {
   }
 
   #replay(): void {
+    if (this.#future.isEmpty) return;
     const { instance } = this.#running;
     for (const at of [instance - 1, instance]) {
       for (const { from, message } of this.#future.take(at)) this.receive(from, message);

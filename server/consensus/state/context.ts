@@ -25,6 +25,8 @@ import type { Listener } from "./listener.ts";
 /** All that a non-member may send. */
 const OBSERVERS_SAY: ReadonlySet<Message["type"]> = new Set(["FETCH_BATCH", "FETCH_HISTORY", "FETCH_OFFER", "BATCH"]);
 
+const NO_EFFECTS: readonly Effect[] = [];
+
 export interface ContextOptions {
   readonly view: View;
   readonly self: ReplicaId;
@@ -195,8 +197,9 @@ export class CoreContext {
     then(valid);
   }
 
-  takeEffects(): Effect[] {
+  takeEffects(): readonly Effect[] {
     const effects = this.#effects;
+    if (effects.length === 0) return NO_EFFECTS;
     this.#effects = [];
     return effects;
   }

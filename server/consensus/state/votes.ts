@@ -19,12 +19,15 @@ export interface Vote {
  */
 export class VoteBox {
   readonly #votes = new Map<ReplicaId, Vote>();
-  readonly #counts = new Map<Digest, number>();
+  /** Nearly always one. */
+  readonly #tallies: { readonly digest: Digest; count: number }[] = [];
 
   add(vote: Vote): boolean {
     if (this.#votes.has(vote.sender)) return false;
     this.#votes.set(vote.sender, vote);
-    this.#counts.set(vote.digest, this.count(vote.digest) + 1);
+    const tally = this.#tallyOf(vote.digest);
+    if (tally) tally.count++;
+    else this.#tallies.push({ digest: vote.digest, count: 1 });
     return true;
   }
 
@@ -37,17 +40,23 @@ export class VoteBox {
   invalidate(vote: Vote): void {
     if (vote.standing === "invalid") return;
     vote.standing = "invalid";
-    this.#counts.set(vote.digest, this.count(vote.digest) - 1);
+    const tally = this.#tallyOf(vote.digest);
+    if (tally) tally.count--;
   }
 
   count(digest: Digest): number {
-    return this.#counts.get(digest) ?? 0;
+    return this.#tallyOf(digest)?.count ?? 0;
+  }
+
+  #tallyOf(digest: Digest): { count: number } | undefined {
+    return this.#tallies.find((tally) => tally.digest === digest);
   }
 
   /** Of several such digests the smallest, so that the order of arrival does not matter. */
   reached(threshold: number): Digest | null {
+    if (this.#votes.size < threshold) return null;
     let found: Digest | null = null;
-    for (const [digest, count] of this.#counts) {
+    for (const { digest, count } of this.#tallies) {
       if (count >= threshold && (found === null || digest < found)) found = digest;
     }
     return found;
@@ -63,8 +72,7 @@ export class VoteBox {
   /** No digest can reach `threshold`, however the remaining members vote. */
   hopeless(threshold: number, members: number): boolean {
     const open = members - this.#votes.size;
-    for (const count of this.#counts.values()) if (count + open >= threshold) return false;
-    return open < threshold;
+    return open < threshold && this.#tallies.every(({ count }) => count + open < threshold);
   }
 
   has(sender: ReplicaId): boolean {

@@ -1,6 +1,7 @@
 /** The record of one instance in /status: which instances are kept, what their times mean, and that no message can make it grow. */
 import { beforeEach, expect, test } from "vitest";
 import { latin1 } from "../../../protocol/base/bytes.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { Decision } from "../../../server/consensus/state/contract.ts";
 import { StepRecorder } from "../../../server/replica/instance-steps.ts";
@@ -25,7 +26,19 @@ beforeEach(() => {
 });
 
 function message(type: "PROPOSE" | "WRITE" | "ACCEPT", instance: number, fields: object = {}): Message {
-  return { type, view: 0, regency: 0, instance, digest: RIGHT, ...fields } as unknown as Message;
+  return {
+    type,
+    view: 0,
+    regency: 0,
+    instance,
+    digest: RIGHT,
+    ...batchAt(Date.UTC(2030)),
+    ...fields,
+  } as unknown as Message;
+}
+
+function batchAt(timestampMs: number): { batch: Uint8Array } {
+  return { batch: encodeBatch({ instance: 1, timestampMs, requests: [] }) };
 }
 
 function decide(instance: number, timestampMs: number): void {
@@ -38,7 +51,7 @@ function decide(instance: number, timestampMs: number): void {
 
 /** One instance that takes 500 microseconds. */
 function run(instance: number, timestampMs: number): void {
-  recorder.received(0, message("PROPOSE", instance));
+  recorder.received(0, message("PROPOSE", instance, batchAt(timestampMs)));
   nowUs += 100;
   recorder.sent(message("WRITE", instance));
   nowUs += 200;
