@@ -43,17 +43,28 @@ export interface LeaderAdvice {
 /** The round trip between two members; infinite without a link. */
 export type Distance = (from: ReplicaId, to: ReplicaId) => number;
 
-export function estimateMs(sizes: Sizes, ids: readonly ReplicaId[], distance: Distance, leader: ReplicaId): number {
+const ascending = (times: number[]): number[] => times.sort((a, b) => (a < b ? -1 : 1));
+
+/** The time of a put with this leader, by the place of its client. `ids` are the members that vote. */
+export function putTimes(
+  sizes: Sizes,
+  ids: readonly ReplicaId[],
+  distance: Distance,
+  leader: ReplicaId,
+): (client: number) => number {
   const delayMs: Distance = (from, to) => (from === to ? 0 : distance(from, to) / 2);
-  const ascending = (times: number[]): number[] => times.sort((a, b) => (a < b ? -1 : 1));
   const quorumAt = (to: ReplicaId, sentMs: ReadonlyMap<ReplicaId, number>): number =>
     ascending([...sentMs].map(([from, ms]) => ms + delayMs(from, to)))[sizes.quorum - 1] ?? Number.POSITIVE_INFINITY;
   const afterVotes = (sentMs: ReadonlyMap<ReplicaId, number>) =>
     new Map(ids.map((id) => [id, Math.max(delayMs(leader, id), quorumAt(id, sentMs))]));
   const proposed = new Map(ids.map((id) => [id, delayMs(leader, id)]));
   const decided = afterVotes(sizes.mode === "bft" ? afterVotes(proposed) : proposed);
+  return (client) => delayMs(client, leader) + quorumAt(client, decided);
+}
+
+export function estimateMs(sizes: Sizes, ids: readonly ReplicaId[], distance: Distance, leader: ReplicaId): number {
   const counted = sizes.n - sizes.f;
-  const puts = ascending(ids.map((client) => delayMs(client, leader) + quorumAt(client, decided))).slice(0, counted);
+  const puts = ascending(ids.map(putTimes(sizes, ids, distance, leader))).slice(0, counted);
   return puts.length < counted ? Number.POSITIVE_INFINITY : puts.reduce((sum, ms) => sum + ms, 0) / counted;
 }
 

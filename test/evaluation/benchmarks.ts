@@ -8,6 +8,7 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["all", ["all.ts", "every figure of docs/performance.md, in about 25 minutes"]],
   ["peers", ["etcd/peers.ts", "throughput, latency, CPU time and memory of both modes beside etcd"]],
   ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
+  ["leader-move", ["speed/leader-move.ts", "a put after the move that kv status suggests, and the pause of a move"]],
   ["etcd-api", ["etcd/etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],
   ["against", ["speed/against.ts", "puts beside those of another commit, or of the released package"]],
   [

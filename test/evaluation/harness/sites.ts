@@ -59,6 +59,10 @@ export class Sites {
     process.env[VARIABLE] = JSON.stringify(this.#table);
   }
 
+  withClientsAt(site: number): Sites {
+    return new Sites(this.#table, site);
+  }
+
   between(one: number, other: number): number {
     const { length } = this.#table;
     return this.#table[one % length]?.[other % length] ?? 0;
