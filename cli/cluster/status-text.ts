@@ -32,6 +32,8 @@ export interface ClusterStatus {
   /** Instances in a leader's turn; 0 if a leader stays until it fails. */
   readonly rotation: number;
   readonly reachable: number;
+  /** A change needs several administrators. Not in the JSON. */
+  readonly needsProposals?: boolean;
   readonly replicas: readonly (StatusAnswer & Partial<Named>)[];
 }
 
@@ -222,7 +224,9 @@ function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
   return [
     `quickest leader: replica ${quickest} (messages of a put: about ${times.get(quickest)}${others})${stays}`,
     ...(wide ? [`with each leader: ${[...times].map(([id, time]) => `replica ${id} ${time}`).join(", ")}`] : []),
-    ...(moveTo === null ? [] : [`for quicker writes${first}: kv leader move ${moveTo}`]),
+    ...(moveTo === null
+      ? []
+      : [`for quicker writes${first}: kv leader move ${moveTo}${cluster.needsProposals ? " --propose" : ""}`]),
   ];
 }
 
@@ -289,5 +293,5 @@ export function statusJson(cluster: ClusterStatus): string {
     const build = { version: status.version ?? null, commit: status.commit ?? null };
     return { ...who, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });
-  return `${JSON.stringify({ ...cluster, replicas, leaderAdvice: leaderAdvice(cluster) ?? undefined })}\n`;
+  return `${JSON.stringify({ ...cluster, needsProposals: undefined, replicas, leaderAdvice: leaderAdvice(cluster) ?? undefined })}\n`;
 }

@@ -31,6 +31,7 @@ interface StatusOptions {
 interface Asking {
   readonly timeoutMs: number;
   readonly asker: Asker | null;
+  readonly needsProposals: () => Promise<boolean>;
   readonly namesIn: (reports: ClusterStatus["replicas"]) => Promise<ReadonlyMap<string, string> | null>;
 }
 
@@ -89,7 +90,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const asker = await askerFor(globals, choice);
       const namesIn: Asking["namesIn"] = async (reports) =>
         await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports, timeoutMs);
-      const asking = { timeoutMs, asker, namesIn };
+      const needsProposals = async (): Promise<boolean> => (await knownView(choice)).administratorThreshold > 1;
+      const asking = { timeoutMs, asker, namesIn, needsProposals };
       const first = await look(known, asking);
       const { editedLines } = await import("../cluster/edited-file.ts");
       for (const line of await editedLines(choice, first.replicas, asking)) io.stderr.write(`kv: ${line}\n`);
@@ -122,7 +124,7 @@ function refuseWatchOptions({ interval, count }: StatusOptions): void {
     throw usageError("--interval and --count can be used only with --watch");
 }
 
-async function look(file: ClusterFile, { timeoutMs, asker, namesIn }: Asking): Promise<ClusterStatus> {
+async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposals }: Asking): Promise<ClusterStatus> {
   const { askReplicas } = await import("../cluster/replica-status.ts");
   const reports = await askReplicas(file, timeoutMs, asker);
   const names = await namesIn(reports);
@@ -131,7 +133,7 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn }: Asking): P
     return { ...report, name: names?.get(signKey) ?? null, signKey };
   });
   const reachable = replicas.filter(({ status }) => status !== null).length;
-  return { ...sizesOf(file), reachable, replicas };
+  return { ...sizesOf(file), reachable, replicas, needsProposals: await needsProposals() };
 }
 
 /** Reports can be missing or a moment old. So if they show no quorum, the cluster itself has the last word. */

@@ -126,7 +126,9 @@ groups:
           todo: kv status and kv ui show them.
 
       - alert: QuorateLeaderChangesOften
-        expr: increase(quorate_regency_changes_total[15m]) > 3
+        expr: >-
+          increase(quorate_regency_changes_total[15m]) > 3
+          unless increase(quorate_regency_changes_total[15m]) - increase(quorate_leader_moves_total[15m]) <= 3
         labels: { severity: warning }
         annotations:
           summary: "The leader has changed {{ $value }} times in 15 minutes, as {{ $labels.instance }} reports"

@@ -24,6 +24,7 @@ const PARTS = [
   "peers --clients 1 --value-bytes 100 --operations get --seconds 2 --warmup 3 --rounds 1",
   "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 2 --rounds 1",
   "distance --seconds 3 --warmup 2 --rounds 1",
+  "leader-move --rounds 1",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "reads --seconds 3 --warmup 2 --rounds 2",
   "mirror",

@@ -155,10 +155,10 @@ function withSteps(plan: Plan, seed: number): Plan {
   return { ...plan, steps: drawSteps(random), storeUs: plan.storeUs ?? (random.next() * plan.safetyUs) / 4 };
 }
 
-/** A calm world judges the times of leases, which each new leader prolongs. */
+/** Only worlds that reach level 6. */
 function withMoves(plan: Plan, seed: number): Plan {
   const moves = drawMoves(seed);
-  return moves && plan.storeUs !== null && !plan.leases?.calm ? { ...plan, moves } : plan;
+  return moves && plan.storeUs !== null ? { ...plan, moves } : plan;
 }
 
 function withClientTrouble(plan: Plan, random: Random): Plan {

@@ -91,6 +91,10 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
   "a replica has signed two votes": [atFirst({ 'contradiction replica="2"': "_x4 1x30" }), "Contradiction"],
   "states differ": [atFirst({ root_mismatches_total: turns(0, 1) }), "StatesDiffer"],
   "leaders change often": [() => ({ regency_changes_total: "0+1x35" }), "LeaderChangesOften"],
+  "administrators move the leader often": [
+    () => ({ regency_changes_total: "0+1x35", leader_moves_total: "0+1x35" }),
+    "",
+  ],
   "requests are refused": [atFirst({ 'requests_total result="busy"': RISES }), "TooManyRequests"],
   "a disk is slow": [
     atFirst({

@@ -39,6 +39,7 @@ test("the text and the JSON name the times and the command", () => {
     "quickest leader: replica 1 (messages of a put: about 9.3 ms, 105 ms with the present leader, replica 0)",
     "for quicker writes: kv leader move 1",
   ]);
+  expect(statusTable({ ...cluster, needsProposals: true })).toContain("kv leader move 1 --propose\n");
   expect(statusTable(cluster, { wide: true })).toContain("with each leader: replica 1 9.3 ms, replica 2 9.3 ms");
   expect(statusTable(clusterOf(FOUR, FAR, () => ({ level: 5 })))).toContain("(after kv view upgrade): kv leader");
   expect(statusTable(clusterOf(FOUR, FAR, () => ({ leader: 1 })))).toMatch(/9\.3 ms\); it leads\n$/);
