@@ -138,7 +138,7 @@ function linksFetched(
 
 function startIn(
   { parts, views }: ReplicaStageOptions,
-  { executor, start: found, replayed }: Recovered,
+  { executor, start: found, replayed, savedIndex }: Recovered,
   known: Forgotten | null,
 ): Start {
   const { view } = executor;
@@ -147,7 +147,7 @@ function startIn(
   // one.
   const resend = found.resend.filter((message) => message.view === view.id);
   const start: Start = { ...found, forgotten, resend };
-  const at = { instance: start.lastDecided.instance, replayed, clean: start.eraseCleanStop };
+  const at = { instance: start.lastDecided.instance, replayed, clean: start.eraseCleanStop, savedIndex };
   parts.logger.info(at, "recovered from the data directory");
   if (forgotten) parts.logger.warn({ ...forgotten }, "the journal was lost: this replica votes when it knows how far");
   return start;

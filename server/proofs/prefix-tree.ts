@@ -3,7 +3,9 @@
  *
  * 1. The tree, then the changes of the waiting cuts in order, then the open changes give the state of the prefix.
  * 2. A root is taken only when the tree has all changes up to its cut, and no later one.
- * 3. Only `work` touches the tree, so its depth delays neither a start nor a batch. At most `CUTS_MAX` cuts wait.
+ * 3. Only `read` and `work` touch the tree, so its depth delays neither a start nor a batch. At most `CUTS_MAX` cuts wait.
+ * 4. While keys are read from the store, they may be newer than the changes that follow. So there is no cut meanwhile,
+ *    and 1 holds from the end of the reading on.
  */
 import { type Digest, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -52,6 +54,8 @@ export class PrefixTree {
   #open: Map<string, Digest | null> | null = null;
   readonly #waiting: Cut[] = [{ span: null, size: 0, changes: this.#loaded.take() }];
   readonly #heads: Head[] = [];
+  /** The lowest key that has yet to be read from the store; null if there is none. */
+  #unread: string | null = null;
 
   constructor(hasher: Hasher, prefix: string) {
     this.range = { from: prefix, to: prefixEnd(prefix) };
@@ -81,6 +85,20 @@ export class PrefixTree {
     else this.#open.set(key, hash);
   }
 
+  /** The stored changes were not told. */
+  missed(): void {
+    this.#unread = this.range.from;
+  }
+
+  /** Comes before `work`, and takes one key. `first` gives the lowest that exists in a range. False if none is left. */
+  read(first: (range: KeyRange) => readonly [key: string, hash: Digest] | null): boolean {
+    if (this.#unread === null) return false;
+    const leaf = first({ from: this.#unread, to: this.range.to });
+    if (leaf) this.#tree.set(...leaf);
+    this.#unread = leaf && `${leaf[0]}\0`;
+    return leaf !== null;
+  }
+
   /** Must come before `cut` and `work`. */
   loaded(): void {
     this.#open ??= new Map();
@@ -89,6 +107,7 @@ export class PrefixTree {
   /** Closes the open changes, unless too many cuts wait. */
   cut(span: Span | null): void {
     assert(this.#open !== null, "a tree is cut only after its state is loaded");
+    if (this.#unread !== null) return;
     if (this.#waiting.length > CUTS_BEFORE_MERGING) {
       const oldestMs = (span?.toMs ?? 0) - MERGED_AGE_MS_MAX;
       for (const cut of this.#waiting) if (!isCommon(cut.span) || cut.span.toMs < oldestMs) cut.span = null;

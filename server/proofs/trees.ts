@@ -69,6 +69,10 @@ export class Trees implements ChangeListener {
     this.#treeOf(change.key)?.changed(change.key, this.#leafOf(change));
   }
 
+  missed(): void {
+    for (const tree of this.#trees) tree.missed();
+  }
+
   /** After the state is loaded, and again in each later view. */
   start(replica: TreesReplica): void {
     this.stop();
@@ -140,6 +144,12 @@ export class Trees implements ChangeListener {
     });
   }
 
+  readonly #firstLeaf = (range: KeyRange): readonly [key: string, hash: Digest] | null => {
+    const [[key, version] = []] = this.#replica?.executor.history?.scanAll({ ...range, reverse: false }) ?? [];
+    const hash = key !== undefined && version && this.#leafOf({ key, revision: version.modRevision, version });
+    return hash ? [key, hash] : null;
+  };
+
   #wake(replica: TreesReplica): void {
     for (const tree of this.#trees) this.#busy.add(tree);
     this.#plan(replica);
@@ -157,7 +167,7 @@ export class Trees implements ChangeListener {
     // A tree that is added again comes last in this loop.
     for (const tree of this.#busy) {
       this.#busy.delete(tree);
-      if (tree.work()) this.#busy.add(tree);
+      if (tree.read(this.#firstLeaf) || tree.work()) this.#busy.add(tree);
       if (clock.nowUs() >= endUs) break;
     }
     this.#pauseEndUs = clock.nowUs() + PAUSE_US;

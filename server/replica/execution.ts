@@ -12,6 +12,7 @@ import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Decision } from "../consensus/state/contract.ts";
 import type { OrderedReply } from "../service/executor.ts";
 import type { ReplicaParts } from "./contract.ts";
+import { IndexWriter, type SavingReplica } from "./index-writer.ts";
 import { WriteBehind, type WritingReplica } from "./write-behind.ts";
 
 export interface Executed {
@@ -27,13 +28,15 @@ export interface Executed {
 export class Execution {
   readonly #parts: ReplicaParts;
   readonly #writeBehind: WriteBehind;
+  readonly #indexWriter: IndexWriter;
   /** Not executed yet, oldest first. */
   readonly #decided: Decision[] = [];
   #durableUpTo: number;
 
-  constructor(parts: ReplicaParts, replica: WritingReplica) {
+  constructor(parts: ReplicaParts, replica: WritingReplica & SavingReplica) {
     this.#parts = parts;
     this.#writeBehind = new WriteBehind(parts, replica);
+    this.#indexWriter = new IndexWriter(parts, replica);
     this.#durableUpTo = parts.start.lastDecided.instance;
   }
 
@@ -86,6 +89,7 @@ export class Execution {
 
   write(): void {
     if (!this.aheadOfLinks) this.#writeBehind.write();
+    this.#indexWriter.look();
   }
 
   /** See `WriteBehind.cut`. */

@@ -4,21 +4,17 @@
  */
 
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { HISTORY_BATCHES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import { certificateChecks, isVerified } from "../../protocol/ordering/certificate.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { InstanceRecord, Storage } from "../../storage/base/contract.ts";
 import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/state/restart.ts";
-import type { ServiceFactory } from "../service/contract.ts";
-import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
-import type { ChangeListener } from "../service/store/contract.ts";
-import type { Heap } from "./heap.ts";
+import type { Executor } from "../service/executor.ts";
+import { type IndexUse, type LoadOptions, loadedQuickly } from "./load.ts";
 import { settledFrom } from "./settled.ts";
 
 const CHUNK_BYTES = 8 * 1024 * 1024;
@@ -29,28 +25,16 @@ export interface Recovered {
   readonly settledFrom: number;
   /** Instances that were executed again, because the state store lacked them. */
   readonly replayed: number;
-}
-
-export interface RecoverOptions {
-  readonly crypto: Crypto;
-  /** With its first view. The executor finds the newest in the stored state. */
-  readonly cluster: Cluster;
-  readonly storage: Storage;
-  readonly service: ServiceFactory;
-  readonly levelNewest?: number | undefined;
-  readonly clientLimits?: ExecutorOptions["limits"];
-  readonly heap?: Pick<Heap, "require" | "cacheBytesMax"> | undefined;
-  /** For the trees: is told of the stored changes, and of all later ones. */
-  readonly listener?: ChangeListener | undefined;
+  readonly savedIndex?: IndexUse;
 }
 
 /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
-export async function recover(options: RecoverOptions): Promise<Recovered> {
+export async function recover(options: LoadOptions): Promise<Recovered> {
   const { crypto, storage } = options;
   const { journal, state } = storage;
   const { summary } = journal;
   const { applied } = state;
-  const executor = await loadedExecutor(options);
+  const { executor, savedIndex } = await loadedQuickly(options);
   const newest = summary.last > 0 ? await journal.read(summary.last) : null;
   const decided = decidedInstance({ applied: applied.instance, newest });
   await replay(crypto, storage, executor, decided);
@@ -74,44 +58,7 @@ export async function recover(options: RecoverOptions): Promise<Recovered> {
     hear,
   };
   const start = startOf(durable, lastDecided);
-  return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance };
-}
-
-/** With the stored state, before any of the journal is executed. @throws like `recover` */
-export async function loadedExecutor(options: RecoverOptions): Promise<Executor> {
-  const { crypto, cluster, service, levelNewest = LEVEL_NEWEST, heap } = options;
-  const { state } = options.storage;
-  const { applied } = state;
-  const executor = new Executor({
-    crypto,
-    ...foundingOf(cluster),
-    stored: state,
-    applied,
-    service,
-    levelNewest,
-    limits: options.clientLimits,
-    cacheBytesMax: heap?.cacheBytesMax,
-  });
-  if (options.listener && !executor.listen(options.listener)) {
-    throw new QuorateError("CONFIG_INVALID", "only the key-value store can be mirrored; remove the setting mirrored");
-  }
-  const strays: string[] = [];
-  // A snapshot reads the tables without LevelDB, in half the CPU time and without leaving memory behind.
-  const snapshot = await state.snapshot();
-  try {
-    // A deleted entry can reappear on the disk (decision 050). Such a *stray* is not loaded, but deleted again.
-    for await (const chunk of snapshot.chunks({ from: "", to: "\u00ff" })) {
-      for (const [key, value] of chunk) {
-        if (executor.isStray(key)) strays.push(key);
-        else executor.load(key, value);
-      }
-      heap?.require();
-    }
-  } finally {
-    await snapshot.close();
-  }
-  if (strays.length > 0) await state.remove(strays);
-  return executor;
+  return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance, savedIndex };
 }
 
 /** What the journal shows as accepted. Only valid certificates count. */

@@ -15,7 +15,7 @@ export interface NamedEntries {
   delete(name: string): void;
 }
 
-import type { ChangeListener, StoreHistory } from "./store/contract.ts";
+import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
 /** The replicated state of one service: byte strings by latin1 keys, in a name space of its own. */
 export interface ServiceState {
@@ -134,8 +134,10 @@ export interface Service {
   loadNamed?(name: string, value: Uint8Array): void;
   /** Only for the key-value service: called first, with the function that the factory also got. */
   followLevel?(level: () => number): void;
-  /** Only for the key-value service: called at most once, before any entry is loaded. */
+  /** Only for the key-value service: called at most once, before the first batch. */
   listen?(listener: ChangeListener): void;
+  /** Only for the key-value service. A start that restores it does not pass all entries to `load` and `loadNamed`. */
+  readonly savedIndex?: ServiceIndex | undefined;
   /**
    * Sets how much *history* (old changes) to keep. Called when administrators change it, and at each start after that.
    */

@@ -56,7 +56,7 @@ import {
   SERVICE_SPACE,
   ServiceSpace,
 } from "./state.ts";
-import type { ChangeListener, StoreHistory } from "./store/contract.ts";
+import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
 const MIB = 1024 * 1024;
 /**
@@ -201,14 +201,18 @@ export class Executor {
     this.#takenInstance = options.applied.instance;
   }
 
-  /** Before any entry is loaded. False if the service does not tell of its changes. */
+  /** Before the entries of which the listener is to hear. False if the service does not tell of its changes. */
   listen(listener: ChangeListener): boolean {
     this.#service.listen?.(listener);
     return this.#service.listen !== undefined;
   }
 
+  get savedIndex(): ServiceIndex | null {
+    return this.#service.savedIndex ?? null;
+  }
+
   /**
-   * All entries must be loaded, in key order, before any other call.
+   * All entries must be loaded, in key order, before any other call, except those that `savedIndex` has restored.
    * @throws QuorateError STORAGE_DAMAGED when no group ever contained such an entry
    */
   load(key: string, value: Uint8Array): void {

@@ -1,6 +1,6 @@
 /** The key-value service: joins the parts in store/, and passes each command to its row in store/commands.ts. */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { HARDENING_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
 import { STORE_WRITER } from "../../protocol/store/stamp.ts";
@@ -21,7 +21,7 @@ import type {
   ServiceState,
 } from "./contract.ts";
 import { accessOf, type Outcome, type Parts, rowOf } from "./store/commands.ts";
-import type { ChangeListener, StoreHistory, Version } from "./store/contract.ts";
+import type { ChangeListener, ServiceIndex, StoreHistory, Version } from "./store/contract.ts";
 import { KeyCommands } from "./store/key-commands.ts";
 import { KvStore } from "./store/kv-store.ts";
 import { LeasedStore } from "./store/leased-store.ts";
@@ -136,6 +136,13 @@ export class KvService implements Service {
 
   listen(listener: ChangeListener): void {
     this.#store.listener = listener;
+  }
+
+  /** Undefined below level 6, and in a subclass that loads entries itself. */
+  get savedIndex(): ServiceIndex | undefined {
+    const { load, loadNamed } = KvService.prototype;
+    if (this.load !== load || this.loadNamed !== loadNamed) return undefined;
+    return this.#level() < HARDENING_LEVEL ? undefined : this.#store.saved;
   }
 
   retain(retention: Retention): void {

@@ -151,6 +151,10 @@ export interface StateStore {
   note(name: string): Uint8Array | null;
   /** Null deletes the note. Synced and ordered like `write`. */
   writeNote(name: string, value: Uint8Array | null): Promise<void>;
+  /** The parts of the saved index in the order of their names. They are local, like notes. A damaged one is null. */
+  indexParts(): AsyncIterable<readonly [name: string, part: Uint8Array | null]>;
+  /** Null deletes a part. Atomic, synced and ordered like `write`. */
+  writeIndex(changes: readonly (readonly [name: string, part: Uint8Array | null])[]): Promise<void>;
   close(): Promise<void>;
 }
 

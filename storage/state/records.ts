@@ -34,7 +34,7 @@ export const STATE_FORMAT_FILES = 3;
 /** From this size on, an entry goes into a value file (decision 073). */
 export const FILED_ENTRY_BYTES_MIN = 16 * 1024;
 
-const KIND = { group: 0, entry: 1, note: 2, install: 3 } as const;
+const KIND = { group: 0, entry: 1, note: 2, install: 3, index: 4 } as const;
 const DIGEST_BYTES = 8;
 /** This mark and a CRC-32 can replace the digest of an entry. */
 const CRC_MARK = 0x4352_4331; // "CRC1"
@@ -43,6 +43,7 @@ export const RANGE = {
   groups: rangeOf(KIND.group),
   notes: rangeOf(KIND.note),
   entries: rangeOf(KIND.entry),
+  index: rangeOf(KIND.index),
   /** All records except the group records. */
   contents: { from: Buffer.from([KIND.entry]), to: Buffer.from([0xff, 0xff]) },
 } as const;
@@ -78,11 +79,15 @@ export function noteKey(name: string): Uint8Array {
   return namedKey(KIND.note, name);
 }
 
+export function indexKey(name: string): Uint8Array {
+  return namedKey(KIND.index, name);
+}
+
 export function groupKey(group: number): Uint8Array {
   return numberedKey(KIND.group, group);
 }
 
-/** The key of an entry or a note, without the byte for its kind. */
+/** The key of an entry, a note or a part of the saved index, without the byte for its kind. */
 export function nameIn(key: Uint8Array): string {
   return latin1Slice(bufferOver(key), 1, key.length);
 }

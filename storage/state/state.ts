@@ -1,6 +1,6 @@
 /**
  * The state store (protocol section 6): the replicated entries, written in atomic synced groups of whole instances, and
- * a few local notes.
+ * local records: a few notes, and the saved index.
  *
  * Invariants:
  * 1. `applied` is written atomically with its changes.
@@ -13,7 +13,7 @@
  *    lie in value files. The group record always has a digest, so that every release can read the format number.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { assert } from "../../protocol/base/errors.ts";
+import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
 import { LEVEL_ENTRY } from "../../protocol/base/levels.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -24,6 +24,7 @@ import {
   type Change,
   damaged,
   type Entry,
+  type FileValue,
   failed,
   numberOf,
   type StoreName,
@@ -40,6 +41,7 @@ import {
   groupKey,
   INSTALL_KEY,
   type InstallNote,
+  indexKey,
   nameIn,
   noteKey,
   orDamagedState,
@@ -261,6 +263,19 @@ export class StoredState implements StateStore {
     });
   }
 
+  async *indexParts(): AsyncIterable<readonly [string, Uint8Array | null]> {
+    for await (const chunk of this.#store.chunks({ ...RANGE.index, entriesMax: Number.POSITIVE_INFINITY })) {
+      for (const [key, stored] of chunk) {
+        const part = decoded(() => unseal(this.#crypto, key, stored));
+        yield [nameIn(key), isRejection(part) ? null : part];
+      }
+    }
+  }
+
+  writeIndex(changes: readonly (readonly [name: string, part: Uint8Array | null])[]): Promise<void> {
+    return this.#queue.push({ batch: () => this.#indexBatch(changes), written: () => undefined });
+  }
+
   /** The last write before this state replaces the current one. */
   async writeInstallNote(certificate: Certificate | null): Promise<void> {
     const note = { applied: this.#applied, certificate };
@@ -299,6 +314,17 @@ export class StoredState implements StateStore {
     }
   }
 
+  #sealed(key: Uint8Array, value: Uint8Array): Uint8Array | FileValue {
+    return this.#format >= STATE_FORMAT_FILES ? sealedWithCrc(key, value) : sealed(this.#crypto, key, value);
+  }
+
+  *#indexBatch(changes: readonly (readonly [name: string, part: Uint8Array | null])[]): Iterable<Change> {
+    for (const [name, part] of changes) {
+      const key = indexKey(name);
+      yield [key, part && this.#sealed(key, part)];
+    }
+  }
+
   /**
    * Seals each change only when the store asks for it, so that other work can run in between. The last two changes
    * replace the group record.
@@ -306,10 +332,9 @@ export class StoredState implements StateStore {
   *#batch({ changes, applied }: Group): Iterable<Change> {
     const level = changes.get(LEVEL_ENTRY);
     if (level) this.#format = formatAt(level);
-    const withCrc = this.#format >= STATE_FORMAT_FILES;
     for (const [name, value] of changes) {
       const key = reusedEntryKey(name);
-      yield [key, value && (withCrc ? sealedWithCrc(key, value) : sealed(this.#crypto, key, value))];
+      yield [key, value && this.#sealed(key, value)];
     }
     const next = groupKey(this.#group + 1);
     yield [next, seal(this.#crypto, next, encodeApplied(applied, this.#format))];

@@ -34,7 +34,7 @@ const PARTS = [
   "etcd-api --seconds 2 --warmup 2 --rounds 1",
   "overload --seconds 8 --rounds 1",
   "timeline --quiet-seconds 8",
-  "start --keys 200000 --versions 2",
+  "start --keys 200000 --rounds 1",
   "full-heap --heap-mib 256 --key-bytes 1000",
   "malicious --seconds 3 --rounds 1 --slow 0.24",
   "watchers --seconds 4 --rounds 1",

@@ -30,7 +30,10 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["overload", ["capacity/overload.ts", "twice the load that saturates, and ten clients beside a flood"]],
   ["watchers", ["capacity/watchers.ts", "how fast changes reach 1,000 watchers, and what a watcher costs the writers"]],
   ["leases", ["capacity/leases.ts", "what 100,000 leases cost, and how exactly they end"]],
-  ["start", ["capacity/start.ts", "the start and the memory of a replica with 1,000,000 keys"]],
+  [
+    "start",
+    ["capacity/start.ts", "the start and the memory of a replica with 1,000,000 keys, in one version and in ten"],
+  ],
   ["full-heap", ["capacity/full-heap.ts", "how many keys fit into a heap, and life with a full one"]],
   ["leader-kill", ["faults/leader-kill.ts", "how long writes stop when the leader is killed or frozen"]],
   ["power-cuts", ["faults/power-cuts.ts", "how long writes stop when all replicas are killed at once"]],

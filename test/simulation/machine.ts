@@ -65,6 +65,8 @@ export interface MachineParts {
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
   readonly clientLimits: HostParts["clientLimits"];
+  /** Given if the replicas save their index (state-root.ts). */
+  readonly entryNames?: Set<string> | undefined;
   readonly mirrored?: HostParts["mirrored"];
   /** Its request verifier refuses one request in four. */
   readonly picky: boolean;
@@ -207,7 +209,7 @@ export class Machine {
         const wakeMs = (): number | null => this.#wakeMs;
         const lied = (kind: string): void => trace.count(`lies about changes: ${kind}`);
         const shown = (history: StoreHistory): StoreHistory => this.attacker?.shown?.(history, lied) ?? history;
-        this.#service = new RootedService(state, level, { wakeMs, shown });
+        this.#service = new RootedService(state, level, { wakeMs, shown, names: this.parts.entryNames });
         return this.#service;
       },
       options,
@@ -283,6 +285,8 @@ export class Machine {
     if (process !== this.#process) return;
     this.parts.trace.count(`log: ${message.split(":")[0]}`);
     const { trace } = this.parts;
+    if ("savedIndex" in detail && detail.savedIndex && this.parts.entryNames)
+      trace.count(`saved index: ${detail.savedIndex}`);
     trace.event(
       "note",
       this.number,

@@ -116,6 +116,7 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     store: plan.storeUs !== null,
     ...(plan.proofs ? { mirrored: MIRRORED } : {}),
     clientLimits: limitsOf(plan),
+    entryNames: new Set(),
     extraEndpoints: endpointsOf(plan).end - clients,
     ...(listener ? { listener } : {}),
     observers: (made) => [checkersFor(made, plan, store), ...(options.observers?.(made) ?? [])],

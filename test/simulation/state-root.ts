@@ -16,8 +16,19 @@ import type {
 import type { OrderedReply } from "../../server/service/executor.ts";
 import { KvService } from "../../server/service/kv-service.ts";
 import { SERVICE_SPACE } from "../../server/service/state.ts";
-import type { ChangeListener, StoreHistory } from "../../server/service/store/contract.ts";
+import type { ChangeListener, ServiceIndex, StoreHistory } from "../../server/service/store/contract.ts";
 import { fastCrypto } from "./fast-crypto.ts";
+
+/** So few that most restarts find a saved index. */
+const INDEX_CHANGES_MIN = 4;
+
+interface Seams {
+  readonly wakeMs: () => number | null;
+  /** What those who watch see of the history. */
+  readonly shown: (history: StoreHistory) => StoreHistory;
+  /** Collects the names of all entries of a run, to find those that a start skips. Without it, no index is saved. */
+  readonly names?: Set<string> | undefined;
+}
 
 /** The key-value service with a sum over the hashes of its entries: the same set of entries, the same sum. */
 export class RootedService implements Service {
@@ -26,15 +37,14 @@ export class RootedService implements Service {
   readonly #sum = new Uint8Array(32);
   readonly #wakeMs: () => number | null;
   readonly #shown: (history: StoreHistory) => StoreHistory;
+  readonly #names: Set<string> | undefined;
+  readonly #stored: NamedEntries | undefined;
 
-  /** `shown`: what those who watch see of the history. */
-  constructor(
-    state: ServiceState,
-    level: () => number,
-    seams: { readonly wakeMs: () => number | null; readonly shown: (history: StoreHistory) => StoreHistory },
-  ) {
+  constructor(state: ServiceState, level: () => number, seams: Seams) {
     this.#wakeMs = seams.wakeMs;
     this.#shown = seams.shown;
+    this.#names = seams.names;
+    this.#stored = state.named;
     const watched = (entries: NamedEntries, space: string): NamedEntries => ({
       get: (key) => entries.get(key),
       set: (key, value) => {
@@ -80,6 +90,24 @@ export class RootedService implements Service {
   get history(): StoreHistory | undefined {
     const service: Service = this.#service;
     return service.history && this.#shown(service.history);
+  }
+
+  get savedIndex(): ServiceIndex | undefined {
+    const index = this.#service.savedIndex;
+    const names = this.#names;
+    if (!index || !names) return undefined;
+    return {
+      restore: (name, part) => index.restore(name, part),
+      restored: (instance) => {
+        const skipped = index.restored(instance);
+        for (const name of names) {
+          if (name >= skipped.from && name < skipped.to) this.#changed(name, this.#stored?.get(name) ?? null);
+        }
+        return skipped;
+      },
+      discard: (parts) => index.discard(parts),
+      update: (at) => index.update({ ...at, changesMin: INDEX_CHANGES_MIN }),
+    };
   }
 
   load(key: string, value: Uint8Array): void {
@@ -129,6 +157,7 @@ export class RootedService implements Service {
     }
     const hash = fastCrypto.sha256(concat([utf8(`${key.length} ${key} `), value]));
     this.#hashes.set(key, hash);
+    this.#names?.add(key);
     this.#mix(hash);
   }
 

@@ -68,6 +68,7 @@ export interface WorldOptions {
   /** For a cluster that is founded from a snapshot (`Machine.found`). */
   readonly file?: Pick<ClusterFile, "clusterId" | "origin">;
   readonly clientLimits?: MachineParts["clientLimits"];
+  readonly entryNames?: MachineParts["entryNames"];
   /** Clients use what level 2 brings, as soon as it is in force. */
   readonly store?: boolean;
   readonly observers: (world: World) => readonly RunObserver[];
@@ -158,7 +159,8 @@ export class World {
     const { gateways } = this;
     const { consensus, checkpointPeriod, mirrored } = options;
     const parts = { cluster, crypto, scheduler, trace, links, gateways, watcher };
-    const shared = { ...parts, options: consensus, checkpointPeriod, mirrored, clientLimits: options.clientLimits };
+    const { clientLimits, entryNames } = options;
+    const shared = { ...parts, options: consensus, checkpointPeriod, mirrored, clientLimits, entryNames };
     this.machines = identities.map(
       (self, number) => new Machine({ ...shared, number, self, picky: self === options.picky }),
     );

@@ -62,6 +62,19 @@ export class ChangeLog {
     return this.#bytesSum;
   }
 
+  /** The numbers of a position never change. */
+  get columns(): readonly Column[] {
+    return [this.#changes, this.#indexes];
+  }
+
+  /** For an empty log, whose `columns` are restored next. */
+  restore({ start, end, bytes }: { readonly start: number; readonly end: number; readonly bytes: number }): void {
+    this.#start = start;
+    this.#end = end;
+    this.#bytesSum = bytes;
+    for (const column of this.columns) column.dropBelow(start);
+  }
+
   append({ slot, revision, index, previous, bytes, deletes }: Change): number {
     const at = this.#end++;
     const changes = this.#changes;

@@ -13,6 +13,11 @@ function pageOf(place: number): number {
   return place < 0x8000_0000 ? place >>> PAGE_BITS : Math.floor(place / PAGE);
 }
 
+function isZero(numbers: Page): boolean {
+  for (let at = 0; at < numbers.length; at++) if (numbers[at] !== 0) return false;
+  return true;
+}
+
 export class Column {
   readonly #newPage: (length: number) => Page;
   readonly #fields: number;
@@ -40,6 +45,50 @@ export class Column {
       this.#pages[number - this.#first] = page;
     }
     page[(place - number * PAGE) * this.#fields + field] = value;
+  }
+
+  /** A column that keeps the present places. With `shared` pages it costs nothing, but shows later calls of `set`. */
+  copy(pages: "shared" | "own"): Column {
+    const copy = new Column(this.#newPage, this.#fields);
+    copy.#first = this.#first;
+    for (const page of this.#pages) copy.#pages.push(pages === "own" ? page?.slice() : page);
+    return copy;
+  }
+
+  /** The places from `from` to before `to`, in the byte order of this machine. */
+  bytesOf(from: number, to: number): Uint8Array {
+    const numbers = this.#newPage((to - from) * this.#fields);
+    for (const { page, begin, end, at } of this.#pieces(from, to)) {
+      const piece = this.#pages[page]?.subarray(begin, end);
+      if (piece) numbers.set(piece, at);
+    }
+    return new Uint8Array(numbers.buffer);
+  }
+
+  /** The inverse of `bytesOf`. Dropped pages stay dropped. */
+  restore(from: number, bytes: Uint8Array): void {
+    const numbers = this.#newPage(bytes.length / this.#newPage(0).BYTES_PER_ELEMENT);
+    new Uint8Array(numbers.buffer).set(bytes);
+    for (const { page, begin, end, at } of this.#pieces(from, from + numbers.length / this.#fields)) {
+      const piece = numbers.subarray(at, at + end - begin);
+      if (page < 0 || isZero(piece)) continue;
+      while (this.#pages.length < page) this.#pages.push(undefined);
+      this.#pages[page] ??= this.#newPage(PAGE * this.#fields);
+      this.#pages[page].set(piece, begin);
+    }
+  }
+
+  /** Cuts a range of places at the ends of pages. `begin` and `end` count fields in the page, and `at` in the range. */
+  *#pieces(from: number, to: number): Generator<{ page: number; begin: number; end: number; at: number }> {
+    const fields = this.#fields;
+    for (let place = from; place < to; ) {
+      const number = pageOf(place);
+      const first = number * PAGE;
+      const next = Math.min(to, first + PAGE);
+      const [begin, end] = [(place - first) * fields, (next - first) * fields];
+      yield { page: number - this.#first, begin, end, at: (place - from) * fields };
+      place = next;
+    }
   }
 
   /** Frees the pages below `place`. No lower place may be used afterwards. */

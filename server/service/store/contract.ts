@@ -74,6 +74,35 @@ export interface ChangeListener {
   wants(key: string): boolean;
   /** `change` and its value are valid only during the call. Neither value nor stamp costs a read. */
   changed(change: StoredChange): void;
+  /** The start has used a saved index, and told of no stored change. The listener must read the keys that it wants. */
+  missed?(): void;
+}
+
+/** The parts of a saved index by name. Null deletes a part. */
+export type IndexChange = readonly [name: string, part: Uint8Array | null];
+
+/** The writes that bring the saved index up to date. They may be given up at any point. */
+export interface IndexUpdate {
+  /** Each is encoded when it is taken. Batches may be executed meanwhile. */
+  readonly parts: Iterable<IndexChange>;
+  /** One atomic write, which must follow. The parts and the state of the update's instance must be on disk before. */
+  commit(): readonly IndexChange[];
+}
+
+/** A local copy of the store's index, which spares a start most entries (docs/internals/store.md, "The saved index"). */
+export interface ServiceIndex {
+  /** Gets all stored parts in the order of their names, before any entry is loaded. @throws Malformed */
+  restore(name: string, part: Uint8Array): void;
+  /** After the last part: the entries that must not be loaded. `instance` is that of the state. @throws Malformed */
+  restored(instance: number): { readonly from: string; readonly to: string };
+  /** Instead of `restore`: these parts are stored, and of no use. */
+  discard(names: readonly string[]): void;
+  /** Between batches, after `instance`. Null if nothing is due. Without `mayGrow`, an update only deletes. */
+  update(at: {
+    readonly instance: number;
+    readonly mayGrow: boolean;
+    readonly changesMin?: number;
+  }): IndexUpdate | null;
 }
 
 /** How much history the store keeps, and how much it may keep. */

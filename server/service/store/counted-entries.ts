@@ -7,28 +7,37 @@
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
+import { CHANGE_SPACE, KEY_SPACE } from "./entries.ts";
+
+const KEY_CODE = KEY_SPACE.charCodeAt(0);
+const CHANGE_CODE = CHANGE_SPACE.charCodeAt(0);
 
 export class CountedEntries {
+  /** The entries with versions of keys, which a start from a saved index does not read. */
+  readonly versions = { count: 0, sum: 0 };
   readonly #state: ServiceState;
-  #count = 0;
-  #sum = 0;
+  readonly #others = { count: 0, sum: 0 };
 
   constructor(state: ServiceState) {
     this.#state = state;
   }
 
   get count(): number {
-    return this.#count;
+    return this.versions.count + this.#others.count;
   }
 
   get sum(): number {
-    return this.#sum;
+    return (this.versions.sum + this.#others.sum) >>> 0;
   }
 
   /** Counts an entry that is already in the state. */
   include(name: string): void {
-    this.#count += 1;
-    this.#sum = (this.#sum + hashOf(name)) >>> 0;
+    this.#tally(name, 1);
+  }
+
+  /** Stops counting an entry that is already gone. */
+  exclude(name: string): void {
+    this.#tally(name, -1);
   }
 
   get(name: string): Uint8Array | undefined {
@@ -45,8 +54,7 @@ export class CountedEntries {
   }
 
   remove(name: string): void {
-    this.#count -= 1;
-    this.#sum = (this.#sum - hashOf(name)) >>> 0;
+    this.exclude(name);
     this.#named.delete(name);
   }
 
@@ -54,6 +62,13 @@ export class CountedEntries {
   replaceSummary(former: string | null, name: string, value: Uint8Array): void {
     if (former !== null) this.#named.delete(former);
     this.#named.set(name, value);
+  }
+
+  #tally(name: string, sign: 1 | -1): void {
+    const space = name.charCodeAt(0);
+    const tally = space === CHANGE_CODE || space === KEY_CODE ? this.versions : this.#others;
+    tally.count += sign;
+    tally.sum = (tally.sum + sign * hashOf(name)) >>> 0;
   }
 
   get #named(): NamedEntries {

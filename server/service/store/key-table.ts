@@ -52,6 +52,23 @@ export class KeyTable {
     return this.#keyBytes + this.size * KEY_ENTRY_BYTES;
   }
 
+  get columns(): readonly Column[] {
+    return [this.#numbers, this.baseIndexes, this.baseBytes];
+  }
+
+  /** By slot; "" if it is free. */
+  get names(): readonly string[] {
+    return this.#names;
+  }
+
+  /** Takes the next of `names`, after the `columns` were restored. */
+  restore(key: string): void {
+    const slot = this.#names.push(key) - 1;
+    this.#keyBytes += key.length;
+    if (key === "") this.#free.push(slot);
+    else (this.versions.get(slot) > 0 ? this.#order : this.#deleted).set(key, slot);
+  }
+
   slot(key: string): number | undefined {
     if (key === this.#lastKey) return this.#lastSlot;
     let slot = this.#recent.get(key);

@@ -23,7 +23,6 @@ import { STAMP_BYTES } from "../../../protocol/store/stamp.ts";
 import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
 import { numberName, SINCE_ENTRY } from "../state.ts";
 import { Ages } from "./ages.ts";
-import { ChangeLog } from "./change-log.ts";
 import type {
   ChangeListener,
   HistoryState,
@@ -58,7 +57,8 @@ import {
   writeDeletion,
   writeSummary,
 } from "./entries.ts";
-import { KeyTable } from "./key-table.ts";
+import { KeyIndex } from "./key-index.ts";
+import { SavedIndex } from "./saved-index.ts";
 import { Stamps } from "./stamps.ts";
 import { changeIn, Versions } from "./versions.ts";
 
@@ -91,20 +91,21 @@ export interface KvStoreOptions {
 
 export class KvStore implements Store, StoreHistory {
   listener: ChangeListener | null = null;
+  readonly saved: SavedIndex;
   readonly #state: ServiceState;
   readonly #level: () => number;
   readonly #written: (key: string) => void;
   readonly #entries: CountedEntries;
   readonly #ages: Ages;
   readonly #stamps: Stamps;
-  readonly #keys = new KeyTable();
-  readonly #log = new ChangeLog();
+  readonly #index = new KeyIndex();
+  readonly #keys = this.#index.keys;
+  readonly #log = this.#index.log;
   readonly #versions: Versions;
   readonly #scratch = new Writer(1024);
   readonly #revisionBytes = new Writer(8);
   #retention = DEFAULT_RETENTION;
   #revision = 0;
-  #size = 0;
   #compacted = 0;
   /** The revision that `compact` has asked for. It takes effect at the age `REMOVED_AGE_MS_MIN`. */
   #wanted = 0;
@@ -117,9 +118,6 @@ export class KvStore implements Store, StoreHistory {
   /** The revision and the end of the log after the last batch. They show `endBatch` which changes are new. */
   #lastRevision = 0;
   #lastEnd = 1;
-  /** The sizes of all versions that are not in the log, and of all newest versions. */
-  #baseBytes = 0;
-  #currentBytes = 0;
   #compactions = 0;
   /** True while the entries of a compaction are being removed. */
   #compacting = false;
@@ -132,6 +130,13 @@ export class KvStore implements Store, StoreHistory {
     this.#ages = new Ages(this.#entries);
     this.#stamps = new Stamps(this.#entries);
     this.#versions = new Versions({ state, entries: this.#entries, keys: this.#keys, log: this.#log });
+    this.saved = new SavedIndex(this.#index, this.#entries, {
+      revisions: () => ({ revision: this.#revision, founded: this.#versions.founded ?? 0, removed: this.#removed }),
+      restore: ({ revision, founded }) => {
+        this.#revision = revision;
+        this.#versions.founded = founded;
+      },
+    });
   }
 
   get revision(): number {
@@ -143,7 +148,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   get size(): number {
-    return this.#size;
+    return this.#index.size;
   }
 
   get heldBytes(): number {
@@ -151,10 +156,10 @@ export class KvStore implements Store, StoreHistory {
   }
 
   get space(): ServiceSpaceUse {
-    const entries = Math.max(this.#entries.count, this.#size);
+    const entries = Math.max(this.#entries.count, this.#index.size);
     return {
-      storedBytes: this.#baseBytes + this.#log.bytes + entries * ENTRY_DISK_BYTES,
-      currentBytes: this.#currentBytes + this.#size * ENTRY_DISK_BYTES,
+      storedBytes: this.#index.baseBytes + this.#log.bytes + entries * ENTRY_DISK_BYTES,
+      currentBytes: this.#index.currentBytes + this.#index.size * ENTRY_DISK_BYTES,
       compactions: this.#compactions,
     };
   }
@@ -319,8 +324,8 @@ export class KvStore implements Store, StoreHistory {
     this.#keys.createRevisions.set(slot, createRevision);
     this.#keys.baseRevisions.set(slot, modRevision);
     this.#keys.versions.set(slot, version);
-    this.#currentBytes += this.#setBase(slot, key.length + value.length);
-    this.#size += 1;
+    this.#index.currentBytes += this.#index.setBase(slot, key.length + value.length);
+    this.#index.size += 1;
     if (this.listener?.wants(key)) this.listener.changed(changeIn(key, modRevision, readBase(value)));
   }
 
@@ -361,7 +366,7 @@ export class KvStore implements Store, StoreHistory {
     const content = readChangeHeader(value, revision);
     const slot = this.#keys.slot(content.key) ?? this.#keys.add(content.key);
     if (content.version === 0 && this.#keys.versions.get(slot) === 0) throw new Malformed("STORED_DELETION");
-    this.#record({ slot, revision, index, bytes: value.length }, content);
+    this.#index.record({ slot, revision, index, bytes: value.length }, content);
     this.#revision = revision;
     this.#tell(content.key, slot, revision, value);
   }
@@ -374,6 +379,7 @@ export class KvStore implements Store, StoreHistory {
     numberIn(name);
     const { wanted, compacted, removed, entries, nameSum } = readSummary(value);
     if (this.#summary !== null) throw new Malformed("STORED_SUMMARY");
+    this.#removeSinceSaved(removed);
     if (entries !== this.#entries.count || nameSum !== this.#entries.sum) throw new Malformed("STORED_ENTRIES");
     if (this.#level() >= HARDENING_LEVEL) this.#revision = Math.max(this.#revision, compacted);
     const founded = this.#versions.founded ?? 0;
@@ -383,13 +389,23 @@ export class KvStore implements Store, StoreHistory {
     while (log.size > 0 && log.revision(log.start) <= removed) {
       const replaces = this.#keys.baseRevisions.get(log.slot(log.start)) !== 0;
       if (replaces || log.deletes(log.start)) throw new Malformed("STORED_VERSION");
-      this.#rebase();
+      this.#index.rebase();
     }
     this.#summary = name;
     this.#wanted = wanted;
     this.#compacted = compacted;
     this.#removed = removed;
     this.#endLast();
+  }
+
+  /** Repeats in a restored index what was removed after it was saved. The entries are gone already. @throws Malformed */
+  #removeSinceSaved(removed: number): void {
+    const { revision } = this.saved;
+    if (revision === null) return;
+    // Then a deletion may be gone that the index has never seen.
+    if (removed > revision) throw new Malformed("STORED_REVISION");
+    const counted = { remove: (name: string) => this.#entries.exclude(name) };
+    for (const end = this.#log.firstAbove(removed); this.#log.start < end; ) this.#removeReplaced(counted);
   }
 
   #endLast(): void {
@@ -409,9 +425,9 @@ export class KvStore implements Store, StoreHistory {
     this.#written(key);
     if (value === null) {
       assert(known !== undefined, "a deletion names a key that exists");
-      this.#currentBytes += this.#setBase(known, 0);
+      this.#index.currentBytes += this.#index.setBase(known, 0);
       keys.remove(known);
-      this.#size -= 1;
+      this.#index.size -= 1;
       this.#state.delete(key);
       if (this.listener?.wants(key)) this.listener.changed({ key, revision, version: null });
       return;
@@ -420,12 +436,12 @@ export class KvStore implements Store, StoreHistory {
     const version = keys.versions.get(slot) + 1;
     const createRevision = version === 1 ? revision : keys.createRevisions.get(slot);
     if (version === 1) {
-      this.#size += 1;
+      this.#index.size += 1;
       keys.createRevisions.set(slot, revision);
     }
     keys.versions.set(slot, version);
     keys.baseRevisions.set(slot, revision);
-    this.#currentBytes += this.#setBase(slot, key.length + BASE_HEADER_BYTES + value.length);
+    this.#index.currentBytes += this.#index.setBase(slot, key.length + BASE_HEADER_BYTES + value.length);
     const writer = this.#scratch.reset(BASE_HEADER_BYTES + value.length);
     const entry = writeBase(writer, { createRevision, modRevision: revision, version }, value).view();
     this.#state.set(key, entry);
@@ -464,7 +480,7 @@ export class KvStore implements Store, StoreHistory {
     }
     const entry = writer.view();
     this.#entries.add(changeName(revision, index), entry);
-    this.#record({ slot, revision, index, bytes: writer.length }, header);
+    this.#index.record({ slot, revision, index, bytes: writer.length }, header);
     this.#written(key);
     this.#tell(key, slot, revision, entry);
   }
@@ -473,27 +489,6 @@ export class KvStore implements Store, StoreHistory {
   #tell(key: string, slot: number, revision: number, entry: Uint8Array): void {
     if (!this.listener?.wants(key)) return;
     this.listener.changed(changeIn(this.#keys.key(slot), revision, readChange(entry, revision)));
-  }
-
-  /** Records a change in memory as the newest one of its key. */
-  #record(
-    place: { readonly slot: number; readonly revision: number; readonly index: number; readonly bytes: number },
-    { createRevision, version, lease }: ChangeHeader,
-  ): void {
-    const keys = this.#keys;
-    const { slot, revision, index, bytes } = place;
-    const previous = keys.changes.get(slot);
-    const existed = keys.versions.get(slot) > 0;
-    if (existed) this.#currentBytes -= previous === 0 ? keys.baseBytes.get(slot) : this.#log.entryBytes(previous);
-    if (version > 0) this.#currentBytes += bytes;
-    if (version === 0) keys.retire(slot);
-    else if (!existed && previous !== 0) keys.revive(slot);
-    this.#size += Number(version > 0) - Number(existed);
-    keys.changes.set(slot, this.#log.append({ slot, revision, index, previous, bytes, deletes: version === 0 }));
-    keys.createRevisions.set(slot, createRevision);
-    keys.versions.set(slot, version);
-    if (lease !== "") keys.leases.set(slot, lease);
-    else if (keys.leases.size > 0) keys.leases.delete(slot);
   }
 
   /** Removes whole revisions, the oldest first, and stops after about `stepsMax` changes. */
@@ -549,43 +544,16 @@ export class KvStore implements Store, StoreHistory {
   /**
    * Removes the entry of the version that the oldest change replaced, and the change's own entry if it is a deletion.
    */
-  #removeReplaced(): void {
+  #removeReplaced(entries: Pick<CountedEntries, "remove"> = this.#entries): void {
     const log = this.#log;
     const slot = log.slot(log.start);
     const replaced = this.#keys.baseRevisions.get(slot);
     if (replaced !== 0) {
       const index = this.#keys.baseIndexes.get(slot);
-      this.#entries.remove(this.#versions.nameOf(this.#keys.key(slot), replaced, index));
+      entries.remove(this.#versions.nameOf(this.#keys.key(slot), replaced, index));
     }
-    if (log.deletes(log.start)) this.#entries.remove(changeName(log.revision(log.start), log.index(log.start)));
-    this.#rebase();
-  }
-
-  /**
-   * Moves the oldest change from the log to the key table, as the oldest version of its key. A deletion leaves no such
-   * version.
-   */
-  #rebase(): void {
-    const keys = this.#keys;
-    const log = this.#log;
-    const at = log.start;
-    const slot = log.slot(at);
-    const deletes = log.deletes(at);
-    keys.baseRevisions.set(slot, deletes ? 0 : log.revision(at));
-    keys.baseIndexes.set(slot, deletes ? 0 : log.index(at));
-    this.#setBase(slot, deletes ? 0 : log.entryBytes(at));
-    log.drop();
-    if (keys.changes.get(slot) !== at) return;
-    if (deletes) keys.remove(slot);
-    else keys.changes.set(slot, 0);
-  }
-
-  /** Records the size of a key's version outside the log, and returns its growth. */
-  #setBase(slot: number, bytes: number): number {
-    const grown = bytes - this.#keys.baseBytes.get(slot);
-    this.#keys.baseBytes.set(slot, bytes);
-    this.#baseBytes += grown;
-    return grown;
+    if (log.deletes(log.start)) entries.remove(changeName(log.revision(log.start), log.index(log.start)));
+    this.#index.rebase();
   }
 
   #writeSummary(instance: number): void {

@@ -1,8 +1,8 @@
 /**
- * Measures how long the start of a replica takes, and how much memory it needs, with many keys: first with one version of each key, then
- * with more of them. The cluster has only one replica, because the others would do the same.
+ * Measures how long the start of a replica takes, and how much memory it needs, with one version of each key and with more of them, in
+ * turn. A start ends when the replica has executed a put. Each cluster has only one replica, because the others would do the same.
  *
- *   npm run bench -- start --keys 1000000 --versions 10 --value-bytes 100
+ *   npm run bench -- start --keys 1000000 --versions 10 --value-bytes 100 --rounds 3
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -22,6 +22,7 @@ import { signStatement } from "../../../protocol/ordering/administration.ts";
 import { encodeRetention } from "../../../protocol/ordering/settings.ts";
 import { compiled } from "../../integration/programs.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
+import { type Case, comparedInTurn, type Figure, type Rounds, ratioOf } from "../harness/in-turn.ts";
 import { LocalCluster } from "../harness/local-cluster.ts";
 import { Records } from "../load/records.ts";
 
@@ -31,6 +32,26 @@ const START_MS_MAX = 600_000;
 const REPLICA = 0;
 const PUTS_PER_TXN = 500;
 const AT_ONCE = 8;
+const RATIO_MAX = 2.5;
+
+interface Starts {
+  /** In seconds, like `stopped` and `cpu`. */
+  readonly killed: number;
+  readonly stopped: number;
+  readonly cpu: number;
+  readonly mib: number;
+  readonly isWhole: boolean;
+}
+
+const TIMES: readonly Figure<Starts>[] = [
+  { name: "s after a kill", digits: 2, of: ({ killed }) => killed },
+  { name: "s after a stop", digits: 2, of: ({ stopped }) => stopped },
+];
+const FIGURES: readonly Figure<Starts>[] = [
+  ...TIMES,
+  { name: "s of CPU", digits: 2, of: ({ cpu }) => cpu },
+  { name: "MiB", digits: 0, of: ({ mib }) => mib },
+];
 
 /** Orders a HISTORY statement, so that the store keeps all versions that this program writes. */
 async function keepAllVersions(cluster: LocalCluster): Promise<void> {
@@ -82,46 +103,69 @@ function ownMib(cluster: LocalCluster): number {
   return Math.round(Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]) / 1_024);
 }
 
-/** Kills the replica and starts it again. */
-async function restart(cluster: LocalCluster, versions: number, findings: Findings): Promise<void> {
-  const writing = ownMib(cluster);
+function connected(cluster: LocalCluster): Promise<Kv<Uint8Array>> {
+  return connect({ cluster: cluster.path, timeoutMs: START_MS_MAX, codec: bytes });
+}
+
+/** Writes the versions, and kills the replica as soon as it has answered the last write. */
+async function fill(cluster: LocalCluster, records: Records, versions: number): Promise<void> {
+  await using kv = await connected(cluster);
+  // A read waits until a new cluster has reached its level.
+  await kv.count();
+  await keepAllVersions(cluster);
+  for (let version = 1; version <= versions; version++) await writeAll(kv, records, version);
+  process.stderr.write(`versions of each key: ${versions}; written with ${ownMib(cluster)} MiB\n`);
   await cluster.kill(REPLICA);
+}
+
+/** In seconds. */
+async function timedStart(cluster: LocalCluster): Promise<number> {
   const sinceMs = performance.now();
   await cluster.startOne(REPLICA);
   await cluster.isBack(REPLICA, 0, START_MS_MAX);
-  const seconds = ((performance.now() - sinceMs) / 1_000).toFixed(1);
+  await using kv = await connected(cluster);
+  await kv.put("started", Uint8Array.of(1));
+  return (performance.now() - sinceMs) / 1_000;
+}
+
+/** The replica was killed before, and is killed again, so that it does not disturb the other one. */
+async function starts(cluster: LocalCluster, records: Records, versions: number): Promise<Starts> {
+  const killed = await timedStart(cluster);
   const cpuUs = cpuUsOfStat(readFileSync(`/proc/${cluster.pid(REPLICA)}/stat`, "latin1")) ?? Number.NaN;
-  const heap = (await cluster.detail(REPLICA)) as { readonly memory?: { readonly heapBytes: number } } | null;
-  const heapMib = Math.round((heap?.memory?.heapBytes ?? Number.NaN) / 2 ** 20);
-  const name = `versions of each key: ${versions}`;
-  findings.note(`${name}; start`, `${seconds} s, with ${(cpuUs / 1e6).toFixed(1)} s of CPU time`);
-  const memory = `${ownMib(cluster)} MiB, of which ${heapMib} MiB are heap; ${writing} MiB while the keys were written`;
-  findings.note(`${name}; memory after the start`, memory);
+  const mib = ownMib(cluster);
+  cluster.signal(REPLICA, "SIGTERM");
+  await cluster.exited(REPLICA);
+  const stopped = await timedStart(cluster);
+  await using kv = await connected(cluster);
+  let kept = 0;
+  for await (const _ of kv.history(records.key(0), { keysOnly: true })) kept++;
+  const isWhole = kept === versions && (await kv.count()) === records.count + 1;
+  await cluster.kill(REPLICA);
+  return { killed, stopped, cpu: cpuUs / 1e6, mib, isWhole };
 }
 
 async function main(): Promise<void> {
-  const options = numbersFrom({ keys: 1_000_000, versions: 10, "value-bytes": 100 });
-  const findings = new Findings();
+  const options = numbersFrom({ keys: 1_000_000, versions: 10, "value-bytes": 100, rounds: 3 });
   const records = new Records(options.keys, options["value-bytes"]);
-  const server = compiled("server/main");
-  const cluster = await LocalCluster.start({ replicas: 1, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
-  const kv = await connect({ cluster: cluster.path, timeoutMs: 600_000, codec: bytes });
-  try {
-    await keepAllVersions(cluster);
-    for (let version = 1; version <= options.versions; version++) {
-      await writeAll(kv, records, version);
-      process.stderr.write(`${version} versions are written\n`);
-      if (version === 1 || version === options.versions) await restart(cluster, version, findings);
-    }
-    const count = await kv.count();
-    findings.require("keys", String(options.keys), String(count), count === options.keys);
-    let kept = 0;
-    for await (const _ of kv.history(records.key(0), { keysOnly: true })) kept++;
-    findings.require("versions of the first key", String(options.versions), String(kept), kept === options.versions);
-  } finally {
-    await kv.close();
-    await cluster.close();
+  const local = { replicas: 1, requestTimeoutMs: REQUEST_TIMEOUT_MS, server: compiled("server/main") };
+  const caseOf = async (cluster: LocalCluster, versions: number): Promise<Case<Starts>> => {
+    await fill(cluster, records, versions);
+    return { name: `versions: ${versions}`, measure: () => starts(cluster, records, versions) };
+  };
+  const [one, many] = (await LocalCluster.during(local, async (first) => {
+    const single = await caseOf(first, 1);
+    return LocalCluster.during(local, async (second) =>
+      comparedInTurn([single, await caseOf(second, options.versions)], FIGURES, options.rounds),
+    );
+  })) as [Rounds<Starts>, Rounds<Starts>];
+  const findings = new Findings();
+  for (const figure of TIMES) {
+    const ratio = ratioOf(figure, many, one);
+    const what = `${figure.name}, ${many.name} / ${one.name}`;
+    findings.require(what, `at most ${RATIO_MAX}`, ratio.toFixed(2), ratio <= RATIO_MAX);
   }
+  const isWhole = [...one.rounds, ...many.rounds].every((round) => round.isWhole);
+  findings.require("all keys, and all versions of the first", "yes", isWhole ? "yes" : "no", isWhole);
   conclude(findings, options.json);
 }
 

@@ -206,7 +206,7 @@ export class LocalCluster {
     if (done.code !== 0) throw new Error(`kv ${args.join(" ")}: exit code ${done.code}: ${done.stderr.trim()}`);
   }
 
-  signal(id: number, signal: "SIGSTOP" | "SIGCONT" | "SIGUSR2"): void {
+  signal(id: number, signal: "SIGTERM" | "SIGSTOP" | "SIGCONT" | "SIGUSR2"): void {
     this.#processes.get(id)?.kill(signal);
   }
 

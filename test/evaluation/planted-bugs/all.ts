@@ -28,6 +28,7 @@ import { RESTART_BUGS } from "./restart.ts";
 import { REVIEW_BUGS } from "./review.ts";
 import { RIGHTS_BUGS } from "./rights.ts";
 import { ROOM_BUGS } from "./room.ts";
+import { SAVED_INDEX_BUGS } from "./saved-index.ts";
 import { SEALED_REQUEST_BUGS } from "./sealed-requests.ts";
 import { SERVICE_BUGS } from "./service.ts";
 import { SHARE_BUGS } from "./shares.ts";
@@ -90,6 +91,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...STORAGE_BUGS,
   ...SNAPSHOT_BUGS,
   ...STAMP_BUGS,
+  ...SAVED_INDEX_BUGS,
   ...AUDIT_BUGS,
   ...FOUNDING_BUGS,
   ...LEVEL_BUGS,

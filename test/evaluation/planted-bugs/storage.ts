@@ -64,7 +64,7 @@ export const STORAGE_BUGS: readonly Mutation[] = [
     name: "deleted-sequence-comes-back",
     rule: "6: an entry of a session or sequence that is over is deleted again at the start",
     changes: [
-      { file: "server/replica/recover.ts", find: "if (strays.length > 0) await state.remove(strays);", replace: "" },
+      { file: "server/replica/load.ts", find: "if (strays.length > 0) await state.remove(strays);", replace: "" },
     ],
     suite: "unit",
     tests: ["test/unit/replica/recover.test.ts"],
@@ -164,7 +164,7 @@ export const STORAGE_BUGS: readonly Mutation[] = [
   {
     name: "state-files-before-their-format",
     rule: "9.6: the state has no value files and no CRCs before its format allows them",
-    changes: [{ file: "storage/state/state.ts", find: "this.#format >= STATE_FORMAT_FILES;", replace: "true;" }],
+    changes: [{ file: "storage/state/state.ts", find: "this.#format >= STATE_FORMAT_FILES ?", replace: "true ?" }],
     suite: "unit",
     tests: LARGE_TEST,
   },

@@ -39,7 +39,7 @@ export const STORE_BUGS: readonly Mutation[] = [
     rule: "history: of each key the newest version is kept, unless it is a deletion",
     changes: [
       {
-        file: KV_STORE,
+        file: "server/service/store/key-index.ts",
         find: "keys.baseRevisions.set(slot, deletes ? 0 : log.revision(at));",
         replace: "keys.baseRevisions.set(slot, log.revision(at));",
       },

@@ -163,6 +163,14 @@ export class MemoryState implements StateStore {
     return snapshot;
   }
 
+  indexParts(): never {
+    throw new Error("the archive does not read the saved index");
+  }
+
+  writeIndex(): never {
+    throw new Error("the archive does not write the saved index");
+  }
+
   note(name: string): Uint8Array | null {
     return this.notes.get(name) ?? null;
   }

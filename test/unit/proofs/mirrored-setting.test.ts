@@ -7,7 +7,7 @@ import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { loadServerConfig, parseNodeFile } from "../../../server/config.ts";
 import { Metrics } from "../../../server/network/admin/metrics.ts";
 import { Trees } from "../../../server/proofs/trees.ts";
-import { loadedExecutor } from "../../../server/replica/recover.ts";
+import { loadedExecutor } from "../../../server/replica/load.ts";
 import type { Storage } from "../../../storage/base/contract.ts";
 import { Parties } from "../cli/party/parties.ts";
 import { kv, temporaryFolder } from "../cli/streams.ts";

@@ -43,6 +43,9 @@ class FakeState implements StateStore {
 
   async remove(): Promise<void> {}
 
+  indexParts = unused;
+  writeIndex = unused;
+
   async snapshot() {
     const entries = sorted(this.entriesByKey);
     const { applied } = this;

@@ -1,0 +1,127 @@
+/**
+ * Loads the stored state into a new executor: from all entries, or from the saved index and the entries that it lacks
+ * (docs/internals/store.md, "The saved index"). If the two do not fit together, it loads all entries.
+ */
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { Storage } from "../../storage/base/contract.ts";
+import { KEYS_END } from "../archive/image-builder.ts";
+import type { ServiceFactory } from "../service/contract.ts";
+import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
+import type { ChangeListener } from "../service/store/contract.ts";
+import type { Heap } from "./heap.ts";
+
+export interface LoadOptions {
+  readonly crypto: Crypto;
+  /** With its first view. The executor finds the newest in the stored state. */
+  readonly cluster: Cluster;
+  readonly storage: Storage;
+  readonly service: ServiceFactory;
+  readonly levelNewest?: number | undefined;
+  readonly clientLimits?: ExecutorOptions["limits"];
+  readonly heap?: Pick<Heap, "require" | "cacheBytesMax"> | undefined;
+  /** For the trees: is told of the stored changes, and of all later ones. */
+  readonly listener?: ChangeListener | undefined;
+}
+
+/** "unusable": it was incomplete, damaged or too old. */
+export type IndexUse = "used" | "none" | "unusable";
+
+/** From all entries. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
+export function loadedExecutor(options: LoadOptions): Promise<Executor> {
+  return loadedWhole(options, newExecutor(options));
+}
+
+/** With the saved index, if there is one that fits. @throws like `loadedExecutor` */
+export async function loadedQuickly(options: LoadOptions): Promise<{ executor: Executor; savedIndex: IndexUse }> {
+  const found = await attempt(options);
+  if (!Array.isArray(found)) return found;
+  const executor = await loadedExecutor(options);
+  executor.savedIndex?.discard(found);
+  return { executor, savedIndex: "unusable" };
+}
+
+/** If the saved index is unusable, the names of its parts. The executor that has some of them is dropped. */
+async function attempt(options: LoadOptions): Promise<{ executor: Executor; savedIndex: IndexUse } | string[]> {
+  const { storage, heap, listener } = options;
+  const executor = newExecutor(options);
+  const index = executor.savedIndex;
+  const names: string[] = [];
+  let isWhole = true;
+  if (index) {
+    for await (const [name, part] of storage.state.indexParts()) {
+      names.push(name);
+      isWhole &&= part !== null && !isRejection(decoded(() => index.restore(name, part)));
+      heap?.require();
+    }
+  }
+  if (!index || names.length === 0) return { executor: await loadedWhole(options, executor), savedIndex: "none" };
+  if (!isWhole) return names;
+  const skipped = decoded(() => index.restored(storage.state.applied.instance));
+  if (isRejection(skipped)) return names;
+  try {
+    await load(options, executor, [
+      { from: "", to: skipped.from },
+      { from: skipped.to, to: KEYS_END },
+    ]);
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === "STORAGE_DAMAGED") return names;
+    throw error;
+  }
+  listen(executor, listener);
+  listener?.missed?.();
+  return { executor, savedIndex: "used" };
+}
+
+function newExecutor(options: LoadOptions): Executor {
+  const { crypto, cluster, service, levelNewest = LEVEL_NEWEST, heap } = options;
+  const { state } = options.storage;
+  return new Executor({
+    crypto,
+    ...foundingOf(cluster),
+    stored: state,
+    applied: state.applied,
+    service,
+    levelNewest,
+    limits: options.clientLimits,
+    cacheBytesMax: heap?.cacheBytesMax,
+  });
+}
+
+function listen(executor: Executor, listener: ChangeListener | undefined): void {
+  if (!listener || executor.listen(listener)) return;
+  throw new QuorateError("CONFIG_INVALID", "only the key-value store can be mirrored; remove the setting mirrored");
+}
+
+async function loadedWhole(options: LoadOptions, executor: Executor): Promise<Executor> {
+  listen(executor, options.listener);
+  await load(options, executor, [{ from: "", to: KEYS_END }]);
+  return executor;
+}
+
+async function load(
+  { storage: { state }, heap }: LoadOptions,
+  executor: Executor,
+  ranges: readonly { from: string; to: string }[],
+): Promise<void> {
+  const strays: string[] = [];
+  // A snapshot reads the tables without LevelDB, in half the CPU time and without leaving memory behind.
+  const snapshot = await state.snapshot();
+  try {
+    for (const range of ranges) {
+      // A deleted entry can reappear on the disk (decision 050). Such a *stray* is not loaded, but deleted again.
+      for await (const chunk of snapshot.chunks(range)) {
+        for (const [key, value] of chunk) {
+          if (executor.isStray(key)) strays.push(key);
+          else executor.load(key, value);
+        }
+        heap?.require();
+      }
+    }
+  } finally {
+    await snapshot.close();
+  }
+  if (strays.length > 0) await state.remove(strays);
+}

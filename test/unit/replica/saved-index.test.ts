@@ -1,0 +1,391 @@
+/** Starts from a saved index, on a simulated disk, beside a replica that never stops (docs/internals/store.md, "The saved index"). */
+import { describe, expect, it } from "vitest";
+import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
+import { Trees } from "../../../server/proofs/trees.ts";
+import { IndexWriter } from "../../../server/replica/index-writer.ts";
+import { type IndexUse, loadedExecutor, loadedQuickly } from "../../../server/replica/load.ts";
+import type { Executor } from "../../../server/service/executor.ts";
+import { KvService, kvService } from "../../../server/service/kv-service.ts";
+import type { IndexChange, ServiceIndex } from "../../../server/service/store/contract.ts";
+import { changeName } from "../../../server/service/store/entries.ts";
+import type { Storage } from "../../../storage/base/contract.ts";
+import { searched } from "../../long.ts";
+import { SimulatedDisk } from "../../simulation/disk.ts";
+import { seeded } from "../../simulation/random.ts";
+import { settle } from "../archive/fixture.ts";
+import { rangeOf, storedHead } from "../proofs/stored-root.ts";
+import { cluster } from "../requests/intake-requests.ts";
+import { Bench, dump, request } from "../service/fixtures.ts";
+import { deleteRange, getAt, put, rangeAt, remove, set, txn } from "../service/store/fixture.ts";
+import { EVERY_KEY, shown } from "../service/store/store-bench.ts";
+
+const NOW = 1_800_000_000_000;
+const MINUTE_MS = 60_000;
+const DIGEST = "d".repeat(32);
+const CHANGES_MIN = 4;
+const LEASE = bytesOf("lease--1");
+
+class World {
+  readonly disk = new SimulatedDisk();
+  readonly steady: Bench;
+  readonly space = { refusesSome: false, diskFull: false };
+  /** The sizes of the parts that were written. */
+  readonly written: number[] = [];
+  /** After so many further writes of the index, the next ones are lost, as in a crash. */
+  writesLeft = Number.POSITIVE_INFINITY;
+  storage!: Storage;
+  executor!: Executor;
+  trees!: Trees;
+  nowMs = NOW;
+  #writer!: IndexWriter;
+  #slice: (() => void) | null = null;
+
+  private constructor(entries: Map<string, Uint8Array>) {
+    this.steady = new Bench({ cluster: cluster.id, store: entries });
+    this.steady.batch([], NOW - 1);
+  }
+
+  static async at(level = 6): Promise<World> {
+    const world = new World(new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]));
+    const founding = { cluster: cluster.id, replica: 0, genesis: cluster.genesis };
+    world.storage = await world.disk.open({ founding });
+    world.steady.write();
+    await world.storage.state.write({ changes: world.steady.store, applied: world.steady.executor.applied });
+    await world.start();
+    return world;
+  }
+
+  get options(): Parameters<typeof loadedExecutor>[0] {
+    return { crypto: nodeCrypto, cluster: { ...cluster, clients: "open" }, storage: this.storage, service: kvService };
+  }
+
+  async start(): Promise<IndexUse> {
+    this.trees = new Trees(nodeCrypto, ["k"]);
+    const { executor, savedIndex } = await loadedQuickly({ ...this.options, listener: this.trees });
+    this.executor = executor;
+    this.writesLeft = Number.POSITIVE_INFINITY;
+    let nowUs = 0;
+    const at = (_: number, run: () => void): (() => void) => {
+      this.#slice = run;
+      return () => undefined;
+    };
+    // A slice of the trees has one unit of work.
+    this.trees.start({
+      executor,
+      settledFrom: 0,
+      clock: { nowUs: () => ++nowUs * 5_000, at },
+      guard: (work) => work(),
+    });
+    this.#writer = this.#newWriter();
+    return savedIndex;
+  }
+
+  #newWriter(): IndexWriter {
+    const { executor, space } = this;
+    const { state } = this.storage;
+    const index = executor.savedIndex;
+    const update: ServiceIndex["update"] = (at) => index?.update({ ...at, changesMin: CHANGES_MIN }) ?? null;
+    const writeIndex = async (changes: readonly IndexChange[]): Promise<void> => {
+      if (this.writesLeft-- <= 0) return;
+      for (const [, part] of changes) if (part) this.written.push(part.length);
+      await state.writeIndex(changes);
+    };
+    const parts = {
+      executor: {
+        savedIndex: { update },
+        get applied() {
+          return executor.applied;
+        },
+      },
+      storage: {
+        state: {
+          writeIndex,
+          get applied() {
+            return state.applied;
+          },
+        },
+      },
+      clock: { nowUs: () => 0, defer: queueMicrotask, at: () => () => undefined },
+    };
+    const failed = (error: unknown): never => {
+      throw error;
+    };
+    return new IndexWriter(parts, { halted: false, space, schedule: () => this.#writer.look(), failed });
+  }
+
+  /** Both replicas must give the same answer. */
+  execute(commands: readonly StoreCommand[], elapsedMs = 1): void {
+    const instance = this.executor.applied.instance + 1;
+    this.nowMs += elapsedMs;
+    const fields = { cluster: cluster.id, session: NOW * 1000, sequence: instance, ackedBelow: instance };
+    const requests = commands.length > 0 ? [request({ ...fields, commands: commands.map(encodeStoreCommand) })] : [];
+    const batch = { instance, timestampMs: this.nowMs, requests };
+    this.trees.beforeBatch(this.nowMs);
+    const [expected, got] = [this.steady.executor, this.executor].map((executor) =>
+      executor.execute(batch, DIGEST).map(({ status, result }) => `${status} ${result && hex(result)}`),
+    );
+    expect(got).toEqual(expected);
+  }
+
+  async write(): Promise<void> {
+    const group = this.executor.takeGroup();
+    if (!group) return;
+    await this.storage.state.write(group);
+    this.executor.groupDurable();
+  }
+
+  async save(): Promise<void> {
+    this.#writer.look();
+    await settle();
+  }
+
+  async batch(commands: readonly StoreCommand[], elapsedMs = 1): Promise<void> {
+    this.execute(commands, elapsedMs);
+    await this.write();
+    await this.save();
+  }
+
+  slices(most = Number.POSITIVE_INFINITY): void {
+    for (let count = 0; this.#slice && count < most; count++) {
+      const run = this.#slice;
+      this.#slice = null;
+      run();
+    }
+  }
+
+  async parts(): Promise<string[]> {
+    const names: string[] = [];
+    for await (const [name] of this.storage.state.indexParts()) names.push(name);
+    return names;
+  }
+
+  /** Changes the entries behind the executor's back, as damage does. */
+  async damage(name: string, value: Uint8Array | null): Promise<void> {
+    this.execute([]);
+    const group = this.executor.takeGroup();
+    if (group) await this.storage.state.write({ ...group, changes: new Map([...group.changes, [name, value]]) });
+  }
+
+  expectSame(): void {
+    expect(contentOf(this.executor)).toEqual(contentOf(this.steady.executor));
+  }
+}
+
+function contentOf({ history, space, wakeMs, revision }: Executor): object {
+  const compacted = history?.compacted ?? 0;
+  const scans = [compacted, (compacted + revision) >>> 1, revision].map((at) =>
+    [...(history?.scanAll(EVERY_KEY, at) ?? [])].map(([key, version]) => `${key} ${shown(version)}`),
+  );
+  const changes = [...(history?.changes(compacted) ?? [])].map(
+    (one) => `${one.revision} ${one.key} ${shown(one.version)}`,
+  );
+  return { compacted, revision, scans, changes, wakeMs, kept: history?.kept, space: { ...space, compactions: 0 } };
+}
+
+const puts = (key: string, count: number): StoreCommand[] =>
+  Array.from({ length: count }, (_, at) => put(key, `${at}`));
+const compact = (revision: number): StoreCommand => ({ type: "compact", revision });
+
+/** With a saved index of six revisions. */
+async function saved(): Promise<World> {
+  const world = await World.at();
+  await world.batch([put("k1", "1"), ...puts("k2", 5)]);
+  return world;
+}
+
+function commandFrom(below: (count: number) => number, revision: number): StoreCommand {
+  const key = `k${below(6)}`;
+  const recent = Math.max(1, revision - below(25));
+  const commands: StoreCommand[] = [
+    ...puts(key, 6),
+    remove(key),
+    remove(key),
+    set(key, "leased", { lease: LEASE }),
+    txn([], [put(`k${below(3)}`, "first"), put(`k${3 + below(3)}`, "second")]),
+    deleteRange(key, `k${below(6)}`),
+    getAt(key, recent),
+    rangeAt("k", null, { revision: recent }),
+    { type: "grantLease", id: LEASE, seconds: 5 },
+    below(8) === 0 ? { type: "raiseRevision", revision: recent + 10 } : compact(recent),
+  ];
+  return commands[below(commands.length)] as StoreCommand;
+}
+
+describe("a start from a saved index", () => {
+  it("gives the same answers and entries, wherever its updates are cut off", async () => {
+    const uses = { used: 0, none: 0, unusable: 0 };
+    for (let seed = 1; seed <= searched(25); seed++) {
+      const { below } = seeded(seed);
+      const world = await World.at();
+      for (let step = 0; step < 50; step++) {
+        const commands = Array.from({ length: below(6) }, () => commandFrom(below, world.executor.revision));
+        world.execute(commands, [1, 1_000, 20_000][below(3)]);
+        if (below(2) === 0) await world.write();
+        if (below(10) === 0) world.writesLeft = Math.min(world.writesLeft, below(3));
+        await world.save();
+        if (below(5) > 0) continue;
+        await world.write();
+        uses[await world.start()] += 1;
+        world.expectSame();
+        const { wakeMs, heldBytes } = await loadedExecutor(world.options);
+        expect(world.executor).toMatchObject({ wakeMs, heldBytes });
+      }
+      await world.write();
+      world.steady.write();
+      const stored = new Map<string, Uint8Array>();
+      for await (const chunk of world.storage.state.chunks({ from: "", to: "\u00ff" })) {
+        for (const [name, value] of chunk) stored.set(name, value);
+      }
+      expect(dump(stored)).toEqual(dump(world.steady.store));
+    }
+    expect(uses.used).toBeGreaterThan(uses.unusable);
+    expect(uses.unusable).toBeGreaterThan(0);
+  });
+
+  it("restores more keys and changes than one part has, and saves only the new changes again", async () => {
+    const world = await World.at();
+    const round = async (keys: number): Promise<void> => {
+      for (let from = 0; from < keys; from += 500) {
+        world.execute([
+          txn(
+            [],
+            Array.from({ length: 500 }, (_, at) => put(`a longer name/${from + at}`, "")),
+          ),
+        ]);
+      }
+      await world.batch([]);
+    };
+    await round(34_000);
+    await round(20_000);
+    const first = await world.parts();
+    await round(17_000);
+    expect(await world.parts()).toEqual(expect.arrayContaining(first.slice(0, 3)));
+    expect(await world.start()).toBe("used");
+    world.expectSame();
+  });
+
+  it("repeats the removals since the update", async () => {
+    const world = await World.at();
+    await world.batch([put("gone", "1"), remove("gone"), ...puts("k", 8)]);
+    world.writesLeft = 0;
+    await world.batch([compact(5)], MINUTE_MS);
+    expect(await world.start()).toBe("used");
+    expect(world.executor.history?.compacted).toBe(5);
+    world.expectSame();
+  });
+
+  it("loads all entries if changes after the update were removed, and deletes the index", async () => {
+    const world = await saved();
+    world.writesLeft = 0;
+    await world.batch([put("k3", "1"), put("k3", "2")]);
+    await world.batch([compact(7)], MINUTE_MS);
+    expect(await world.start()).toBe("unusable");
+    world.expectSame();
+    await world.save();
+    expect(await world.parts()).toEqual([]);
+  });
+
+  it("loads all entries if any part is missing or damaged, and saves the index again", async () => {
+    for (const [at] of (await (await saved()).parts()).entries()) {
+      for (const fault of ["missing", "damaged"]) {
+        const world = await saved();
+        const names = await world.parts();
+        const record = world.disk.records("state") - names.length + at;
+        if (fault === "missing") await world.storage.state.writeIndex([[names[at] as string, null]]);
+        else world.disk.flipByte({ store: "state", record, byte: 20 });
+        expect([at, fault, await world.start()]).toEqual([at, fault, "unusable"]);
+        world.expectSame();
+        await world.save();
+        expect(await world.start()).toBe("used");
+      }
+    }
+  });
+
+  it("notices a missing entry: a later one at once, and an earlier one when it is read", async () => {
+    const later = await saved();
+    await later.batch([put("k3", "1"), put("k3", "2")]);
+    await later.damage(changeName(7, 0), null);
+    await expect(later.start()).rejects.toMatchObject({ code: "STORAGE_DAMAGED" });
+    const earlier = await saved();
+    await earlier.damage(changeName(1, 0), null);
+    expect(await earlier.start()).toBe("used");
+    expect(() => earlier.execute([getAt("k1")])).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
+  });
+
+  it("builds the trees from the store, and makes no head before they have all keys", async () => {
+    const world = await saved();
+    await world.batch([put("k3", "1"), put("k4", "1"), put("l", "1")]);
+    expect(await world.start()).toBe("used");
+    world.slices(1);
+    world.execute([put("k0", "behind"), remove("k1")], 1_000);
+    world.execute([put("k4", "ahead"), remove("k3")], 1_000);
+    world.slices();
+    expect(world.trees.head(rangeOf("k"), NOW + 2_000)).toBe("HEAD_GONE");
+    const head = storedHead(world.executor, "k");
+    world.execute([put("k2", "later")], 1_000);
+    world.slices();
+    expect(world.trees.head(rangeOf("k"), NOW + 3_000)).toEqual(head);
+  });
+});
+
+describe("the index", () => {
+  it("takes effect only when the stored state has reached it", async () => {
+    const world = await saved();
+    world.execute(puts("k2", 5));
+    await world.save();
+    expect(await world.start()).toBe("used");
+    expect(world.executor.revision).toBe(6);
+  });
+
+  it("shows the instance of its update, whatever is executed before the parts are taken", async () => {
+    const world = await World.at();
+    world.execute([put("k1", "1"), ...puts("k2", 5)]);
+    const update = world.executor.savedIndex?.update({ instance: 2, mayGrow: true, changesMin: CHANGES_MIN });
+    world.execute([remove("k1"), put("k2", "later"), put("k3", "new")]);
+    await world.write();
+    await world.storage.state.writeIndex([...(update?.parts ?? []), ...(update?.commit() ?? [])]);
+    expect(await world.start()).toBe("used");
+    world.expectSame();
+  });
+
+  it("leaves no parts behind: of an earlier update, of one that was cut off, or after the history is gone", async () => {
+    const world = await saved();
+    const { length } = await world.parts();
+    await world.batch(puts("k2", 5));
+    expect(await world.parts()).toHaveLength(length + 1);
+    world.writesLeft = 1;
+    await world.batch(puts("k2", 5));
+    expect((await world.parts()).length).toBeGreaterThan(length + 1);
+    await world.start();
+    world.space.refusesSome = true;
+    await world.save();
+    expect(await world.parts()).toHaveLength(length + 1);
+    await world.batch([compact(16)], MINUTE_MS);
+    expect(await world.parts()).toEqual([]);
+  });
+
+  it("is not saved without old versions, while space is scarce, or below level 6", async () => {
+    const [fresh, scarce, old] = [await World.at(), await World.at(), await World.at(5)];
+    scarce.space.refusesSome = true;
+    await fresh.batch(Array.from({ length: 10 }, (_, at) => put(`k${at}`, "")));
+    for (const world of [scarce, old]) await world.batch(puts("k", 10));
+    expect([fresh.written, scarce.written, old.written]).toEqual([[], [], []]);
+    scarce.space.refusesSome = false;
+    await scarce.batch([]);
+    expect(await scarce.start()).toBe("used");
+  });
+
+  it("is not used by a subclass that wants to see every entry", async () => {
+    let changes = 0;
+    class Counting extends KvService {
+      override loadNamed(name: string, value: Uint8Array): void {
+        if (name.startsWith("l")) changes += 1;
+        super.loadNamed(name, value);
+      }
+    }
+    await loadedQuickly({ ...(await saved()).options, service: (state, level) => new Counting(state, level) });
+    expect(changes).toBe(6);
+  });
+});
