@@ -79,7 +79,8 @@ function retentionFault(retention: Retention, level: number): string | null {
 
 /** The level that introduced a type of statement. */
 export function levelOfStatement(type: StatementType): number {
-  if (type === "name" || type === "move") return HARDENING_LEVEL;
+  if (type === "name") return HARDENING_LEVEL;
+  if (type === "move") return HARDENING_LEVEL;
   const definitions: Partial<Record<StatementType, { readonly level: number }>> = SETTINGS;
   return definitions[type]?.level ?? FOUNDING_LEVEL;
 }

@@ -37,7 +37,7 @@ export const LEADER_MOVE_BUGS: readonly Mutation[] = [
   ]),
   unit("a-move-below-level-6", "a MOVE needs level 6", "service/move", [
     "server/service/settings.ts",
-    ' || type === "move"',
+    'if (type === "move") return HARDENING_LEVEL;',
     "",
   ]),
   unit("a-move-where-leaders-take-turns", "leaders in turn cannot be chosen", "service/move", [

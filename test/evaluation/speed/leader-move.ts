@@ -4,7 +4,7 @@
  * The clients stand at each near site in turn, and each figure is the median over the rounds.
  *
  *   npm run bench -- leader-move
- *   npm run bench -- leader-move --clients-at 2 --rounds 1 --mode cft
+ *   npm run bench -- leader-move --clients-at 2 --rounds 1
  *
  * With --sites FILE, the first site should be the far one. --clients-at counts the sites from 0.
  */
@@ -15,7 +15,7 @@ import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { run } from "../../integration/programs.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster, sizeFrom, untilFound } from "../harness/local-cluster.ts";
+import { LocalCluster, untilFound } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { Sites } from "../harness/sites.ts";
 
@@ -86,14 +86,13 @@ function bestMs(cluster: LocalCluster, sites: Sites): number {
 }
 
 async function main(): Promise<void> {
-  const options = numbersFrom({ seconds: 2, rounds: 3 }, ["clients-at", "mode", "replicas"]);
-  const size = sizeFrom(options);
+  const options = numbersFrom({ seconds: 2, rounds: 3 }, ["clients-at"]);
   const all = Sites.chosen() ?? new Sites(TABLE);
-  const near = Array.from({ length: size.replicas - 1 }, (_, at) => at + 1);
+  const near = Array.from({ length: TABLE.length - 1 }, (_, at) => at + 1);
   const findings = new Findings();
   for (const site of options["clients-at"]?.split(",").map(Number) ?? near) {
     const sites = all.withClientsAt(site);
-    const local = { ...size, sites, requestTimeoutMs: TIMEOUT_MS, server: programs.server };
+    const local = { replicas: TABLE.length, sites, requestTimeoutMs: TIMEOUT_MS, server: programs.server };
     await LocalCluster.during(local, async (cluster) => {
       const connecting = Array.from({ length: BUSY_CLIENTS }, () => connect({ cluster: cluster.path }));
       const clients = await Promise.all(connecting);
