@@ -168,10 +168,13 @@ async function scripts(entryPoints: string[]): Promise<Bundles> {
  * goes on with server/launch.sh. For JavaScript, it begins a comment around these commands.
  */
 async function writePrograms(): Promise<void> {
-  const { code } = await transform(readFileSync(join(ROOT, "build/start-program.ts"), "utf8"), { loader: "ts" });
+  const compiled = async (file: string): Promise<string> =>
+    (await transform(readFileSync(join(ROOT, "build", file), "utf8"), { loader: "ts" })).code;
+  const code = await compiled("start-program.ts");
+  const early = await compiled("optimize-early.ts");
   const launch = `":" /*\n${readFileSync(join(ROOT, "server/launch.sh"), "utf8")}*/;\n`;
   writeFileSync(join(DIST, "cli/main.js"), `#!/usr/bin/env node\n${code}`, { mode: 0o755 });
-  writeFileSync(join(DIST, "server/main.js"), `#!/bin/sh\n${launch}${code}`, { mode: 0o755 });
+  writeFileSync(join(DIST, "server/main.js"), `#!/bin/sh\n${launch}${early}${code}`, { mode: 0o755 });
   for (const program of PROGRAMS) chmodSync(join(DIST, program), 0o755);
 }
 
