@@ -135,7 +135,7 @@ export class Vouching implements Listener {
 
   /** The next `tick` has something to say. */
   get hasNews(): boolean {
-    return this.#news.size > 0;
+    return this.#asking.size > 0 && this.#news.size > 0;
   }
 
   #listens(member: ReplicaId): boolean {

@@ -47,6 +47,7 @@ import { TRANSACTION_BUGS } from "./transactions.ts";
 import { TURN_BUGS } from "./turns.ts";
 import { VERIFIER_BUGS } from "./verifier.ts";
 import { VIEW_BUGS } from "./views.ts";
+import { VOTES_WITHOUT_TURN_BUGS } from "./votes-without-turn.ts";
 import { VOTING_BUGS } from "./voting.ts";
 import { VOUCHING_BUGS } from "./vouching.ts";
 import { WATCH_BUGS } from "./watches.ts";
@@ -87,6 +88,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...HASH_TREE_BUGS,
   ...DEPLOYMENT_BUGS,
   ...VOUCHING_BUGS,
+  ...VOTES_WITHOUT_TURN_BUGS,
   ...ONE_ANSWER_BUGS,
   ...STORAGE_BUGS,
   ...SNAPSHOT_BUGS,
