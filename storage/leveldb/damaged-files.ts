@@ -4,18 +4,46 @@
  * - Tables are mapped into memory, so an unreadable part ends the process (SIGBUS).
  * - LevelDB silently skips unreadable writes in its log files.
  */
-import { readdir, readFile } from "node:fs/promises";
+import { closeSync, fstatSync, openSync, read as readWithCallback } from "node:fs";
+import { readdir } from "node:fs/promises";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { isMissing } from "../base/files.ts";
 import { isUnreadable } from "./errors.ts";
 import { fileListIn } from "./file-list.ts";
 import { tableIntact, tableName } from "./tables.ts";
 
 const HOLDS_DATA = /\.(ldb|log|values)$/;
+/** Most tables have almost the same size. */
+const SPARE = 9 / 8;
+
+const readAt = promisify(readWithCallback);
 
 class Damage extends Error {}
 
-/** Describes the damage, or returns null. Only one file is in memory at a time. */
+class FileBuffer {
+  #bytes = Buffer.alloc(0);
+
+  /** The whole file, valid until the next call. It is opened at once, so that the read runs beside the caller's work. */
+  async read(path: string): Promise<Buffer> {
+    const file = openSync(path, "r");
+    try {
+      const { size } = fstatSync(file);
+      if (size >= this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(Math.ceil(size * SPARE) + 1);
+      let length = 0;
+      for (let more = true; more; ) {
+        const { bytesRead } = await readAt(file, this.#bytes, length, this.#bytes.length - length, length);
+        length += bytesRead;
+        more = bytesRead > 0 && length < size;
+      }
+      return this.#bytes.subarray(0, length);
+    } finally {
+      closeSync(file);
+    }
+  }
+}
+
+/** Describes the damage, or returns null. At most two files are in memory at a time. */
 export async function damageIn(directory: string): Promise<string | null> {
   try {
     const names = await namesIn(directory);
@@ -43,12 +71,26 @@ async function namesIn(directory: string): Promise<string[]> {
 }
 
 async function checkTables(directory: string): Promise<void> {
-  for (const table of await tablesOf(directory)) {
+  const tables = [...(await tablesOf(directory))];
+  // The next table is read while one is checked. New memory for each would cost as much as the check.
+  const [even, odd] = [new FileBuffer(), new FileBuffer()];
+  const begin = (at: number): Promise<Buffer | null> | null => {
+    const table = tables[at];
+    const reading = table === undefined ? null : read(directory, tableName(table), at % 2 === 0 ? even : odd);
+    // It may fail before it is awaited.
+    reading?.catch(() => undefined);
+    return reading;
+  };
+  let next = begin(0);
+  for (const [at, table] of tables.entries()) {
     const name = tableName(table);
-    const bytes = await read(directory, name);
+    const bytes = await next;
+    next = begin(at + 1);
     if (bytes && tableIntact(bytes)) continue;
     // A server that runs in this directory may just have taken the table off the file list and deleted it.
     if (!bytes && !(await tablesOf(directory)).has(table)) continue;
+    // Windows cannot move the store while one of its files is open.
+    await next?.catch(() => undefined);
     throw new Damage(bytes ? `a block of ${name} does not match its checksum` : `its file ${name} is missing`);
   }
 }
@@ -61,9 +103,9 @@ async function tablesOf(directory: string): Promise<ReadonlySet<number>> {
 }
 
 /** Null if the file does not exist. */
-async function read(directory: string, name: string): Promise<Buffer | null> {
+async function read(directory: string, name: string, buffer = new FileBuffer()): Promise<Buffer | null> {
   try {
-    return await readFile(join(directory, name));
+    return await buffer.read(join(directory, name));
   } catch (cause) {
     if (isMissing(cause)) return null;
     if (isUnreadable(cause, directory)) throw new Damage(`its file ${name} cannot be read`);

@@ -17,44 +17,48 @@ export function tableName(number: number): string {
   return `${String(number).padStart(6, "0")}.ldb`;
 }
 
+/** Sixteen tables of 256 numbers. Table n has the CRC of a byte that n zeros follow. */
 const CRC_TABLES = crcTables();
 
-function crcTables(): readonly Uint32Array[] {
-  const first = new Uint32Array(256);
+function crcTables(): Int32Array {
+  const tables = new Int32Array(16 * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f6_3b78 : crc >>> 1;
-    first[byte] = crc;
+    tables[byte] = crc;
   }
-  const tables = [first];
-  for (let index = 1; index < 8; index++) {
-    const below = tables[index - 1] as Uint32Array;
-    tables.push(below.map((crc) => (crc >>> 8) ^ (first[crc & 0xff] as number)));
+  for (let at = 256; at < tables.length; at++) {
+    const below = tables[at - 256] as number;
+    tables[at] = (below >>> 8) ^ (tables[below & 0xff] as number);
   }
   return tables;
 }
 
-/** CRC-32C (Castagnoli), by slicing-by-8. */
+/** Of four bytes, the first in the lowest bits, that `zeros` follow. */
+function crcOfWord(word: number, zeros: number): number {
+  const table = 256 * zeros;
+  return (
+    (CRC_TABLES[table + 768 + (word & 0xff)] as number) ^
+    (CRC_TABLES[table + 512 + ((word >>> 8) & 0xff)] as number) ^
+    (CRC_TABLES[table + 256 + ((word >>> 16) & 0xff)] as number) ^
+    (CRC_TABLES[table + (word >>> 24)] as number)
+  );
+}
+
+/** CRC-32C (Castagnoli), by slicing-by-16. A start passes all tables through it. */
 export function crc32c(bytes: Uint8Array): number {
-  type Table = Uint32Array;
-  const [t0, t1, t2, t3, t4, t5, t6, t7] = CRC_TABLES as [Table, Table, Table, Table, Table, Table, Table, Table];
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const { length } = bytes;
+  const view = new DataView(bytes.buffer, bytes.byteOffset, length);
   let crc = -1;
   let at = 0;
-  for (; at + 8 <= bytes.length; at += 8) {
-    crc ^= view.getInt32(at, true);
-    const next = view.getInt32(at + 4, true);
+  for (; at + 16 <= length; at += 16) {
     crc =
-      (t7[crc & 0xff] as number) ^
-      (t6[(crc >>> 8) & 0xff] as number) ^
-      (t5[(crc >>> 16) & 0xff] as number) ^
-      (t4[crc >>> 24] as number) ^
-      (t3[next & 0xff] as number) ^
-      (t2[(next >>> 8) & 0xff] as number) ^
-      (t1[(next >>> 16) & 0xff] as number) ^
-      (t0[next >>> 24] as number);
+      crcOfWord(view.getInt32(at + 12, true), 0) ^
+      crcOfWord(view.getInt32(at + 8, true), 4) ^
+      crcOfWord(view.getInt32(at + 4, true), 8) ^
+      crcOfWord(view.getInt32(at, true) ^ crc, 12);
   }
-  for (; at < bytes.length; at++) crc = (crc >>> 8) ^ (t0[(crc ^ (bytes[at] as number)) & 0xff] as number);
+  for (; at < length; at++) crc = (crc >>> 8) ^ (CRC_TABLES[(crc ^ (bytes[at] as number)) & 0xff] as number);
   return ~crc >>> 0;
 }
 
