@@ -10,6 +10,7 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
   ["leader-move", ["speed/leader-move.ts", "a put after the move that kv status suggests, and the pause of a move"]],
   ["etcd-api", ["etcd/etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],
+  ["etcd-range", ["etcd/etcd-range.ts", "the CPU time of a list of 300 MB, on kv etcd and on etcd itself"]],
   ["against", ["speed/against.ts", "puts beside those of another commit, or of the released package"]],
   [
     "lone-put",

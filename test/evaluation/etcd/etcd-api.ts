@@ -7,22 +7,16 @@
  *
  * The table is Markdown, for docs/performance.md.
  */
-import { type ChildProcess, spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
-import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
 import { median } from "../../../cli/bench/report.ts";
 import { programCommand } from "../../../cli/local/replica-process.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
-import { programsIn } from "../harness/programs.ts";
-import { EtcdCluster, findEtcd } from "./etcd-cluster.ts";
+import { findEtcd } from "./etcd-cluster.ts";
 import { type EtcdLoad, loadFromNode } from "./etcd-load.ts";
+import { cpuOf, type System, startApiServer, startEtcd } from "./api-systems.ts";
 
 const MINUTES_MAX = 10;
-const REQUEST_TIMEOUT_MS = 2_000;
-const REPLICAS = 4;
 const WATCHES = 10;
 const KEYS = Array.from({ length: 10_000 }, (_, at) => `bench/${String(at).padStart(8, "0")}`);
 const WORKLOADS = [
@@ -38,14 +32,6 @@ const WORKLOADS = [
   { operation: "put", clients: 1, connections: 1, watches: 0, text: "1 client, puts" },
   { operation: "get", clients: 1, connections: 1, watches: 0, text: "1 client, linearizable reads" },
 ] as const;
-
-interface System {
-  readonly name: string;
-  readonly urls: readonly string[];
-  /** The processes of the system, without the one that makes the load. */
-  readonly pids: readonly number[];
-  close(): Promise<void>;
-}
 
 interface Figures {
   readonly opsPerSecond: number;
@@ -123,47 +109,8 @@ async function startWatches(urls: readonly string[], count: number) {
   };
 }
 
-function cpuOf(pid: number): number {
-  return cpuUsOfStat(readFileSync(`/proc/${pid}/stat`, "latin1")) ?? Number.NaN;
-}
-
 function whole(value: number): string {
   return Math.round(value).toLocaleString("en-US");
-}
-
-async function startEtcd(programs: ReturnType<typeof findEtcd>): Promise<System> {
-  const cluster = await EtcdCluster.start(programs);
-  const { urls, pids } = cluster;
-  return { name: `etcd ${programs.version}, 3 members`, urls, pids, close: () => cluster.close() };
-}
-
-async function startApiServer(): Promise<System> {
-  const { server, kv } = programsIn("dist");
-  const cluster = await LocalCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
-  const args = [fileURLToPath(kv), "--cluster", cluster.path, "etcd", "--listen", "127.0.0.1:0"];
-  const apiServer = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "inherit"] });
-  const atExit = (): void => void apiServer.kill("SIGKILL");
-  process.once("exit", atExit);
-  const url = await readyUrl(apiServer);
-  return {
-    name: `kv etcd, ${REPLICAS} replicas`,
-    urls: [url],
-    pids: [apiServer.pid ?? 0, ...cluster.ids.map((id) => cluster.pid(id))],
-    async close() {
-      process.off("exit", atExit);
-      apiServer.kill("SIGKILL");
-      await cluster.close();
-    },
-  };
-}
-
-async function readyUrl({ stdout }: ChildProcess): Promise<string> {
-  if (stdout) {
-    for await (const line of createInterface({ input: stdout })) {
-      if (line.startsWith("ready ")) return line.slice("ready ".length);
-    }
-  }
-  throw new Error("kv etcd did not start");
 }
 
 await evaluate("etcd-api", MINUTES_MAX, main);
