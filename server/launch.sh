@@ -51,7 +51,7 @@ case ${QUORATE_HEAP_MIB:+chosen}$NODE_OPTIONS in
 esac
 
 # For glibc's allocator, which keeps what a fetched state took for a while otherwise (about 100 MB of 200 MB of state).
-export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=262144 MALLOC_TRIM_THRESHOLD_=1048576
+export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=327680 MALLOC_TRIM_THRESHOLD_=1048576
 # Node.js raises the soft limit of open files to the hard one; root may raise that as well.
 case $(ulimit -H -n) in '' | ?????* | unlimited) ;; *) ulimit -n 65536 2>/dev/null ;; esac
 # V8 counts the buffers of requests and values as part of its heap. The heap of a replica with few keys is small, so 20 MiB of large values

@@ -8,13 +8,13 @@ import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import {
-  encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
   type StoreResultOf,
 } from "../../protocol/store/store-commands.ts";
 import { codeOf, compacted, futureRevision, timedOut } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
+import { together } from "./together.ts";
 
 interface Store {
   readonly revision: number;
@@ -134,8 +134,4 @@ export class Compaction {
       close();
     }
   }
-}
-
-function together(...commands: readonly StoreCommand[]): StoreCommand {
-  return { type: "txn", conditions: [], success: commands.map(encodeStoreCommand), failure: [] };
 }

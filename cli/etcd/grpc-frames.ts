@@ -4,10 +4,11 @@ import { EtcdError, status } from "./errors.ts";
 
 const HEAD_BYTES = 5;
 
-export function frameOf(message: Uint8Array): Buffer {
+/** If the message goes on in `rest`, the result is only the start of the frame. */
+export function frameOf(message: Uint8Array, rest: readonly Uint8Array[] = []): Buffer {
   const frame = Buffer.allocUnsafe(HEAD_BYTES + message.length);
   frame[0] = 0;
-  frame.writeUInt32BE(message.length, 1);
+  frame.writeUInt32BE(rest.reduce((sum, { length }) => sum + length, message.length), 1);
   frame.set(message, HEAD_BYTES);
   return frame;
 }

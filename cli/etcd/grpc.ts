@@ -4,6 +4,7 @@ import type { Type } from "protobufjs";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { addressOf, type Call } from "./calls.ts";
 import { drained } from "./drained.ts";
+import { partsOf } from "./encoded-entries.ts";
 import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";
 import { FrameReader, frameOf } from "./grpc-frames.ts";
 import { type Route, type Routes, routeOf } from "./routes.ts";
@@ -86,7 +87,10 @@ class GrpcCall implements Call {
   #write({ response }: Route, answer: object): boolean {
     if (this.#isOver) return true;
     if (!this.#stream.headersSent) this.#stream.respond(HEADERS, { waitForTrailers: true });
-    return this.#stream.write(frameOf(response.encode(answer).finish()));
+    const [start, ...rest] = partsOf(response, answer);
+    let hasRoom = this.#stream.write(frameOf(start, rest));
+    for (const part of rest) hasRoom = this.#stream.write(part);
+    return hasRoom;
   }
 
   #onlyMessage(): Promise<Buffer> {

@@ -1,4 +1,5 @@
 /** Converts between etcd's messages and their JSON form. A number is read with all its digits, or refused. */
+import { partsOf } from "./encoded-entries.ts";
 import type { Field, Type } from "protobufjs";
 import { fromJson } from "protobufjs/ext/protojson.js";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -87,7 +88,7 @@ function isBase64(text: string): boolean {
 
 /** etcd's form: 64-bit numbers are strings, bytes are base64, and fields with the value 0 are left out. */
 export function jsonOf(type: Type, message: object): object {
-  const decoded = type.decode(type.encode(message).finish());
+  const decoded = type.decode(Buffer.concat(partsOf(type, message)));
   return withoutZeros(type.toObject(decoded, { longs: String, enums: String, bytes: String }), type);
 }
 

@@ -39,7 +39,7 @@ function fitted(bound: Uint8Array): Uint8Array | null {
 }
 
 /** The range of this one key. */
-export function only(key: Uint8Array): Bounds {
+export function only(key: Uint8Array): Bounds & { readonly to: Uint8Array } {
   const to = new Uint8Array(key.length + 1);
   to.set(key);
   return { from: key, to };

@@ -5,11 +5,11 @@
 import type Long from "long";
 import {
   decodeStoreResult,
-  encodeStoreCommand,
   type StoreCommand,
   type StoreResult,
 } from "../../protocol/store/store-commands.ts";
 import type { StreamCall } from "./calls.ts";
+import type { WithEncodedEntries } from "./encoded-entries.ts";
 import { codeOf } from "./errors.ts";
 import { boundsOf } from "./key-range.ts";
 import type {
@@ -37,23 +37,27 @@ import {
   rangeOperation,
   revisionOf,
 } from "./operations.ts";
+import { PlainRanges } from "./plain-ranges.ts";
+import { together } from "./together.ts";
 import { as, type ReadOptions, type Store } from "./store.ts";
 import { executeTransaction } from "./transaction.ts";
 
 export class KvService {
   readonly #store: Store;
+  readonly #plainRanges: PlainRanges;
 
   constructor(store: Store) {
     this.#store = store;
+    this.#plainRanges = new PlainRanges(store);
   }
 
-  async range(request: RangeRequest): Promise<RangeResponse> {
+  async range(request: RangeRequest): Promise<RangeResponse & WithEncodedEntries> {
     const asked = readRevisionOf(request.revision);
     this.#store.compaction.requireKept(asked);
     const { serializable } = request;
     if (asked === 0 && !serializable) await this.#store.compaction.beforeRead();
     const [{ revision, fields }, newest] = await Promise.all([
-      this.#execute(rangeOperation(request), { serializable }),
+      isPlainRange(request) ? this.#plainRanges.read(request) : this.#execute(rangeOperation(request), { serializable }),
       asked > 0 ? this.#store.history({ serializable }) : null,
     ]);
     // Many clients watch from the header's revision after a read, and would miss changes if it were newer than the
@@ -158,7 +162,7 @@ export class KvService {
     const command: StoreCommand =
       first && more.length === 0
         ? first
-        : { type: "txn", conditions: [], success: commands.map(encodeStoreCommand), failure: [] };
+        : together(...commands);
     const result = await (changes ? store.write(command) : store.read(command, options));
     const results: readonly StoreResult[] = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const revision = revisionOf(result);

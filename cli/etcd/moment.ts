@@ -50,20 +50,22 @@ export class AtRevision implements Moment {
 
   async entries(wanted: Wanted, first: StoreResultOf<"pageAt">): Promise<readonly StoreEntry[]> {
     if (first.next === null || first.entries.length >= wanted.limit) return first.entries;
-    const entries = [...first.entries];
-    const { from, to } = wanted.bounds;
-    let next: Uint8Array | null = first.next;
-    while (next !== null && entries.length < wanted.limit) {
-      const bounds = wanted.reverse ? { from, to: next } : { from: next, to };
-      const page: StoreResultOf<"pageAt"> = await this.#page({
-        ...wanted,
-        bounds,
-        limit: wanted.limit - entries.length,
-      });
-      for (const entry of page.entries) entries.push(entry);
-      next = page.next;
-    }
+    const entries: StoreEntry[] = [];
+    for await (const page of this.pages(wanted, first)) for (const entry of page.entries) entries.push(entry);
     return entries;
+  }
+
+  /** `first`, and the pages after it up to the limit. */
+  async *pages(wanted: Wanted, first: StoreResultOf<"pageAt">): AsyncGenerator<StoreResultOf<"pageAt">> {
+    const { from, to } = wanted.bounds;
+    let { limit } = wanted;
+    for (let page = first; ; ) {
+      yield page;
+      const { next } = page;
+      limit -= page.entries.length;
+      if (next === null || limit <= 0) return;
+      page = await this.#page({ ...wanted, bounds: wanted.reverse ? { from, to: next } : { from: next, to }, limit });
+    }
   }
 
   async count({ to }: Bounds, first: StoreResultOf<"counted">): Promise<number> {

@@ -420,7 +420,7 @@ export class Executor {
         return null;
       }
       const refusal = this.#refusalFor(rights, command);
-      const result = refusal ?? this.#service.query(command);
+      const result = refusal ?? this.#state.reading(() => this.#service.query(command));
       if (refusal === null) this.#queryCost += this.#service.queryCost ?? 0;
       if (result === null) return null;
       if (results.length > 0 && result.length > replyBytesLeft(bytes, 1)) {

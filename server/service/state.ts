@@ -25,6 +25,7 @@ export const META_SPACE = "m";
 export const SINCE_ENTRY = "msince";
 
 const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
+const CACHED_PER_READ_MAX = 4;
 
 /** Null deletes the key. */
 export type Changes = ReadonlyMap<string, Uint8Array | null>;
@@ -36,6 +37,7 @@ export class ReplicatedState {
   /** Taken but not yet synced, oldest first. */
   readonly #inFlight: Map<string, Uint8Array | null>[] = [];
   readonly #arena = new Arena();
+  #cachedLeft = Number.POSITIVE_INFINITY;
 
   /** The service may have a second cache of this size. */
   readonly cacheBytesMax: number;
@@ -56,8 +58,21 @@ export class ReplicatedState {
     const cached = this.#cache.get(key);
     if (cached) return cached;
     const stored = this.#stored.get(key);
-    if (stored) this.#cache.set(key, stored);
+    if (stored && this.#cachedLeft-- > 0) this.#cache.set(key, stored);
     return stored;
+  }
+
+  /**
+   * Runs one read command. Only the first values that it takes from the disk enter the cache, so a large range does not
+   * displace what is read often. A small one is cached after a few reads.
+   */
+  reading<T>(read: () => T): T {
+    this.#cachedLeft = CACHED_PER_READ_MAX;
+    try {
+      return read();
+    } finally {
+      this.#cachedLeft = Number.POSITIVE_INFINITY;
+    }
   }
 
   set(key: string, value: Uint8Array): void {

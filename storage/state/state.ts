@@ -190,7 +190,7 @@ export class StoredState implements StateStore {
   }
 
   get(key: string): Uint8Array | undefined {
-    const bytes = entryKey(key);
+    const bytes = reusedEntryKey(key);
     const stored = this.#store.get(bytes);
     return stored && this.#open(bytes, stored);
   }

@@ -190,7 +190,8 @@ export class Reads {
   #entry(key: string, version: Version, value: Uint8Array | null): StoreEntry {
     const { createRevision, modRevision, version: count, lease } = version;
     this.#stamps?.push(wireStamp(version.stamp?.()));
-    return { key: bytesOf(key), value, createRevision, modRevision, version: count, lease: bytesOf(lease) };
+    const leaseBytes = lease === "" ? EMPTY : bytesOf(lease);
+    return { key: bytesOf(key), value, createRevision, modRevision, version: count, lease: leaseBytes };
   }
 
   #change({ key, revision, version }: StoredChange, keysOnly: boolean): WireChange {

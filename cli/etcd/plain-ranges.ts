@@ -1,0 +1,73 @@
+/**
+ * Answers the ranges that the store can page (`isPlainRange`), which may have hundreds of megabytes. Every page and
+ * every count is a read like any other.
+ *
+ * Each answer with a limit also counts the rest of the range. A client that goes on after the last key, at the same
+ * revision, gets its count from the answer before: the keys at a revision never change.
+ */
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
+import { encodeEntries, type WithEncodedEntries } from "./encoded-entries.ts";
+import { type Bounds, boundsOf, only } from "./key-range.ts";
+import type { RangeRequest, RangeResponse } from "./messages.ts";
+import { AtRevision, pageCommand } from "./moment.ts";
+import { readRevisionOf } from "./numbers.ts";
+import { limitOf } from "./operations.ts";
+import { together } from "./together.ts";
+import { as, type Store } from "./store.ts";
+
+/** One for each list that is under way. */
+const COUNTS_MAX = 1_024;
+
+interface Answer {
+  readonly revision: number;
+  readonly fields: Omit<RangeResponse, "header"> & WithEncodedEntries;
+}
+
+export class PlainRanges {
+  readonly #store: Store;
+  /** By `nameOf`, the oldest first. Only counts that a quorum backs. */
+  readonly #counts = new Map<string, number>();
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** @throws EtcdError, QuorateError */
+  async read(request: RangeRequest): Promise<Answer> {
+    const { serializable, keys_only: keysOnly } = request;
+    const asked = readRevisionOf(request.revision);
+    const bounds = boundsOf(request);
+    const wanted = { bounds, limit: limitOf(request), reverse: false, keysOnly };
+    const known = this.#counts.get(nameOf(bounds, asked));
+    const page = pageCommand(wanted, asked);
+    const counts = known === undefined && wanted.limit < Number.POSITIVE_INFINITY;
+    const command = counts ? together(page, { type: "count", ...bounds, revision: asked }) : page;
+    const result = await this.#store.read(command, { serializable });
+    const results = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
+    const first = as("pageAt", results[0]);
+    const { revision } = first;
+    const state = new AtRevision(this.#store, revision, { serializable });
+    const encodedEntries: Uint8Array[] = [];
+    let length = 0;
+    let last = first;
+    for await (last of state.pages(wanted, first)) {
+      if (last.entries.length > 0) encodedEntries.push(encodeEntries(last.entries));
+      length += last.entries.length;
+    }
+    const count = last.next === null ? length : (known ?? (await state.count(bounds, as("counted", results[1]))));
+    const more = count > length;
+    const lastKey = last.entries.at(-1)?.key;
+    if (more && lastKey && !serializable) this.#keep(nameOf({ from: only(lastKey).to, to: bounds.to }, revision), count - length);
+    return { revision, fields: { kvs: [], encodedEntries, more, count } };
+  }
+
+  #keep(name: string, count: number): void {
+    this.#counts.set(name, count);
+    if (this.#counts.size > COUNTS_MAX) this.#counts.delete(this.#counts.keys().next().value as string);
+  }
+}
+
+function nameOf({ from, to }: Bounds, revision: number): string {
+  return `${revision} ${from.length} ${latin1(from)}${to === null ? "" : ` ${latin1(to)}`}`;
+}
