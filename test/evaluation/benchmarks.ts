@@ -17,6 +17,7 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
     ["speed/lone-put.ts", "the latency of one client in the first seconds and when warm, beside a yardstick"],
   ],
   ["transfer-against", ["speed/transfer-against.ts", "the rate of a state transfer beside that of another commit"]],
+  ["idle", ["speed/idle.ts", "the CPU time of an idle replica beside that of another commit"]],
   ["modes", ["speed/modes.ts", "crash mode beside the normal mode, for f = 1 to 3"]],
   ["reads", ["speed/reads.ts", "unordered gets beside ordered ones"]],
   ["mirror", ["speed/mirror.ts", "proven reads from a mirror and through nginx, and what they cost the replicas"]],
