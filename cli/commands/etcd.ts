@@ -119,7 +119,8 @@ async function serve(kv: BytesKv, options: ApiServerOptions, io: Io, asked: Abor
     const message = `the cluster is below level ${STORE_LEVEL}, which etcd's API needs; raise it with kv view upgrade`;
     throw new QuorateError("LEVEL_TOO_LOW", message, { needed: STORE_LEVEL });
   }
-  const { serveEtcd } = await loadEtcd();
+  const { serveEtcd, collectLessOften } = await loadEtcd();
+  collectLessOften();
   const apiServer = await serveEtcd(kv, options).catch((error: unknown) => {
     throw listenError(error, options);
   });

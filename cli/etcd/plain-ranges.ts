@@ -7,6 +7,7 @@
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
+import { Garbage } from "../../server/replica/garbage.ts";
 import { encodeEntries, type WithEncodedEntries } from "./encoded-entries.ts";
 import { type Bounds, boundsOf, only } from "./key-range.ts";
 import type { RangeRequest, RangeResponse } from "./messages.ts";
@@ -26,6 +27,7 @@ interface Answer {
 
 export class PlainRanges {
   readonly #store: Store;
+  readonly #garbage = new Garbage();
   /** By `nameOf`, the oldest first. Only counts that a quorum backs. */
   readonly #counts = new Map<string, number>();
 
@@ -52,7 +54,9 @@ export class PlainRanges {
     let length = 0;
     let last = first;
     for await (last of state.pages(wanted, first)) {
-      if (last.entries.length > 0) encodedEntries.push(encodeEntries(last.entries));
+      const encoded = encodeEntries(last.entries);
+      if (encoded.length > 0) encodedEntries.push(encoded);
+      this.#garbage.read(encoded.length);
       length += last.entries.length;
     }
     const count = last.next === null ? length : (known ?? (await state.count(bounds, as("counted", results[1]))));

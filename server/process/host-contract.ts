@@ -85,7 +85,7 @@ export interface HostParts {
   /** Default: the heap counts as large enough. */
   readonly heap?: Pick<Heap, "guard" | "require" | "alarm" | "unwrittenBytesMax" | "cacheBytesMax">;
   /** Default: V8 alone decides when to collect garbage. */
-  readonly garbage?: Pick<Garbage, "passed" | "collect">;
+  readonly garbage?: Pick<Garbage, "passed" | "read" | "collect">;
   /** Lets the caller observe each replica before it runs. */
   readonly incarnated?: (replica: Driver, executor: Executor) => void;
 }

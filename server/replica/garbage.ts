@@ -1,26 +1,44 @@
 /**
  * Collects garbage early while the replica fetches or loads a state, or is far behind. V8 alone would let received
  * messages and the data of verification pile up to the heap's limit. Clients hardly notice: the others answer them.
+ *
+ * Large reads need it too. Their buffers live outside the heap and hardly fill its young generation, so V8 would free
+ * them only in full collections, several times a second.
  */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
 /** Bytes of received messages between two collections. */
 const BYTES = 64 * 1024 * 1024;
+/** Bytes of large results between two collections of the young generation. Each byte is in three to five buffers. */
+const READ_BYTES = 4 * 1024 * 1024;
+const LARGE_BYTES_MIN = 64 * 1024;
+
+type Collect = (options?: { readonly type: "minor" }) => void;
 
 export class Garbage {
-  readonly #collect: () => void;
+  readonly #collect: Collect;
   #bytes = 0;
+  #readBytes = 0;
 
   constructor() {
     setFlagsFromString("--expose-gc");
-    this.#collect = runInNewContext("gc") as () => void;
+    this.#collect = runInNewContext("gc") as Collect;
     setFlagsFromString("--no-expose-gc");
   }
 
   passed(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes >= BYTES) this.collect();
+  }
+
+  /** A read had a result of this size. */
+  read(bytes: number): void {
+    if (bytes < LARGE_BYTES_MIN) return;
+    this.#readBytes += bytes;
+    if (this.#readBytes < READ_BYTES) return;
+    this.#readBytes = 0;
+    this.#collect({ type: "minor" });
   }
 
   collect(): void {

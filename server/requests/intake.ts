@@ -60,6 +60,8 @@ export interface IntakeParts {
   readonly verifier: Verifier;
   readonly openIntakeStage: OpenIntakeStage;
   readonly observer: Pick<DriverObserver, "clientFault">;
+  /** Is told the size of each read's result (server/replica/garbage.ts). */
+  readonly garbage?: { read(bytes: number): void } | undefined;
 }
 
 /** The answer to a `sign` request, and the cost of the work behind it. A null result means NOT_READY. */
@@ -375,6 +377,7 @@ export class Intake {
         result,
         replier: signed ? EVERYBODY : envelope.replier,
       });
+      this.#parts.garbage?.read(result.length);
     }
     const workCost = signed?.cost ?? (answersReads ? executor.queryCost : 0);
     const cost = requestCost(answer?.result?.length ?? 0, 0) + workCost;
