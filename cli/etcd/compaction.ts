@@ -7,11 +7,7 @@ import { refusal } from "../../client/base/results.ts";
 import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
-import {
-  type StoreCommand,
-  type StoreResult,
-  type StoreResultOf,
-} from "../../protocol/store/store-commands.ts";
+import type { StoreCommand, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { codeOf, compacted, futureRevision, timedOut } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
 import { together } from "./together.ts";

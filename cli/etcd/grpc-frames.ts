@@ -8,7 +8,10 @@ const HEAD_BYTES = 5;
 export function frameOf(message: Uint8Array, rest: readonly Uint8Array[] = []): Buffer {
   const frame = Buffer.allocUnsafe(HEAD_BYTES + message.length);
   frame[0] = 0;
-  frame.writeUInt32BE(rest.reduce((sum, { length }) => sum + length, message.length), 1);
+  frame.writeUInt32BE(
+    rest.reduce((sum, { length }) => sum + length, message.length),
+    1,
+  );
   frame.set(message, HEAD_BYTES);
   return frame;
 }

@@ -1,10 +1,11 @@
 /** Converts between etcd's messages and their JSON form. A number is read with all its digits, or refused. */
-import { partsOf } from "./encoded-entries.ts";
+
 import type { Field, Type } from "protobufjs";
 import { fromJson } from "protobufjs/ext/protojson.js";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import { JsonObjects } from "../input/json-objects.ts";
+import { partsOf } from "./encoded-entries.ts";
 import { EtcdError, status, tooLarge } from "./errors.ts";
 
 /** Leaves space for base64, which adds a third. */

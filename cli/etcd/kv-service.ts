@@ -3,11 +3,7 @@
  * above 256 KiB or 10,000 keys take more.
  */
 import type Long from "long";
-import {
-  decodeStoreResult,
-  type StoreCommand,
-  type StoreResult,
-} from "../../protocol/store/store-commands.ts";
+import { decodeStoreResult, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
 import type { StreamCall } from "./calls.ts";
 import type { WithEncodedEntries } from "./encoded-entries.ts";
 import { codeOf } from "./errors.ts";
@@ -38,8 +34,8 @@ import {
   revisionOf,
 } from "./operations.ts";
 import { PlainRanges } from "./plain-ranges.ts";
-import { together } from "./together.ts";
 import { as, type ReadOptions, type Store } from "./store.ts";
+import { together } from "./together.ts";
 import { executeTransaction } from "./transaction.ts";
 
 export class KvService {
@@ -57,7 +53,9 @@ export class KvService {
     const { serializable } = request;
     if (asked === 0 && !serializable) await this.#store.compaction.beforeRead();
     const [{ revision, fields }, newest] = await Promise.all([
-      isPlainRange(request) ? this.#plainRanges.read(request) : this.#execute(rangeOperation(request), { serializable }),
+      isPlainRange(request)
+        ? this.#plainRanges.read(request)
+        : this.#execute(rangeOperation(request), { serializable }),
       asked > 0 ? this.#store.history({ serializable }) : null,
     ]);
     // Many clients watch from the header's revision after a read, and would miss changes if it were newer than the
@@ -159,10 +157,7 @@ export class KvService {
   ): Promise<{ readonly revision: number; readonly fields: Omit<R, "header"> }> {
     const store = this.#store;
     const [first, ...more] = commands;
-    const command: StoreCommand =
-      first && more.length === 0
-        ? first
-        : together(...commands);
+    const command: StoreCommand = first && more.length === 0 ? first : together(...commands);
     const result = await (changes ? store.write(command) : store.read(command, options));
     const results: readonly StoreResult[] = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const revision = revisionOf(result);

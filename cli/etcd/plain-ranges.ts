@@ -14,8 +14,8 @@ import type { RangeRequest, RangeResponse } from "./messages.ts";
 import { AtRevision, pageCommand } from "./moment.ts";
 import { readRevisionOf } from "./numbers.ts";
 import { limitOf } from "./operations.ts";
-import { together } from "./together.ts";
 import { as, type Store } from "./store.ts";
+import { together } from "./together.ts";
 
 /** One for each list that is under way. */
 const COUNTS_MAX = 1_024;
@@ -62,7 +62,8 @@ export class PlainRanges {
     const count = last.next === null ? length : (known ?? (await state.count(bounds, as("counted", results[1]))));
     const more = count > length;
     const lastKey = last.entries.at(-1)?.key;
-    if (more && lastKey && !serializable) this.#keep(nameOf({ from: only(lastKey).to, to: bounds.to }, revision), count - length);
+    if (more && lastKey && !serializable)
+      this.#keep(nameOf({ from: only(lastKey).to, to: bounds.to }, revision), count - length);
     return { revision, fields: { kvs: [], encodedEntries, more, count } };
   }
 

@@ -21,7 +21,7 @@ export interface MonitorParts {
   readonly host: HostView;
   readonly founding: FoundingWatch;
   readonly voters: Voters;
-  readonly evidence: Pick<EvidenceFiles, "look">;
+  readonly evidence: Pick<EvidenceFiles, "look" | "alarm">;
   readonly config: Pick<ServerConfig, "dataDir" | "diskReserveBytes">;
   readonly logger: DriverLogger;
 }
@@ -86,7 +86,7 @@ export class Monitor {
     this.#catchingUp.look(replica ? recovery : null);
     replica?.archive.lookAtSpace(this.#host.diskLow);
     void this.#lookAtStores();
-    void this.#evidence.look();
+    if (this.#evidence.alarm) void this.#evidence.look();
   }
 
   async #lookAtDisk(): Promise<void> {

@@ -99,6 +99,7 @@ export class Voters {
     this.#alarm = isOdd ? (this.#alarm ?? { code: "CLUSTER_MISMATCH", detail: OTHER_FILE, sinceMs: Date.now() }) : null;
     const replica = stage.type === "replica" ? stage.replica : null;
     this.#stuck = this.#isStuck(replica?.core.state ?? null, nowMs);
+    const voted = this.#told;
     this.#told = this.#hindrance(stage) === null;
     if (stage.type !== "replica" && stage.type !== "transfer") return;
     const { links } = stage;
@@ -106,13 +107,17 @@ export class Voters {
     this.roundTrips.keepOnly(links.connected());
     const place = replica?.place() ?? { view: 0, regency: 0 };
     const payload = encodeMessage({ type: "HEALTH", ...place, votes: this.#told, genesis: this.#genesis });
+    // A HEALTH that only repeats "I vote" leaves with the next STATUS, and so wakes nobody.
+    let isUrgent = !voted || !this.#told;
     for (const peer of links.connected()) {
       if (links.knows(peer, "HEALTH")) links.send(peer, payload);
       if (!links.knows(peer, "TIMING")) continue;
       const nonce = this.roundTrips.probe(peer);
-      if (nonce !== null) links.send(peer, encodeMessage({ type: "TIMING", ...place, nonce, echo: false }));
+      if (nonce === null) continue;
+      links.send(peer, encodeMessage({ type: "TIMING", ...place, nonce, echo: false }));
+      isUrgent = true;
     }
-    links.flush();
+    if (isUrgent) links.flush();
   }
 
   /** A replica that abstains after a crash counts as voting: one decision or leader change ends that. */

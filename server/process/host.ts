@@ -185,12 +185,14 @@ export class Host implements HostView {
     const stage = this.#stage;
     if (stage.type !== "replica") return;
     // An operator ends the alarm OTHER_HISTORY by deleting a file in `aside/`. If that cannot be read, the alarm stays.
-    await stage.storage.keptHistory().then(
-      (kept) => {
-        this.#lasting.keptHistory = kept;
-      },
-      () => undefined,
-    );
+    if (this.#lasting.keepsOtherHistory) {
+      await stage.storage.keptHistory().then(
+        (kept) => {
+          this.#lasting.keptHistory = kept;
+        },
+        () => undefined,
+      );
+    }
     const store = await stage.storage.lost();
     if (store === null || this.#stage !== stage) return;
     const why = `the files of the ${store} store are not where they were opened any more`;

@@ -164,6 +164,7 @@ function driverOf(
   const cluster: Cluster = { ...parts.cluster, view };
   const replica: Driver = new Driver({
     hooks: parts.hooks ?? new RequestHooks({ logger }),
+    garbage: parts.garbage,
     cluster,
     views,
     self,

@@ -21,8 +21,10 @@ import type { OtherHistory } from "../recovery/other-histories.ts";
 import type { OpenIntakeStage } from "../requests/intake-stage/contract.ts";
 import type { RequestHooks } from "../requests/request-hooks.ts";
 import type { Executor } from "../service/executor.ts";
+import type { Garbage } from "./garbage.ts";
 
 export interface ReplicaParts {
+  readonly garbage?: Pick<Garbage, "read"> | undefined;
   /** With the view that the replica is in. */
   readonly cluster: Cluster;
   readonly views: Views;

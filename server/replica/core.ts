@@ -39,6 +39,12 @@ import type { OtherHistory } from "../recovery/other-histories.ts";
 import { ProvenEnd } from "./proven-end.ts";
 
 const TIMERS_INTERVAL_US = 50_000;
+/**
+ * After this time without work, a replica leaves out every second STATUS. All releases count a member as alive for four
+ * intervals.
+ */
+const IDLE_AFTER_US = 3_000_000;
+const IDLE_INTERVALS = 2;
 
 export interface CoreState {
   readonly view: number;
@@ -81,6 +87,10 @@ export class Core {
   readonly #provenEnd: ProvenEnd;
   #statusAtUs = Number.NEGATIVE_INFINITY;
   #statusInstance = 0;
+  /** The last STATUS, whose signature is used again while nothing changes. */
+  #lastStatus: MessageOf<"STATUS"> | null = null;
+  /** When a tick last found work. */
+  #busyUs = Number.POSITIVE_INFINITY;
   #timersAtUs = 0;
   #stepping = false;
   #stopped = false;
@@ -418,9 +428,10 @@ export class Core {
 
   #tick(): void {
     const { nowUs, options } = this.#context;
-    const intervalUs = options.statusIntervalMs * 1000;
-    const due = nowUs - this.#statusAtUs >= intervalUs;
     const untold = this.lastDecided - this.#statusInstance;
+    if (untold > 0 || nowUs < this.#busyUs || this.#waiting || this.#caution.active) this.#busyUs = nowUs;
+    const intervalUs = options.statusIntervalMs * 1000 * (nowUs - this.#busyUs > IDLE_AFTER_US ? IDLE_INTERVALS : 1);
+    const due = nowUs - this.#statusAtUs >= intervalUs;
     if (due || untold >= STATUS_INSTANCES_MAX || (untold > 0 && this.#ordering.owesAccept)) {
       this.#statusAtUs = nowUs;
       this.#statusInstance = this.lastDecided;
@@ -474,6 +485,10 @@ export class Core {
     // is true and has no other effect (decision 067).
     const everybodyVotes = decided > 0 && this.#context.level() < HARDENING_LEVEL ? 1 : 0;
     const abstainingUntil = Math.max(permission.abstainingUntil, everybodyVotes);
-    return statusMessage(this.#context, { regency: this.#regency.durable, decided, digest, abstainingUntil });
+    const regency = this.#regency.durable;
+    const last = this.#lastStatus;
+    if (last?.digest === digest && last.regency === regency && last.abstainingUntil === abstainingUntil) return last;
+    this.#lastStatus = statusMessage(this.#context, { regency, decided, digest, abstainingUntil });
+    return this.#lastStatus;
   }
 }

@@ -1,4 +1,5 @@
 /** A LevelDB directory as a `BareStore`, without the value files that `SplitStore` adds. */
+import { type Stats, statSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
@@ -15,7 +16,7 @@ import {
   type ReadLimits,
   type StoreName,
 } from "../base/byte-store.ts";
-import { exists, inodeOf, sizeBytes } from "../base/files.ts";
+import { inodeOf, sizeBytes } from "../base/files.ts";
 import { accessError, openError } from "./errors.ts";
 import { copyTables } from "./table-copy.ts";
 
@@ -226,8 +227,9 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
 
   async present(): Promise<boolean> {
     try {
-      const inode = await inodeOf(this.#path);
-      return inode !== null && inode === this.#inode && (await exists(join(this.#path, "CURRENT")));
+      // This runs every second, and the thread pool would cost several times as much. Reads block the event loop, too.
+      const found = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
+      return found(this.#path)?.ino === this.#inode && found(join(this.#path, "CURRENT")) !== undefined;
     } catch {
       // Without an answer from the disk, the files may still exist. The next write will show.
       return true;

@@ -12,9 +12,9 @@ import { createInterface } from "node:readline";
 import { median } from "../../../cli/bench/report.ts";
 import { programCommand } from "../../../cli/local/replica-process.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
+import { cpuOf, type System, startApiServer, startEtcd } from "./api-systems.ts";
 import { findEtcd } from "./etcd-cluster.ts";
 import { type EtcdLoad, loadFromNode } from "./etcd-load.ts";
-import { cpuOf, type System, startApiServer, startEtcd } from "./api-systems.ts";
 
 const MINUTES_MAX = 10;
 const WATCHES = 10;

@@ -9,9 +9,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { comparedInTurn, type Figure, type Rounds, ratioOf } from "../harness/in-turn.ts";
+import { cpuOf, type System, startApiServer, startEtcd } from "./api-systems.ts";
 import { findEtcd } from "./etcd-cluster.ts";
 import { type Data, listKeys, writeKeys } from "./large-range.ts";
-import { cpuOf, type System, startApiServer, startEtcd } from "./api-systems.ts";
 
 const MINUTES_MAX = 15;
 const RATIO_MAX = 3;

@@ -30,7 +30,9 @@ export interface Data {
 }
 
 function keyOf(at: number): Buffer {
-  return Buffer.from(`${PREFIX}namespace-${String(at).padStart(7, "0").slice(0, 4)}/pod-${String(at).padStart(7, "0")}`);
+  return Buffer.from(
+    `${PREFIX}namespace-${String(at).padStart(7, "0").slice(0, 4)}/pod-${String(at).padStart(7, "0")}`,
+  );
 }
 
 export async function writeKeys(url: string, { keys, valueBytes }: Data): Promise<void> {
@@ -81,7 +83,12 @@ function call(session: ClientHttp2Session, name: "Txn" | "Range", message: objec
   const { request, response } = typesOf(METHODS[name] as Method);
   return new Promise((resolve, reject) => {
     const path = `/etcdserverpb.KV/${name}`;
-    const stream = session.request({ ":method": "POST", ":path": path, "content-type": "application/grpc", te: "trailers" });
+    const stream = session.request({
+      ":method": "POST",
+      ":path": path,
+      "content-type": "application/grpc",
+      te: "trailers",
+    });
     const frames = new FrameReader(ANSWER_BYTES_MAX);
     let answer: Buffer | undefined;
     let problem: unknown;

@@ -15,6 +15,7 @@ import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
 import { HASH_TREE_BUGS } from "./hash-trees.ts";
 import { LEADER_MOVE_BUGS } from "./leader-moves.ts";
 import { LEASE_BUGS } from "./leases.ts";
+import { LESS_WORK_BUGS } from "./less-work.ts";
 import { LEVEL_BUGS } from "./levels.ts";
 import { LIVENESS_BUGS } from "./liveness.ts";
 import { LOAD_BUGS } from "./load.ts";
@@ -80,6 +81,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...REMOVED_MEMBER_BUGS,
   ...TIME_BUGS,
   ...LEADER_MOVE_BUGS,
+  ...LESS_WORK_BUGS,
   ...LEASE_BUGS,
   ...ADMINISTRATOR_BUGS,
   ...ADDRESS_BUGS,

@@ -42,7 +42,10 @@ async function main(): Promise<void> {
     for (let round = 0; round < options.rounds; round++)
       rounds.push(await Promise.all(running.map(({ cluster }) => msPerSecond(cluster, options.seconds))));
     for (const [at, { release }] of running.entries())
-      findings.note(`${what}: ${release.name}`, `${median(rounds.map((all) => all[at] as number)).toFixed(2)} ms a second`);
+      findings.note(
+        `${what}: ${release.name}`,
+        `${median(rounds.map((all) => all[at] as number)).toFixed(2)} ms a second`,
+      );
     const ratio = median(rounds.map(([before, now]) => (now as number) / (before as number)));
     findings.require(`${what}: ratio`, `at most ${RATIO_MAX}`, ratio.toFixed(2), ratio <= RATIO_MAX);
   };
@@ -81,7 +84,8 @@ async function msPerSecond(cluster: LocalCluster, seconds: number): Promise<numb
 
 /** Of all threads. `/proc/PID/stat` counts in steps of 10 ms, which is too coarse here. */
 function cpuMsOf(pid: number): number {
-  const nsOf = (thread: string): number => Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "latin1"), 10);
+  const nsOf = (thread: string): number =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "latin1"), 10);
   return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nsOf(thread), 0) / 1e6;
 }
 

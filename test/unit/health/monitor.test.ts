@@ -4,6 +4,7 @@ import { FoundingWatch } from "../../../server/health/founding-watch.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Monitor } from "../../../server/health/monitor.ts";
 import { Voters } from "../../../server/health/voters.ts";
+import type { Alarm } from "../../../server/ports/alarm.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date", "performance"] }));
 afterEach(() => void vi.useRealTimers());
@@ -22,15 +23,17 @@ function monitored() {
   } as unknown as HostView;
   const logger = { info: () => undefined, warn: () => undefined, error: () => undefined };
   const founding = new FoundingWatch(0, () => undefined);
+  const evidence = { alarm: null as Alarm | null, look: vi.fn(async () => undefined) };
   const config = { dataDir: "/", diskReserveBytes: 0 };
   return {
     seen,
     founding,
+    evidence,
     monitor: new Monitor({
       host,
       founding,
       voters: new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "0000" } }),
-      evidence: { look: async () => undefined },
+      evidence,
       config,
       logger,
     }),
@@ -57,5 +60,16 @@ it("looks at the stores every second, and waits for a look that takes long", asy
   seen.stores[0]?.();
   await vi.advanceTimersByTimeAsync(1_000);
   expect(seen.stores).toHaveLength(2);
+  monitor.close();
+});
+
+it("reads the folder of evidence at the start, and every second while there is evidence", async () => {
+  const { evidence, monitor } = monitored();
+  await monitor.start();
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect(evidence.look).toHaveBeenCalledTimes(1);
+  evidence.alarm = { code: "CONTRADICTION", detail: "", sinceMs: 0 };
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect(evidence.look).toHaveBeenCalledTimes(4);
   monitor.close();
 });

@@ -1,5 +1,5 @@
 /** Who counts as a voter for /readyz. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { decodeMessage, encodeMessage } from "../../../protocol/ordering/messages.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Voters } from "../../../server/health/voters.ts";
@@ -15,7 +15,7 @@ function watched() {
     connected: () => [1, 2, OLD],
     knows: (peer: number, type: string) => peer === 1 || (peer === 2 && type === "HEALTH"),
     send: (peer: number, payload: Uint8Array) => sent.push([peer, decodeMessage(payload)]),
-    flush: () => undefined,
+    flush: vi.fn(),
   } as unknown as Links;
   const state = {
     heard: true,
@@ -39,7 +39,7 @@ function watched() {
   const hear = (from: number, votes: boolean, genesis = GENESIS): boolean =>
     voters.received(from, encodeMessage({ type: "HEALTH", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, votes, genesis }));
   const voting = (): number[] => [1, 2, OLD, 4].filter((peer) => voters.votes(peer, links));
-  return { voters, state, replica, sent, pass, hear, voting };
+  return { voters, links, state, replica, sent, pass, hear, voting };
 }
 
 test("a replica votes once it has told the others, and tells them when it cannot", () => {
@@ -109,4 +109,17 @@ test("members with another cluster file do not count, and it takes a correct one
   expect(voters.alarm?.code).toBe("CLUSTER_MISMATCH");
   pass(10);
   expect(voters.alarm).toBeNull();
+});
+
+test("news and probes leave at once, and a repeated HEALTH waits for the next STATUS", () => {
+  const { voters, links, replica, pass } = watched();
+  const probe = vi.spyOn(voters.roundTrips, "probe").mockReturnValue(null);
+  pass(3);
+  expect(links.flush).toHaveBeenCalledTimes(1);
+  probe.mockReturnValueOnce(1);
+  pass(3);
+  expect(links.flush).toHaveBeenCalledTimes(2);
+  replica.space.diskFull = true;
+  pass(0.5);
+  expect(links.flush).toHaveBeenCalledTimes(3);
 });

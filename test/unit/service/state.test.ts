@@ -105,3 +105,17 @@ test("an arena's copies do not overlap, whatever their sizes", () => {
   const copies = Array.from({ length: 300 }, (_, index) => arena.copy(new Uint8Array((index * 37) % 5000).fill(index)));
   for (const [index, copy] of copies.entries()) expect(copy).toEqual(new Uint8Array((index * 37) % 5000).fill(index));
 });
+
+test("one read command caches only its first values, so a large range does not displace the others", () => {
+  const { disk, state, read } = setUp(64 * 1024);
+  const keys = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
+  for (const key of ["khot", ...keys]) disk.set(key, bytesOf(key.padEnd(100)));
+  const diskReads = (wanted: readonly string[]): number => {
+    disk.reads = 0;
+    expect(state.reading(() => wanted.map(read))).toEqual(wanted.map((key) => key.padEnd(100)));
+    return disk.reads;
+  };
+  expect([diskReads(["khot"]), diskReads(keys), diskReads(["khot"])]).toEqual([1, 1_000, 0]);
+  const few = keys.slice(-10);
+  expect([diskReads(few), diskReads(few), diskReads(few), diskReads(few)]).toEqual([10, 6, 2, 0]);
+});

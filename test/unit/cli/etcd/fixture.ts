@@ -3,6 +3,7 @@
  * the definitions of the messages, as requests of real clients do.
  */
 import type { Type } from "protobufjs";
+import { partsOf } from "../../../../cli/etcd/encoded-entries.ts";
 import { etcdErrorOf } from "../../../../cli/etcd/errors.ts";
 import { messageOf } from "../../../../cli/etcd/json-messages.ts";
 import { Leader } from "../../../../cli/etcd/leader.ts";
@@ -27,7 +28,7 @@ export const base64 = (text: string): string => Buffer.from(text).toString("base
 
 /** Encodes and decodes an answer, and turns bytes into text and 64-bit numbers into numbers. */
 function shown(type: Type, answer: object): Answer {
-  const decoded = type.toObject(type.decode(type.encode(answer).finish()), { longs: Number, defaults: true });
+  const decoded = type.toObject(type.decode(Buffer.concat(partsOf(type, answer))), { longs: Number, defaults: true });
   const readable = (value: unknown): unknown => {
     if (Buffer.isBuffer(value)) return value.toString();
     if (Array.isArray(value)) return value.map(readable);

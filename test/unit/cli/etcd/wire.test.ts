@@ -55,7 +55,7 @@ test.for([
 test("frames of gRPC are read however they are cut", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array()), fc.integer({ min: 1, max: 40 }), (messages, size) => {
-      const bytes = Buffer.concat(messages.map(frameOf));
+      const bytes = Buffer.concat(messages.map((message) => frameOf(message)));
       const reader = new FrameReader(1_000);
       const found: Buffer[] = [];
       for (let at = 0; at < bytes.length; at += size) found.push(...reader.push(bytes.subarray(at, at + size)));

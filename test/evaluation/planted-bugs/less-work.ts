@@ -1,0 +1,35 @@
+/** Rules that save work in large ranges and in idle replicas (decisions 098 and 099). */
+import type { Mutation } from "./mutation.ts";
+
+function unit(name: string, rule: string, test: string, [file, find, replace]: [string, string, string]): Mutation {
+  return { name, rule, changes: [{ file, find, replace }], suite: "unit", tests: [`test/unit/${test}.test.ts`] };
+}
+
+const RANGES = "cli/etcd/plain-ranges.ts";
+const LISTS = "cli/etcd/plain-ranges";
+const COUNT = "10: a kept count is that of a quorum, for the same range and revision";
+
+export const LESS_WORK_BUGS: readonly Mutation[] = [
+  unit("count-of-one-replica-kept", COUNT, LISTS, [RANGES, " && !serializable", ""]),
+  unit("count-of-another-revision", COUNT, LISTS, [
+    RANGES,
+    "revision: number): string {",
+    "revision: number): string {\n  revision = 0;",
+  ]),
+  unit("count-of-another-range", COUNT, LISTS, [RANGES, 'to === null ? ""', 'true ? ""']),
+  unit("a-range-fills-the-cache", "6: a read adds few values to the cache", "service/state", [
+    "server/service/state.ts",
+    " && this.#cachedLeft-- > 0",
+    "",
+  ]),
+  unit("rare-heartbeats-during-work", "4: only an idle replica sends STATUS less often", "simulation/idle", [
+    "server/replica/core.ts",
+    "untold > 0 || nowUs < this.#busyUs || this.#waiting || this.#caution.active",
+    "nowUs < this.#busyUs",
+  ]),
+  unit("bad-health-waits", "1: a replica says at once that it does not vote", "health/voters", [
+    "server/health/voters.ts",
+    "!voted || !this.#told",
+    "!voted",
+  ]),
+];
