@@ -4,6 +4,8 @@ import type { ServerConfig } from "../config.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
 
 const BATCH_WAIT_US = 40_000;
+/** An instance costs each replica about 1 ms of CPU time, whatever it holds. At this pace, fuller batches save little. */
+const FAR_US = 20_000;
 const CLOCK_DRIFT_MS = 5_000;
 const EXECUTION_LAG_MAX = 16;
 /** An empty replica that is further behind fetches a checkpoint instead of the whole log. */
@@ -14,6 +16,7 @@ export function consensusOptions(config: Pick<ServerConfig, "batch" | "requestTi
     batchRequestsMax: config.batch.requestsMax,
     batchBytesMax: Math.min(config.batch.bytesMax, BATCH_BYTES_MAX - 1024),
     batchWaitUs: BATCH_WAIT_US,
+    farUs: FAR_US,
     clockDriftMs: CLOCK_DRIFT_MS,
     requestTimeoutMs: config.requestTimeoutMs,
     statusIntervalMs: STATUS_INTERVAL_MS,

@@ -240,7 +240,12 @@ export class Core {
 
   /** This replica has voted in the running instance. Until the decision, a tick finds nothing to do before its timer. */
   get voting(): boolean {
-    return this.#regency.isSynced && this.#ordering.chain.running.ballot.answered && !this.#vouching.hasNews;
+    return (
+      this.#regency.isSynced &&
+      this.#ordering.chain.running.ballot.answered &&
+      !this.#vouching.hasNews &&
+      !this.#ordering.wantsEarly
+    );
   }
 
   step(input: Input): readonly Effect[] {

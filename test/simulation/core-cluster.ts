@@ -65,6 +65,8 @@ export interface ClusterOptions {
   readonly levelNewest?: (replica: number) => number;
   /** The level in force. Default: the founding one. */
   readonly level?: number;
+  /** Leaders behave as if the members were far apart. */
+  readonly far?: boolean;
   /** When the service wants the next batch, after one with this time. By default it wants none. */
   readonly wakeMs?: (timestampMs: number) => number | null;
   /** As in a cluster with a charter. */
@@ -141,7 +143,7 @@ export class CoreCluster {
     const { level = FOUNDING_LEVEL } = this.#options;
     const foundingUpgrades = this.#options.foundingUpgrades?.(id) ?? [];
     const levels = { levelNewest, level, foundingUpgrades };
-    const { wakeMs = () => null, wantsFirstBatch = false } = this.#options;
+    const { wakeMs = () => null, wantsFirstBatch = false, far = false } = this.#options;
     return boot({
       view: this.view,
       id,
@@ -152,6 +154,7 @@ export class CoreCluster {
       hear,
       wakeMs,
       wantsFirstBatch,
+      far,
       ...levels,
     });
   }

@@ -31,6 +31,8 @@ export interface CorePlan {
   readonly f: number;
   /** Instances per leader where leaders take turns, or 0: the plain fault model. */
   readonly rotation: number;
+  /** Level 6, and leaders that propose early. */
+  readonly far: boolean;
   readonly steps: number;
   readonly liars: ReadonlyMap<ReplicaId, Character>;
   readonly rates: FaultRates;
@@ -47,6 +49,7 @@ function coreModeOf(seed: number): Mode {
 }
 
 const FAULT_MODEL_SALT = 0x5eed;
+const DISTANCE_SALT = 0xfa4;
 
 /**
  * Short turns, so that a run sees many of them. From a generator of its own: what a seed draws besides stays the same. In crash
@@ -75,6 +78,7 @@ export function drawCorePlan(random: Random, seed: number): CorePlan {
     n,
     f,
     rotation,
+    far: seeded(seed ^ DISTANCE_SALT).chance(0.3),
     steps: 300 + random.below(1_500),
     liars,
     rates: {

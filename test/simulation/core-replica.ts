@@ -122,6 +122,7 @@ export interface BootOptions {
   /** The newest level that it knows. */
   readonly levelNewest: number;
   readonly level: number;
+  readonly far?: boolean;
   /** When its service wants the next batch, after one with this time. */
   readonly wakeMs: (timestampMs: number) => number | null;
   readonly wantsFirstBatch?: boolean;
@@ -191,6 +192,7 @@ export function boot(options: BootOptions): SimulatedReplica {
         batchRequestsMax: 8,
         batchBytesMax: 1_000_000,
         batchWaitUs: 1_000,
+        farUs: options.far ? 0 : Number.POSITIVE_INFINITY,
         clockDriftMs: 5_000,
         requestTimeoutMs,
         statusIntervalMs: 250,

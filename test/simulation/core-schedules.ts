@@ -4,6 +4,7 @@
  * and up to f stay dead or go on lying: every request of a correct client must be executed by every correct replica that
  * lives, and their heights meet. The same schedule gives the same digest.
  */
+import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 import { attackerOf, describe } from "./byzantine/attacker.ts";
 import { Guild } from "./byzantine/guild.ts";
@@ -110,6 +111,7 @@ class ScheduleRun {
       n,
       mode,
       rotation,
+      ...(this.#plan.far ? { far: true, level: HARDENING_LEVEL } : {}),
       seed,
       random: this.#random,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,

@@ -325,10 +325,14 @@ function drawWorkload(random: Random, clients: number): Workload {
 }
 
 function drawConsensus(random: Random): ConsensusOptions {
+  const batchRequestsMax = random.pick([1, 2, 8, 100]);
+  const batchWaitUs = random.pick([0, 2_000, 20_000]);
   return {
-    batchRequestsMax: random.pick([1, 2, 8, 100]),
+    batchRequestsMax,
     batchBytesMax: 1_000_000,
-    batchWaitUs: random.pick([0, 2_000, 20_000]),
+    batchWaitUs,
+    // A leader that never waits for a batch also behaves as if the members were far apart.
+    farUs: batchWaitUs === 0 ? 0 : 20_000,
     clockDriftMs: 5_000,
     requestTimeoutMs: random.pick([300, 500, 1_000]),
     statusIntervalMs: 250,

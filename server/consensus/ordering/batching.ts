@@ -25,8 +25,10 @@ const RETURNS_KEPT = 7;
 /** The longest wait for a closed loop, as a part of T. After a longer one the leader could seem slow. */
 const LOOP_WAIT_SHARE = 1 / 4;
 
+type Place = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
+
 export class Batching {
-  readonly distance = new Distance();
+  readonly distance: Distance;
   readonly #queue: RequestQueue;
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
@@ -39,13 +41,15 @@ export class Batching {
   #backUs: number[] = [];
   #decidedUs = 0;
   #proposedUs = 0;
-  #proposedBytes = 0;
+  /** When the batch after the running one was proposed, or 0. */
+  #proposedEarlyUs = 0;
   #instanceUs = 0;
   #waitInstances = WAIT_INSTANCES_MIN;
   #emptyWanted = false;
 
   /** `rotation` is 0 unless leaders take turns. */
   constructor(queue: RequestQueue, options: ConsensusOptions, rotation: number, founding = new Founding([], 0)) {
+    this.distance = new Distance(options.farUs);
     this.#queue = queue;
     this.#returning = new Returning(queue);
     this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue);
@@ -62,6 +66,7 @@ export class Batching {
   forget(): void {
     this.#founding.leaderChanged();
     this.#proposedUs = 0;
+    this.#proposedEarlyUs = 0;
     this.#instanceUs = 0;
   }
 
@@ -74,10 +79,16 @@ export class Batching {
     // Another leader's batch is as good as the empty one that was wanted.
     if (this.#proposedUs === 0) this.#emptyWanted = false;
     else {
-      this.distance.decided({ requests: requests.length, bytes: this.#proposedBytes, tookUs: this.#instanceUs }, nowUs);
+      this.distance.decided(requests, { tookUs: this.#instanceUs, nowUs });
       if (this.distance.far) this.#closedLoop?.decided(requests);
     }
-    this.#proposedUs = 0;
+    this.#proposedUs = this.#proposedEarlyUs;
+    this.#proposedEarlyUs = 0;
+  }
+
+  /** Early proposals make more instances, and would split a closed loop into three groups. */
+  get wantsEarly(): boolean {
+    return this.distance.far && this.#closedLoop?.suspected === false;
   }
 
   /** When to propose: 0 means now, null that there is nothing. */
@@ -122,12 +133,21 @@ export class Batching {
     if (this.#backUs.length > RETURNS_KEPT) this.#backUs.shift();
   }
 
-  take(at: Pick<Batch, "instance" | "timestampMs" | "elapsedMs">, nowUs: number, level = FOUNDING_LEVEL): Taken {
-    this.#emptyWanted = false;
+  take(at: Place, nowUs: number, level = FOUNDING_LEVEL): Taken {
     this.#proposedUs = nowUs;
     this.#measureReturn(nowUs);
     const waitInstances = this.#waitInstances + (this.#returning.back ? WAIT_STEP : -WAIT_STEP);
     this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), this.#waitInstancesMax);
+    return this.#fill(at, nowUs, level);
+  }
+
+  takeEarly(at: Place, nowUs: number, level: number): Taken {
+    this.#proposedEarlyUs = nowUs;
+    return this.#fill(at, nowUs, level);
+  }
+
+  #fill(at: Place, nowUs: number, level: number): Taken {
+    this.#emptyWanted = false;
     const first = this.#founding.take(at);
     if (first) return first;
     const entries = this.#queue.take({
@@ -145,7 +165,6 @@ export class Batching {
       outlined: level >= SPEED_LEVEL && !requests.some(reconfigures),
       ...at,
     });
-    this.#proposedBytes = batch.length;
     return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };
   }
 }

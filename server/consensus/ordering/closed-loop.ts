@@ -13,6 +13,7 @@ import type { RequestQueue } from "../queue/request-queue.ts";
 
 /** A closed loop has reached its population so often, and never exceeded it. */
 const REACHED_MIN = 5;
+const REACHED_SUSPECTED = 3;
 /** After so many smaller populations in a row, callers have left. Before that, they may be on their way. */
 const MISSED_MAX = 3;
 /** The answers to a large batch take a while, so its callers come back over this part of an instance. */
@@ -30,6 +31,11 @@ export class ClosedLoop {
 
   constructor(queue: Pick<RequestQueue, "pendingCommands">) {
     this.#queue = queue;
+  }
+
+  /** Several callers may be a closed loop. Their population shows in full only while one instance runs at a time. */
+  get suspected(): boolean {
+    return this.#population > 1 && this.#reached >= REACHED_SUSPECTED;
   }
 
   /** `requests` have left the queue. */

@@ -59,11 +59,14 @@ export class ElapsedTime {
     return this.overdueSinceUs !== null;
   }
 
-  /** The elapsed time for a batch that this replica proposes now, or undefined if the batch need not state it. */
-  next(): number | undefined {
+  /**
+   * The elapsed time for a batch that this replica proposes now, or undefined if the batch need not state it. `undecidedMs` is what the
+   * batch before it reports, if that is not decided yet.
+   */
+  next(undecidedMs = 0): number | undefined {
     if (!this.#counts) return undefined;
     this.#moveOn();
-    return Math.max(0, Math.floor(Math.min(this.#dueMs, this.#creditMs - RESERVE_MS)));
+    return Math.max(0, Math.floor(Math.min(this.#dueMs, this.#creditMs - RESERVE_MS) - undecidedMs));
   }
 
   /** `lastMs` is the timestamp of the batch before. A batch that reports too much may be allowed later. */

@@ -4,8 +4,8 @@
  * chain.ts keeps the decisions.
  *
  * Invariants
- * 1. No vote or proposal is sent in instance i+1 before the journal has i with the decided digest, and before i is
- *    executed if it is an UPGRADE.
+ * 1. No vote is sent in instance i+1 before the journal has i with the decided digest, and before i is executed if it
+ *    is an UPGRADE. Nor is a proposal, unless it is *early* (`Permission.mayProposeEarly`).
  * 2. Only votes of the installed regency count, and only for the running instance or that of the regency's SYNC.
  * 3. A PROPOSE counts only from the leader of its instance, and only above the instance of the SYNC. View, regency and
  *    instance determine the leader.
@@ -14,7 +14,7 @@
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
-import type { Batch } from "../../../protocol/ordering/batch.ts";
+import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -451,6 +451,7 @@ export class Ordering implements Listener {
     this.#revoting = false;
     this.#batching.decided(batch.requests, this.#context.nowUs);
     this.#own.resumeSent();
+    this.#own.resumeEarly();
     const led = this.#ledInstance(decided, batch);
     this.#context.tell((part) => part.onDecided?.(led));
     const { view } = this.#context;
@@ -489,8 +490,11 @@ export class Ordering implements Listener {
 
   propose(): void {
     const { ballot, instance, sinceUs } = this.#running;
-    if (ballot.proposal || this.chain.leader !== this.#context.self || !this.permission.mayPropose(this.#running))
+    if (this.chain.leader !== this.#context.self || !this.permission.mayPropose(this.#running)) return;
+    if (ballot.proposal) {
+      if (this.wantsEarly) this.#proposeEarly(ballot.proposal.candidate.batch);
       return;
+    }
     const { nowUs, view } = this.#context;
     const dueUs = this.#batching.due(nowUs, sinceUs);
     if (dueUs === null) return;
@@ -506,6 +510,28 @@ export class Ordering implements Listener {
     ballot.proposal = unquestioned(this.#context, message, candidate);
     this.#context.broadcast(message);
     this.progress();
+  }
+
+  /** A waiting request would now be proposed for the instance after the running one. */
+  get wantsEarly(): boolean {
+    return this.#batching.wantsEarly && !this.#own.proposedEarly && this.permission.mayProposeEarly(this.#running);
+  }
+
+  /** The times continue those of the `running` batch. The others keep the message until they have decided that one. */
+  #proposeEarly(running: Batch): void {
+    const { nowUs, level, view } = this.#context;
+    const { agreedTime, elapsedTime, lastDecided } = this.chain;
+    if (this.#queue.readyUs(nowUs) !== nowUs) return;
+    const instance = running.instance + 1;
+    const timestampMs = Math.max(running.timestampMs, agreedTime.next());
+    const elapsedMs = elapsedTime.next(elapsedMsOf(running, lastDecided.timestampMs));
+    const { batch, requests, envelopes } = this.#batching.takeEarly(
+      { instance, timestampMs, elapsedMs },
+      nowUs,
+      level(),
+    );
+    const regency = this.#regency.number;
+    this.#own.sendEarly({ type: "PROPOSE", view: view.id, regency, instance, batch, envelopes }, requests);
   }
 
   /** For a member that abstains until more is decided, or for the service (wake-time.ts). */

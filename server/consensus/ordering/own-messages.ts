@@ -3,11 +3,15 @@
  * section 4, "Restart rules").
  *
  * Invariants
- * 1. The *clean-stop record*, written to the journal at a clean stop, has every PROPOSE and WRITE of these ballots.
+ * 1. The *clean-stop record*, written to the journal at a clean stop, has every PROPOSE and WRITE of these ballots,
+ *    and the early PROPOSE.
  * 2. An ACCEPT is sent again after a restart only if its record is on disk and no vote up to its instance is forgotten.
+ * 3. An early PROPOSE becomes the proposal of its instance, so the leader makes no second one.
  */
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
 import { acceptMessage } from "../state/records.ts";
@@ -32,6 +36,8 @@ export class OwnMessages {
   #lastVotes: readonly OrderingMessage[] = [];
   /** From the clean-stop record. */
   #restored: readonly OrderingMessage[] = [];
+  /** For the instance after the running one. */
+  #early: { readonly message: MessageOf<"PROPOSE">; readonly requests: readonly Request[] } | null = null;
 
   constructor(
     context: CoreContext,
@@ -69,6 +75,28 @@ export class OwnMessages {
     this.#lastAccept = null;
     this.#lastVotes = [];
     this.#restored = [];
+    this.#early = null;
+  }
+
+  get proposedEarly(): boolean {
+    return this.#early !== null || this.#restored.some(({ instance }) => instance > this.#chain.running.instance);
+  }
+
+  sendEarly(message: MessageOf<"PROPOSE">, requests: readonly Request[]): void {
+    this.#early = { message, requests };
+    this.#context.broadcast(message);
+  }
+
+  /** After a decision. If that was for another batch than the leader's own, Q members have left the regency, and no vote in it matters. */
+  resumeEarly(): void {
+    if (this.#early) this.#takeUp(this.#early.message, this.#early.requests);
+    this.#early = null;
+  }
+
+  #takeUp(message: MessageOf<"PROPOSE">, requests?: readonly Request[]): void {
+    const candidate = this.#chain.hold(message.batch, requests);
+    assert(!isRejection(candidate), "a proposal of our own is malformed");
+    this.#chain.running.ballot.proposal = unquestioned(this.#context, message, candidate);
   }
 
   resend(to: ReplicaId, voted: readonly RunningInstance[]): void {
@@ -80,6 +108,7 @@ export class OwnMessages {
       if (ownWrite) this.#context.send(to, ownWrite);
       if (ownAccept) this.#context.send(to, ownAccept);
     }
+    if (this.#early) this.#context.send(to, this.#early.message);
   }
 
   get #leads(): boolean {
@@ -97,6 +126,7 @@ export class OwnMessages {
       if (ballot.proposal?.message && this.#leads) messages.push(ballot.proposal.message);
       if (ballot.ownWrite) messages.push(ballot.ownWrite);
     }
+    if (this.#early) messages.push(this.#early.message);
     messages.push(...this.#restored.filter((message) => message.instance > running.instance));
     return messages;
   }
@@ -119,11 +149,7 @@ export class OwnMessages {
         const { digest, signature } = message;
         ballot.ownWrite = message;
         ballot.writes.add({ sender: this.#context.self, digest, signature, standing: "valid" });
-      } else if (message.type === "PROPOSE") {
-        const candidate = this.#chain.hold(message.batch);
-        assert(!isRejection(candidate), "a proposal of our own is malformed");
-        ballot.proposal = unquestioned(this.#context, message, candidate);
-      }
+      } else if (message.type === "PROPOSE") this.#takeUp(message);
       this.#context.broadcast(message);
     }
   }

@@ -3,16 +3,19 @@
  * and SYNC is checked here first.
  *
  * Invariants
- * 1. No vote or proposal is sent in instance i+1 before the journal has i with the decided digest, and before i is
- *    executed if it is an UPGRADE.
+ * 1. No vote is sent in instance i+1 before the journal has i with the decided digest, and before i is executed if it
+ *    is an UPGRADE. Nor is a proposal, except an *early* one, which follows the leader's ACCEPT for its own batch i.
  * 2. After a crash a replica *abstains*: in the regency in which it stopped, it sends no PROPOSE, SYNC or WRITE up to
  *    the first instance after its journal. It may have sent another message there and forgotten it.
  * 3. It may send ACCEPTs there, because an ACCEPT is on disk before it is sent. In cft mode there is no WRITE, so only
  *    a leader abstains, and the cluster need not decide more instances before the replica votes again.
  * 4. A replica whose journal is lost sends no vote, proposal or SYNC while vote-recovery.ts forbids it.
  * 5. Nothing is sent in a regency before it is in the journal, or after a higher one is installed.
+ * 6. An early PROPOSE is one instance ahead of all votes, so no other member's answer shows it. A leader that may have
+ *    forgotten messages therefore proposes nothing in the instance after them either.
  */
 
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Start } from "../state/restart.ts";
@@ -68,8 +71,27 @@ export class Permission {
     const { number, journaled, syncInstance } = this.#regency;
     if (!this.mayVote || this.#viewEnd.ended || this.#chain.executionLags) return false;
     if (this.#abstains(running)) return false;
+    if (this.#mayHaveProposedEarly(running)) return false;
+    // A certificate ends being forgotten, and may be for a forgotten early PROPOSE.
+    if (running.ballot.certification && !running.ballot.proposal) return false;
     // In the instance of a SYNC, the SYNC is the proposal.
     return journaled && syncInstance !== null && (number === 0 || running.instance > syncInstance);
+  }
+
+  /**
+   * For the instance after `running`, and besides `mayPropose`. The accept record makes a restarted leader abstain there. The view and
+   * the level of the next instance must be known, and from level 6 on no release without invariant 6 can take over this journal.
+   */
+  mayProposeEarly({ ballot: { proposal, ownAccept } }: RunningInstance): boolean {
+    if (!proposal?.message || ownAccept?.digest !== proposal.candidate.digest || !this.#leadsEarly) return false;
+    const { next, batch } = proposal.candidate;
+    return next === null && batch.upgrade === undefined && this.#context.level() >= HARDENING_LEVEL;
+  }
+
+  /** In cft mode a second PROPOSE could break agreement, and leaders in turn do not own the next instance. */
+  get #leadsEarly(): boolean {
+    const { view, self } = this.#context;
+    return view.mode === "bft" && view.rotation === 0 && this.#chain.leader === self;
   }
 
   mayWrite(running: RunningInstance): boolean {
@@ -112,6 +134,7 @@ export class Permission {
    */
   obstructs(running: RunningInstance): boolean {
     if (this.forgetful && running.instance <= this.#until) return true;
+    if (this.#mayHaveProposedEarly(running)) return true;
     const { forgotten, heard } = this.#voteRecovery;
     const until = forgotten?.until ?? Number.POSITIVE_INFINITY;
     return heard && running.instance >= until - 1 && this.#silent(running);
@@ -126,7 +149,14 @@ export class Permission {
 
   /** A clean-stop record would lack a message that was sent in this ballot and forgotten. */
   hides(running: RunningInstance): boolean {
-    return this.#forgetful && this.#abstains(running);
+    return this.#forgetful && (this.#abstains(running) || this.#mayHaveProposedEarly(running));
+  }
+
+  /** After a crash, too: a disk that was restored by one instance looks like a crash. */
+  #mayHaveProposedEarly({ instance }: RunningInstance): boolean {
+    const isNext =
+      (this.forgetful && this.#until === instance - 1) || this.#voteRecovery.forgotten?.until === instance - 1;
+    return isNext && this.#leadsEarly;
   }
 
   #abstains(running: RunningInstance): boolean {

@@ -163,6 +163,8 @@ export interface ConsensusOptions {
   readonly batchBytesMax: number;
   /** The longest wait for more requests (batching.ts). */
   readonly batchWaitUs: number;
+  /** If no instance is quicker, the leader saves message delays instead of CPU time (distance.ts). */
+  readonly farUs: number;
   /** A proposal whose timestamp is further from the clock is held. */
   readonly clockDriftMs: number;
   /** T: a pending request is forwarded after T, and its leader suspected after 2 T. */

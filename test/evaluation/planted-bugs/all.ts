@@ -7,6 +7,7 @@ import { BALLOT_BUGS } from "./ballots.ts";
 import { CONSOLE_BUGS } from "./console.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
 import { DEPLOYMENT_BUGS } from "./deployment.ts";
+import { DISTANCE_BUGS } from "./distance.ts";
 import { ENCRYPTION_BUGS } from "./encryption.ts";
 import { EVIDENCE_BUGS } from "./evidence.ts";
 import { FOLLOWER_BUGS } from "./followers.ts";
@@ -80,6 +81,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...VIEW_BUGS,
   ...REMOVED_MEMBER_BUGS,
   ...TIME_BUGS,
+  ...DISTANCE_BUGS,
   ...LEADER_MOVE_BUGS,
   ...LESS_WORK_BUGS,
   ...LEASE_BUGS,

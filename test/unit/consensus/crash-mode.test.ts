@@ -21,6 +21,7 @@ const OPTIONS: ConsensusOptions = {
   batchRequestsMax: 8,
   batchBytesMax: 1_000_000,
   batchWaitUs: 1_000,
+  farUs: Number.POSITIVE_INFINITY,
   clockDriftMs: 5_000,
   requestTimeoutMs: 1_000,
   statusIntervalMs: 250,

@@ -28,6 +28,7 @@ const options = {
   batchRequestsMax: 100,
   batchBytesMax: 100_000,
   batchWaitUs: 20_000,
+  farUs: Number.POSITIVE_INFINITY,
   clockDriftMs: 5_000,
   requestTimeoutMs: 1_000,
   statusIntervalMs: 500,

@@ -441,6 +441,17 @@ describe("who leads", () => {
     expect(await next(fixture)).toBe("all");
   });
 
+  test("a leader that advises against collecting gets only large requests alone", async () => {
+    const fixture = await led();
+    const { cluster, clock, kv } = fixture;
+    cluster.leader.hint = { direct: true };
+    cluster.lead(0);
+    expect(await next(fixture)).toBe("all");
+    forget(cluster);
+    await answerOf(clock, kv.put("large", "v".repeat(70_000)));
+    expect(alone(cluster)).toEqual([1, 0, 0, 0]);
+  });
+
   test("gateways that tell nothing, or too few that do: all get every request", async () => {
     const old = await connected();
     await sampled(old);

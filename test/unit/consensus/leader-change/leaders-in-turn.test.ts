@@ -122,6 +122,7 @@ describe("section 5, leaders in turn", () => {
       batchRequestsMax: 1,
       batchBytesMax: 1_000,
       batchWaitUs: 0,
+      farUs: Number.POSITIVE_INFINITY,
       clockDriftMs: 1,
       requestTimeoutMs: 1,
       statusIntervalMs: 1,

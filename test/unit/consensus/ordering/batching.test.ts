@@ -7,7 +7,7 @@ const INSTANCE_US = 5_000;
 /** A leader whose clients, one session each, have sent so many requests. */
 function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
   const queue = { waiting: 0, clients: 0, readyUs: () => 0, take: () => [] };
-  const batching = new Batching(queue as never, { batchWaitUs } as never, rotation);
+  const batching = new Batching(queue as never, { batchWaitUs, farUs: 20_000 } as never, rotation);
   let nowUs = 1;
   return {
     /** Proposes and decides a batch with a request of each of these clients, while `waiting` of them have sent the next one. */
@@ -16,7 +16,11 @@ function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
       queue.clients = waiting;
       batching.take({ instance: 1, timestampMs: 1 }, nowUs);
       nowUs += INSTANCE_US;
-      const requests = Array.from({ length: clients }, (_, client) => ({ session: client, client: `${client}` }));
+      const requests = Array.from({ length: clients }, (_, client) => ({
+        session: client,
+        client: `${client}`,
+        bytes: [],
+      }));
       batching.decided(requests as never, nowUs);
     },
     /** How many instances the leader waits for more requests, from the time at which the last one ended. */

@@ -558,6 +558,7 @@ function optionsOf(self = 3): ContextOptions {
       batchRequestsMax: 8,
       batchBytesMax: 1_000_000,
       batchWaitUs: 1_000,
+      farUs: Number.POSITIVE_INFINITY,
       clockDriftMs: 5_000,
       requestTimeoutMs: 300,
       statusIntervalMs: 250,

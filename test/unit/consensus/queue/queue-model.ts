@@ -26,6 +26,7 @@ const OPTIONS: ConsensusOptions = {
   batchRequestsMax: 4_000,
   batchBytesMax: 4 * 1024 * 1024 - 1_024,
   batchWaitUs: 20_000,
+  farUs: Number.POSITIVE_INFINITY,
   clockDriftMs: 5_000,
   requestTimeoutMs: 1_000,
   statusIntervalMs: 250,

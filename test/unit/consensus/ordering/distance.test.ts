@@ -1,0 +1,81 @@
+/** What a leader measures, and when it waits for a closed loop (protocol section 4, "Distance"). */
+import { describe, expect, test } from "vitest";
+import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { ClosedLoop } from "../../../../server/consensus/ordering/closed-loop.ts";
+import { Distance } from "../../../../server/consensus/ordering/distance.ts";
+
+describe("a leader", () => {
+  function leader() {
+    const distance = new Distance(20_000);
+    let nowUs = 0;
+    const decide = (times: number, tookUs: number, { requests = 1, bytes = 100 } = {}) => {
+      const batch = Array(requests).fill({ bytes: new Uint8Array(bytes) });
+      for (let count = 0; count < times; count++) {
+        nowUs += tookUs;
+        distance.decided(batch, { tookUs, nowUs });
+      }
+      return { far: distance.far, wantsDirect: distance.wantsDirect };
+    };
+    return decide;
+  }
+
+  test("knows from its first instance that the members are far", () => {
+    expect(leader()(1, 75_000)).toMatchObject({ far: true, wantsDirect: true });
+    expect(leader()(1, 3_000)).toMatchObject({ far: false, wantsDirect: false });
+  });
+
+  test("takes neither a load nor a pause for distance, but notices when the near members are gone", () => {
+    const decide = leader();
+    decide(1, 3_000);
+    expect(decide(1, 2_000_000).far).toBe(false);
+    expect(decide(20, 60_000).far).toBe(false);
+    expect(decide(100, 60_000).far).toBe(true);
+    expect(decide(1, 3_000).far).toBe(false);
+  });
+
+  test("does not change its advice with each instance near the threshold", () => {
+    const decide = leader();
+    decide(1, 21_000);
+    expect(decide(1, 19_000).far).toBe(true);
+  });
+
+  test.each([{ requests: 100 }, { requests: 20, bytes: 64_000 }])("collects replies again under %o", (load) => {
+    const decide = leader();
+    expect(decide(50, 75_000, load)).toMatchObject({ far: true, wantsDirect: false });
+    expect(decide(20, 75_000).wantsDirect).toBe(true);
+  });
+});
+
+describe("the wait for a closed loop", () => {
+  function having(populations: readonly number[]) {
+    const queue = { pendingCommands: 0 };
+    const loop = new ClosedLoop(queue);
+    for (const population of populations) loop.decided([{ commands: Array(population).fill(EMPTY) }]);
+    return (pending: number, waitedUs = 0): number => {
+      queue.pendingCommands = pending;
+      return loop.waitUs({ waitedUs, instanceUs: 100 });
+    };
+  }
+  const STEADY = [10, 10, 10, 10, 10];
+
+  test("ends when all callers are back, or after an instance", () => {
+    expect(having(STEADY)(9)).toBe(100);
+    expect(having(STEADY)(10)).toBe(0);
+  });
+
+  test("gives late callers half an instance, which further requests do not extend", () => {
+    const wait = having(STEADY);
+    expect([wait(1, 90), wait(2, 130)]).toEqual([140, 140]);
+  });
+
+  test("does not delay a request to an idle leader", () => {
+    expect(having(STEADY)(1, 201)).toBe(0);
+  });
+
+  test("needs a population that is reached again and again, and never exceeded", () => {
+    expect(having([10, 7, 10, 10, 3, 4, 10, 10])(9)).toBe(100);
+    expect(having([10, 10, 10, 10])(9)).toBe(0);
+    expect(having([...STEADY, 11])(9)).toBe(0);
+    expect(having([...STEADY, 9, 9, 9])(5)).toBe(0);
+  });
+});

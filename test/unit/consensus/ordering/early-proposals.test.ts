@@ -1,0 +1,193 @@
+/** The leader proposes i+1 once it has accepted i (protocol section 4, "Early proposals"). */
+import { expect, test } from "vitest";
+import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { type Batch, decodeBatch } from "../../../../protocol/ordering/batch.ts";
+import type { Message } from "../../../../protocol/ordering/messages.ts";
+import { Permission } from "../../../../server/consensus/ordering/permission.ts";
+import { VotesChecker } from "../../../simulation/checkers/votes.ts";
+import {
+  type ClusterOptions,
+  CoreCluster,
+  copyOfDisk,
+  type SimulatedReplica,
+} from "../../../simulation/core-cluster.ts";
+import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+
+/** Instance 1 is decided, and the leader has proposed 2. The checker throws if a replica makes two proposals for one instance. */
+function running(options: Partial<ClusterOptions> = {}) {
+  const said: { from: number; message: Message }[] = [];
+  const cluster = new CoreCluster({
+    ...{ n: 4, seed: 1, far: true, level: HARDENING_LEVEL, recoversVotes: true },
+    observers: [new VotesChecker(fastCrypto)],
+    tap: (from, effect) => effect.type === "broadcast" && said.push({ from, message: effect.message }),
+    ...options,
+  });
+  const replica = (id: number): SimulatedReplica => cluster.replicas[id] as SimulatedReplica;
+  /** No time passes. Messages that `pass` refuses stay on their links. */
+  const flow = (pass: (message: Message) => boolean, { journals = true } = {}): void => {
+    for (let round = 0; round < 12; round++) {
+      for (const [name, queue] of cluster.links) {
+        const held: Message[] = [];
+        while (queue[0]) {
+          if (pass(queue[0])) cluster.deliverOne(name);
+          else held.push(...queue.splice(0, 1));
+        }
+        queue.push(...held);
+      }
+      for (const each of cluster.replicas.filter(({ up }) => up)) {
+        while (each.verifying.length > 0) cluster.verifyOne(each);
+        while (journals && each.journaling.length > 0) cluster.journalOne(each);
+        cluster.executeOne(each);
+      }
+      cluster.tick(0);
+    }
+  };
+  const sent = (type: Message["type"], instance: number): Message[] =>
+    said
+      .map(({ message }) => message)
+      .filter((one) => one.type === type && "instance" in one && one.instance === instance);
+  const batchOf = (instance: number): Batch | undefined =>
+    sent("PROPOSE", instance).map((one) => decodeBatch(fastCrypto, (one as { batch: Uint8Array }).batch))[0];
+  cluster.request();
+  cluster.settle(3);
+  cluster.tick(300_000);
+  cluster.request();
+  cluster.tick(0);
+  cluster.request();
+  return { cluster, replica, flow, sent, batchOf };
+}
+
+const noAccepts = ({ type }: Message): boolean => type !== "ACCEPT" && type !== "STATUS";
+
+test("the PROPOSE follows the leader's accept record, and all votes wait for the decision", () => {
+  const { flow, sent } = running();
+  flow(noAccepts, { journals: false });
+  expect(sent("PROPOSE", 3)).toEqual([]);
+  flow(noAccepts);
+  expect(sent("PROPOSE", 3)).toHaveLength(1);
+  expect(sent("WRITE", 3)).toEqual([]);
+});
+
+test("it is the only proposal of its instance, and none runs further ahead", () => {
+  const { cluster, flow, sent } = running();
+  flow(noAccepts);
+  cluster.request();
+  flow(noAccepts);
+  expect(sent("PROPOSE", 4)).toEqual([]);
+  flow(({ type }) => type !== "WRITE");
+  cluster.settle(10);
+  expect(sent("PROPOSE", 3)).toHaveLength(1);
+  expect([cluster.heights(), cluster.installed]).toEqual([[4, 4, 4, 4], []]);
+});
+
+test.each<[string, Partial<ClusterOptions>]>([
+  ["between near members", { far: false }],
+  ["below level 6", { level: HARDENING_LEVEL - 1 }],
+  ["in crash mode", { mode: "cft", n: 3 }],
+])("there is none %s", (_, options) => {
+  const { flow, sent } = running(options);
+  flow(noAccepts);
+  expect(sent("ACCEPT", 2)).not.toEqual([]);
+  expect(sent("PROPOSE", 3)).toEqual([]);
+});
+
+test.each([
+  ["a plain batch", { next: null, batch: {} }, 0, true],
+  ["a batch that ends the view", { next: {}, batch: {} }, 0, false],
+  ["an UPGRADE", { next: null, batch: { upgrade: 7 } }, 0, false],
+  ["a batch of a leader in turn", { next: null, batch: {} }, 5, false],
+])("what may follow %s", (_, candidate, rotation, may) => {
+  const context = { self: 0, view: { mode: "bft", rotation }, level: () => HARDENING_LEVEL };
+  const unused = null as never;
+  const start = { lastDecided: {} } as never;
+  const permission = new Permission(context as never, unused, { leader: 0 } as never, unused, unused, start);
+  const ballot = { proposal: { message: {}, candidate: { digest: "d", ...candidate } }, ownAccept: { digest: "d" } };
+  expect(permission.mayProposeEarly({ ballot } as never)).toBe(may);
+});
+
+test("its timestamp is not below that of the running batch, even if the clock was set back", () => {
+  const { replica, flow, batchOf } = running();
+  replica(0).skewMs = -1_000;
+  flow(noAccepts);
+  expect(batchOf(3)?.timestampMs).toBe(batchOf(2)?.timestampMs);
+});
+
+test("it does not report the elapsed time of the running batch again", () => {
+  const { cluster, flow, batchOf } = running({ wakeMs: (timestampMs) => timestampMs + 1_000 });
+  cluster.tick(70_000);
+  flow(noAccepts);
+  expect(batchOf(2)?.elapsedMs).toBeGreaterThanOrEqual(300);
+  expect(batchOf(3)?.elapsedMs).toBe(70);
+});
+
+test("a new link gets it again", () => {
+  const { cluster, flow } = running();
+  flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
+  for (const id of [1, 2, 3]) {
+    cluster.cut(0, id);
+    cluster.mend(0, id);
+  }
+  cluster.settle(10);
+  expect([cluster.heights(), cluster.installed]).toEqual([[3, 3, 3, 3], []]);
+});
+
+test("after a change of the leader, its requests are ordered in the new regency", () => {
+  const { cluster, flow, sent } = running();
+  flow(noAccepts);
+  cluster.tick(2_100_000);
+  flow(noAccepts);
+  cluster.settle(20);
+  expect(cluster.installed).toEqual(expect.arrayContaining([{ at: 0, regency: 1 }]));
+  expect(cluster.replicas.map(({ executedKeys }) => executedKeys.size)).toEqual([3, 3, 3, 3]);
+  const digests = sent("WRITE", 3).map((write) => (write as { digest: string }).digest);
+  expect(new Set(digests).size).toBe(1);
+});
+
+/** The leader starts again. The others answer it before they know more, and miss its resignation for a while. */
+function restarted({ cluster, flow }: ReturnType<typeof running>, pass = (_: Message): boolean => true): void {
+  cluster.restart(0);
+  flow(({ type }) => type === "FETCH_OFFER" || type === "OFFER");
+  for (let tick = 0; tick < 12; tick++) {
+    cluster.request({ to: [0] });
+    cluster.tick(100_000);
+    flow((message) => message.type !== "STOP" && pass(message));
+  }
+  expect(cluster.heights()[0]).toBeGreaterThanOrEqual(2);
+  cluster.request();
+  cluster.settle(200);
+  expect(Math.min(...cluster.heights())).toBeGreaterThanOrEqual(3);
+}
+
+test.each(["a clean stop", "a crash", "a restored disk"])("after %s the leader makes no second one", (trouble) => {
+  const world = running();
+  const { cluster, replica, flow, sent } = world;
+  const older = copyOfDisk(replica(0).disk);
+  flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
+  expect(sent("PROPOSE", 3)).toHaveLength(1);
+  if (trouble === "a clean stop") cluster.stopCleanly(0);
+  else cluster.crash(0);
+  if (trouble === "a restored disk") cluster.replaceDisk(0, older);
+  restarted(world);
+});
+
+test.each([false, true])(
+  "nor after a lost journal, whether the others have got the first one (%s) or not",
+  (arrived) => {
+    const world = running();
+    const { cluster, replica, sent } = world;
+    const deliver = (link: RegExp): void => {
+      for (const [name, queue] of cluster.links) while (link.test(name) && queue[0]) cluster.deliverOne(name);
+    };
+    // Only the leader gets a certificate for instance 2.
+    deliver(/^0>/);
+    deliver(/>0$/);
+    cluster.verifyOne(replica(0));
+    cluster.journalOne(replica(0));
+    cluster.tick(0);
+    expect(sent("PROPOSE", 3)).toHaveLength(1);
+    if (arrived) deliver(/^0>/);
+    cluster.crash(0);
+    cluster.replaceDisk(0, null);
+    restarted(world, (message) => !(message.type === "ACCEPT" && message.instance === 3));
+  },
+);
