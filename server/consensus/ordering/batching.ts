@@ -52,7 +52,7 @@ export class Batching {
     this.distance = new Distance(options.farUs);
     this.#queue = queue;
     this.#returning = new Returning(queue);
-    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue);
+    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, options);
     this.#founding = founding;
     this.#options = options;
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;

@@ -1,5 +1,7 @@
 /** A calm world whose hosts stand at sites, and the latencies of puts there, in round trips. */
 import type { Kv } from "../../../client/kv/kv.ts";
+import type { ConsensusOptions } from "../../../server/consensus/state/contract.ts";
+import { RELEASE_CONSENSUS } from "../release.ts";
 import { CalmWorld } from "./calm-world.ts";
 
 export interface Distances {
@@ -8,6 +10,7 @@ export interface Distances {
   readonly rttMs: number;
   readonly clientRttMs?: (member: number, client: number) => number;
   readonly seed?: number;
+  readonly consensus?: Partial<ConsensusOptions>;
 }
 
 const JITTER_US = 100;
@@ -17,8 +20,8 @@ export class DistantWorld extends CalmWorld {
   readonly sent = new Map<string, number>();
   readonly #rttUs: number;
 
-  constructor({ mode = "bft", rttMs, clientRttMs = () => rttMs, seed = 1 }: Distances) {
-    super({ mode, n: mode === "bft" ? 4 : 3, seed });
+  constructor({ mode = "bft", rttMs, clientRttMs = () => rttMs, seed = 1, consensus }: Distances) {
+    super({ mode, n: mode === "bft" ? 4 : 3, seed, consensus: { ...RELEASE_CONSENSUS, ...consensus } });
     this.#rttUs = rttMs * 1_000;
     const clients = this.endpointOf(0);
     this.network.arrivalUs = (from, to) => {

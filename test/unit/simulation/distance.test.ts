@@ -28,6 +28,10 @@ it("so do ten callers that share a session", async () => {
   expect(await roundTrips({ rttMs: 50 }, 1, shared)).toBeLessThan(2.65);
 });
 
+it("callers that fill three batches need three instances, and no wait", async () => {
+  expect(await roundTrips({ rttMs: 50, consensus: { batchRequestsMax: 4 } }, 12, closed)).toBeLessThan(4.75);
+});
+
 it("a put at a random time waits about half a round trip for the next proposal", async () => {
   const random: Load = (world, sessions) => world.randomArrivals(sessions, { perSecond: 100, count: 300 });
   expect(await roundTrips({ rttMs: 50 }, 4, random)).toBeLessThan(3.15);

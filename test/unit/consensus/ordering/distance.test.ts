@@ -47,10 +47,11 @@ describe("a leader", () => {
 });
 
 describe("the wait for a closed loop", () => {
-  function having(populations: readonly number[]) {
-    const queue = { pendingCommands: 0 };
-    const loop = new ClosedLoop(queue);
-    for (const population of populations) loop.decided([{ commands: Array(population).fill(EMPTY) }]);
+  function having(populations: readonly number[], limits = {}) {
+    const queue = { pending: 0, pendingBytes: 0, pendingCommands: 0 };
+    const loop = new ClosedLoop(queue, { batchRequestsMax: 100, batchBytesMax: 100_000, ...limits });
+    const request = { commands: [EMPTY], bytes: new Uint8Array(1_000) };
+    for (const population of populations) loop.decided(Array(population).fill(request));
     return (pending: number, waitedUs = 0): number => {
       queue.pendingCommands = pending;
       return loop.waitUs({ waitedUs, instanceUs: 100 });
@@ -66,6 +67,10 @@ describe("the wait for a closed loop", () => {
   test("gives late callers half an instance, which further requests do not extend", () => {
     const wait = having(STEADY);
     expect([wait(1, 90), wait(2, 130)]).toEqual([140, 140]);
+  });
+
+  test.each([{ batchRequestsMax: 9 }, { batchBytesMax: 10_000 }])("is left out if %o cannot hold all", (limits) => {
+    expect(having(STEADY, limits)(9)).toBe(0);
   });
 
   test("does not delay a request to an idle leader", () => {

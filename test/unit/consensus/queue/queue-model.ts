@@ -26,7 +26,7 @@ const OPTIONS: ConsensusOptions = {
   batchRequestsMax: 4_000,
   batchBytesMax: 4 * 1024 * 1024 - 1_024,
   batchWaitUs: 20_000,
-  farUs: Number.POSITIVE_INFINITY,
+  farUs: 20_000,
   clockDriftMs: 5_000,
   requestTimeoutMs: 1_000,
   statusIntervalMs: 250,
@@ -208,14 +208,16 @@ export class QueueModel {
     const costs = this.#resultCosts(requests);
     let resultsUs = 0;
     for (const cost of costs.values()) resultsUs += (1_000 * cost) / RESULTS_PACE;
-    this.#batching.decided(requests, this.#nowUs);
     this.#decidedUs = this.#nowUs;
-    for (const queue of this.#queues) {
-      this.#at(this.#nowUs + (queue === this.#queues[0] ? 0 : this.#random.next() * SPREAD_US), () => {
-        queue.decided(requests, this.#nowUs);
-        queue.executed({ requests, costs, timestampMs: this.#decidedUs / 1_000 }, this.#nowUs);
-      });
-    }
+    const leave = (queue: RequestQueue): void => {
+      queue.decided(requests, this.#nowUs);
+      queue.executed({ requests, costs, timestampMs: this.#decidedUs / 1_000 }, this.#nowUs);
+    };
+    // As in the core, the requests have left the leader's queue when its batching hears of them.
+    leave(this.#leader);
+    this.#batching.decided(requests, this.#nowUs);
+    for (const queue of this.#queues.slice(1))
+      this.#at(this.#nowUs + this.#random.next() * SPREAD_US, () => leave(queue));
     for (const { key } of requests) {
       const arrived = this.#arrivedUs.get(key);
       if (!arrived) continue;
