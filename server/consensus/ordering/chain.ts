@@ -11,7 +11,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, levelUnknown } from "../../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, HARDENING_LEVEL, levelUnknown } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type BatchDigests, decodeBatch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
@@ -35,7 +35,7 @@ import {
 } from "../state/running-instance.ts";
 import { AgreedTime } from "./agreed-time.ts";
 import { ElapsedTime } from "./elapsed-time.ts";
-import { candidateOf, type Known, viewAfter } from "./proposal.ts";
+import { allowsEarly, candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
 /** A batch that the log of other replicas proves to be decided. */
@@ -62,7 +62,7 @@ export class Chain {
   readonly #milestones: Milestones;
   readonly #viewEnd: ViewEnd;
   readonly #port: ChainPort;
-  /** Batches up to one above this may have been proposed before the start, so their timestamps may be old. */
+  /** Batches a little above this may have been proposed before the start, so their timestamps may be old. */
   readonly #journaledAtStart: number;
   #running: RunningInstance;
   #previous: RunningInstance | null;
@@ -247,10 +247,21 @@ export class Chain {
       instance: instance + 1,
       regency: this.#regency.number,
       sinceUs: this.#context.nowUs,
-      sinceWallMs: instance <= this.#journaledAtStart ? timestampMs : this.#context.wallMs,
+      sinceWallMs: this.#proposableSinceMs(decided, timestampMs),
     });
     this.#journalDecided(decided, candidate, certificate);
     this.#port.onDecided(decided, candidate, below);
+  }
+
+  /**
+   * Since when, on the wall clock, the batch after `decided` may exist. An early one follows Q WRITEs for `decided`, so W correct
+   * members allow its timestamp however long the decision took, and vouch for it.
+   */
+  #proposableSinceMs({ instance, ballot: { proposal } }: RunningInstance, timestampMs: number): number {
+    const { nowUs, wallMs, view, level } = this.#context;
+    const early = allowsEarly(view) && level() >= HARDENING_LEVEL;
+    if (instance <= this.#journaledAtStart + (early ? 1 : 0)) return timestampMs;
+    return early && proposal ? wallMs - (nowUs - proposal.sinceUs) / 1_000 : wallMs;
   }
 
   /**

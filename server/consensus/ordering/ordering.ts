@@ -325,7 +325,10 @@ export class Ordering implements Listener {
     const { syncInstance, number } = this.#regency;
     if (number > 0 && message.instance <= (syncInstance ?? 0)) return null;
     if (this.#running.ballot.proposal || this.#running.ballot.refused) return null;
-    return this.#consider(message, message.batch, message.envelopes);
+    const rejection = this.#consider(message, message.batch, message.envelopes);
+    // An early PROPOSE continues the leader's own batch. A later regency may have decided one with a later timestamp instead.
+    const proposed = this.chain.previous?.ballot.proposal?.candidate.digest === this.chain.lastDecided.digest;
+    return rejection?.code === "PROPOSE_TIMESTAMP" && !proposed ? null : rejection;
   }
 
   /** Judges the first proposal of the running ballot, from a PROPOSE or a SYNC. */

@@ -21,6 +21,7 @@ import type { Regency } from "../state/regency.ts";
 import type { Start } from "../state/restart.ts";
 import type { Ballot, RunningInstance } from "../state/running-instance.ts";
 import type { Chain } from "./chain.ts";
+import { allowsEarly } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 
@@ -88,10 +89,9 @@ export class Permission {
     return next === null && batch.upgrade === undefined && this.#context.level() >= HARDENING_LEVEL;
   }
 
-  /** In cft mode a second PROPOSE could break agreement, and leaders in turn do not own the next instance. */
   get #leadsEarly(): boolean {
     const { view, self } = this.#context;
-    return view.mode === "bft" && view.rotation === 0 && this.#chain.leader === self;
+    return allowsEarly(view) && this.#chain.leader === self;
   }
 
   mayWrite(running: RunningInstance): boolean {

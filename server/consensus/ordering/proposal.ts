@@ -108,6 +108,11 @@ export function invalidity(
   return null;
 }
 
+/** Of early proposals. In cft mode a second PROPOSE could break agreement, and leaders in turn do not own the next instance. */
+export function allowsEarly(view: View): boolean {
+  return view.mode === "bft" && view.rotation === 0;
+}
+
 /** For an own batch, or one that a SYNC selected. */
 export function unquestioned(
   context: CoreContext,

@@ -105,7 +105,7 @@ export class RunningInstance {
   readonly instance: number;
   /** When the instance could first have been proposed, on the monotonic clock. */
   readonly sinceUs: number;
-  /** The same on the wall clock. If that was perhaps before a restart: the previous batch's timestamp. */
+  /** The same on the wall clock, for an early proposal too. If that was perhaps before a restart: the previous batch's timestamp. */
   readonly sinceWallMs: number;
   readonly candidates = new Map<Digest, Candidate>();
   ballot: Ballot;

@@ -21,8 +21,8 @@ const MEASURES = "consensus/ordering/distance";
 export const DISTANCE_BUGS: readonly Mutation[] = [
   ...bugs("4: an early PROPOSE follows the leader's ACCEPT, in a known view and level", EARLY, [
     ["early-before-the-record", PERMISSION, " || ownAccept?.digest !== proposal.candidate.digest", ""],
-    ["early-in-crash-mode", PERMISSION, 'view.mode === "bft" && view.rotation', "view.rotation"],
-    ["early-in-turns", PERMISSION, " && view.rotation === 0", ""],
+    ["early-in-crash-mode", at("proposal"), 'view.mode === "bft" && view.rotation', "view.rotation"],
+    ["early-in-turns", at("proposal"), " && view.rotation === 0", ""],
     ["early-after-the-view", PERMISSION, "next === null && ", ""],
     ["early-after-an-upgrade", PERMISSION, "batch.upgrade === undefined && ", ""],
     ["early-below-level-6", PERMISSION, " && this.#context.level() >= HARDENING_LEVEL", ""],
@@ -50,6 +50,9 @@ export const DISTANCE_BUGS: readonly Mutation[] = [
       "agreedTime.next()",
     ],
     ["early-reports-time-twice", at("elapsed-time"), " - undecidedMs", ""],
+    ["early-ages-while-it-waits", at("chain"), "early && proposal ?", "false && proposal ?"],
+    ["early-ages-in-a-restart", at("chain"), " + (early ? 1 : 0)", ""],
+    ["early-after-another-batch-is-a-lie", at("ordering"), " && !proposed ? null", " && false ? null"],
   ]),
   ...bugs("4: a leader saves message delays only while CPU time is plentiful", MEASURES, [
     ["a-load-counts-as-distance", DISTANCE, "Math.min(this.#quickestUs, tookUs)", "tookUs"],
@@ -57,6 +60,7 @@ export const DISTANCE_BUGS: readonly Mutation[] = [
   ]),
   ...bugs("4: only a closed loop is waited for, and not for long", MEASURES, [
     ["random-arrivals-are-waited-for", LOOP, "this.#reached < REACHED_MIN || ", ""],
+    ["a-full-batch-waits-for-more", LOOP, "!this.#fits || ", ""],
     ["each-request-extends-the-wait", LOOP, "this.#firstUs ??= waitedUs", "this.#firstUs = waitedUs"],
   ]),
   ...bugs("4: no message delay is wasted over distance", "simulation/distance", [

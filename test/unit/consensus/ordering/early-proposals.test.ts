@@ -1,11 +1,19 @@
 /** The leader proposes i+1 once it has accepted i (protocol section 4, "Early proposals"). */
 import { expect, test } from "vitest";
+import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
-import { type Batch, decodeBatch } from "../../../../protocol/ordering/batch.ts";
-import type { Message } from "../../../../protocol/ordering/messages.ts";
+import {
+  type Batch,
+  batchDigestOf,
+  decodeBatch,
+  encodeBatch,
+  historyDigest,
+} from "../../../../protocol/ordering/batch.ts";
+import type { Message, MessageOf } from "../../../../protocol/ordering/messages.ts";
 import { Permission } from "../../../../server/consensus/ordering/permission.ts";
 import { VotesChecker } from "../../../simulation/checkers/votes.ts";
 import {
+  CLUSTER,
   type ClusterOptions,
   CoreCluster,
   copyOfDisk,
@@ -55,6 +63,19 @@ function running(options: Partial<ClusterOptions> = {}) {
   cluster.tick(0);
   cluster.request();
   return { cluster, replica, flow, sent, batchOf };
+}
+
+function deliver(cluster: CoreCluster, link: RegExp): void {
+  for (const [name, queue] of cluster.links) while (link.test(name) && queue[0]) cluster.deliverOne(name);
+}
+
+/** Only the leader gets a certificate for instance 2. */
+function acceptedByLeaderAlone(cluster: CoreCluster, leader: SimulatedReplica): void {
+  deliver(cluster, /^0>/);
+  deliver(cluster, />0$/);
+  cluster.verifyOne(leader);
+  cluster.journalOne(leader);
+  cluster.tick(0);
 }
 
 const noAccepts = ({ type }: Message): boolean => type !== "ACCEPT" && type !== "STATUS";
@@ -120,6 +141,51 @@ test("it does not report the elapsed time of the running batch again", () => {
   expect(batchOf(3)?.elapsedMs).toBe(70);
 });
 
+test("its timestamp is allowed however long the running instance takes", () => {
+  const { cluster, flow, sent } = running({ requestTimeoutMs: 10_000 });
+  flow(noAccepts);
+  expect(sent("PROPOSE", 3)).toHaveLength(1);
+  cluster.tick(6_000_000);
+  cluster.settle(10);
+  expect([cluster.heights(), cluster.suspicions]).toEqual([[3, 3, 3, 3], []]);
+});
+
+test("or a stop of all members, of which only the leader has accepted that instance", () => {
+  const { cluster, replica, sent } = running();
+  acceptedByLeaderAlone(cluster, replica(0));
+  expect(sent("PROPOSE", 3)).toHaveLength(1);
+  for (const id of [0, 1, 2, 3]) cluster.stopCleanly(id);
+  cluster.tick(60_000_000);
+  for (const id of [0, 1, 2, 3]) cluster.restart(id);
+  cluster.settle(20);
+  expect([cluster.heights(), cluster.suspicions]).toEqual([[3, 3, 3, 3], []]);
+});
+
+test.each([
+  ["its own batch", "misbehaves", false],
+  ["the batch of a later regency", "is not blamed", true],
+])("a leader whose timestamp is below that of %s %s", (_, __, replaced) => {
+  const { cluster, replica, flow, sent, batchOf } = running();
+  flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
+  const { timestampMs } = batchOf(2) as Batch;
+  const early = { ...sent("PROPOSE", 3)[0], envelopes: [] } as MessageOf<"PROPOSE">;
+  const tell = (from: number, message: Message): void => cluster.input(replica(3), { type: "message", from, message });
+  const place = { view: 0, regency: 0, instance: 2 };
+  const batch = encodeBatch({ instance: 2, timestampMs: timestampMs + 1, requests: [] });
+  const other = { cluster: CLUSTER, instance: 2, previous: cluster.decided.get(1) as Digest };
+  const digest = replaced
+    ? historyDigest(fastCrypto, { ...other, batchDigest: batchDigestOf(fastCrypto, batch) })
+    : (sent("ACCEPT", 2)[0] as MessageOf<"ACCEPT">).digest;
+  // The shortest way to let the member learn a decision while it stays in its regency.
+  for (const from of [0, 1, 2]) tell(from, { type: "ACCEPT", ...place, digest });
+  tell(0, { type: "BATCH", ...place, digest, batch });
+  expect(replica(3).core.lastDecided).toBe(2);
+  const behind = encodeBatch({ instance: 3, timestampMs: replaced ? timestampMs : timestampMs - 1, requests: [] });
+  tell(0, { ...early, batch: behind });
+  expect(cluster.suspicions).toEqual([{ at: 3, reason: "PROPOSE_TIMESTAMP" }]);
+  expect(cluster.misbehaviour).toHaveLength(replaced ? 0 : 1);
+});
+
 test("a new link gets it again", () => {
   const { cluster, flow } = running();
   flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
@@ -175,17 +241,9 @@ test.each([false, true])(
   (arrived) => {
     const world = running();
     const { cluster, replica, sent } = world;
-    const deliver = (link: RegExp): void => {
-      for (const [name, queue] of cluster.links) while (link.test(name) && queue[0]) cluster.deliverOne(name);
-    };
-    // Only the leader gets a certificate for instance 2.
-    deliver(/^0>/);
-    deliver(/>0$/);
-    cluster.verifyOne(replica(0));
-    cluster.journalOne(replica(0));
-    cluster.tick(0);
+    acceptedByLeaderAlone(cluster, replica(0));
     expect(sent("PROPOSE", 3)).toHaveLength(1);
-    if (arrived) deliver(/^0>/);
+    if (arrived) deliver(cluster, /^0>/);
     cluster.crash(0);
     cluster.replaceDisk(0, null);
     restarted(world, (message) => !(message.type === "ACCEPT" && message.instance === 3));
