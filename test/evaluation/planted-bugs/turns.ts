@@ -56,7 +56,7 @@ export const TURN_BUGS: readonly Mutation[] = [
   {
     name: "regency-told-before-it-is-on-disk",
     rule: "5: a STATUS names a regency that is on disk",
-    changes: [{ file: CORE, find: "regency: this.#regency.durable,", replace: "regency: this.#regency.number," }],
+    changes: [{ file: CORE, find: "regency = this.#regency.durable;", replace: "regency = this.#regency.number;" }],
     suite: "unit",
     tests: ["test/unit/consensus/ordering/vote-recovery.test.ts"],
   },

@@ -16,7 +16,7 @@ export const VOTES_WITHOUT_TURN_BUGS: readonly Mutation[] = [
   {
     name: "no-tick-after-a-decision",
     rule: RULE,
-    changes: [{ file: CORE, find: " && this.#ordering.chain.running.ballot.answered", replace: "" }],
+    changes: [{ file: CORE, find: "this.#ordering.chain.running.ballot.answered &&", replace: "" }],
     suite: "unit",
     tests,
   },
