@@ -12,6 +12,7 @@ import { assert } from "../../protocol/base/errors.ts";
 import { Tree } from "../../protocol/proofs/tree.ts";
 import type { Hasher } from "../../protocol/proofs/tree-hashes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
+import type { Scan } from "../service/store/contract.ts";
 import { type LeafChange, LoadedChanges } from "./loaded-changes.ts";
 
 export const HEADS_KEPT = 64;
@@ -54,8 +55,8 @@ export class PrefixTree {
   #open: Map<string, Digest | null> | null = null;
   readonly #waiting: Cut[] = [{ span: null, size: 0, changes: this.#loaded.take() }];
   readonly #heads: Head[] = [];
-  /** The lowest key that has yet to be read from the store; null if there is none. */
-  #unread: string | null = null;
+  /** The keys that have yet to be read from the store; null if there are none. */
+  #unread: Scan | null = null;
 
   constructor(hasher: Hasher, prefix: string) {
     this.range = { from: prefix, to: prefixEnd(prefix) };
@@ -87,16 +88,22 @@ export class PrefixTree {
 
   /** The stored changes were not told. */
   missed(): void {
-    this.#unread = this.range.from;
+    this.#unread = { ...this.range, reverse: true };
   }
 
-  /** Comes before `work`, and takes one key. `first` gives the lowest that exists in a range. False if none is left. */
-  read(first: (range: KeyRange) => readonly [key: string, hash: Digest] | null): boolean {
-    if (this.#unread === null) return false;
-    const leaf = first({ from: this.#unread, to: this.range.to });
-    if (leaf) this.#tree.set(...leaf);
-    this.#unread = leaf && `${leaf[0]}\0`;
-    return leaf !== null;
+  /**
+   * Comes before `work`, and takes one key. False if none is left. The highest key is read first and ends the range, or
+   * a writer that appends keys could keep the reading from ending.
+   */
+  read(first: (scan: Scan) => readonly [key: string, hash: Digest] | null): boolean {
+    const unread = this.#unread;
+    const leaf = unread && first(unread);
+    this.#unread = null;
+    if (!unread || !leaf) return false;
+    const [key, hash] = leaf;
+    this.#tree.set(key, hash);
+    this.#unread = unread.reverse ? { from: unread.from, to: key, reverse: false } : { ...unread, from: `${key}\0` };
+    return true;
   }
 
   /** Must come before `cut` and `work`. */

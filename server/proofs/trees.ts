@@ -12,7 +12,7 @@ import { type Hasher, leafHash } from "../../protocol/proofs/tree-hashes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Executor } from "../service/executor.ts";
-import type { ChangeListener, StoredChange } from "../service/store/contract.ts";
+import type { ChangeListener, Scan, StoredChange } from "../service/store/contract.ts";
 import { type Head, PrefixTree } from "./prefix-tree.ts";
 
 const SECOND_MS = 1_000;
@@ -144,8 +144,8 @@ export class Trees implements ChangeListener {
     });
   }
 
-  readonly #firstLeaf = (range: KeyRange): readonly [key: string, hash: Digest] | null => {
-    const [[key, version] = []] = this.#replica?.executor.history?.scanAll({ ...range, reverse: false }) ?? [];
+  readonly #firstLeaf = (scan: Scan): readonly [key: string, hash: Digest] | null => {
+    const [[key, version] = []] = this.#replica?.executor.history?.scanAll(scan) ?? [];
     const hash = key !== undefined && version && this.#leafOf({ key, revision: version.modRevision, version });
     return hash ? [key, hash] : null;
   };

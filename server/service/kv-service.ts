@@ -138,10 +138,12 @@ export class KvService implements Service {
     this.#store.listener = listener;
   }
 
-  /** Undefined below level 6, and in a subclass that loads entries itself. */
+  /** Undefined below level 6, and if a subclass or a listener expects to see every stored entry. */
   get savedIndex(): ServiceIndex | undefined {
-    const { load, loadNamed } = KvService.prototype;
-    if (this.load !== load || this.loadNamed !== loadNamed) return undefined;
+    const { load, loadNamed, listen } = KvService.prototype;
+    if (this.load !== load || this.loadNamed !== loadNamed || this.listen !== listen) return undefined;
+    const { listener } = this.#store;
+    if (listener && !listener.missed) return undefined;
     return this.#level() < HARDENING_LEVEL ? undefined : this.#store.saved;
   }
 

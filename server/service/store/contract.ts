@@ -74,7 +74,10 @@ export interface ChangeListener {
   wants(key: string): boolean;
   /** `change` and its value are valid only during the call. Neither value nor stamp costs a read. */
   changed(change: StoredChange): void;
-  /** The start has used a saved index, and told of no stored change. The listener must read the keys that it wants. */
+  /**
+   * The start uses a saved index, and does not tell of all stored changes. After the start, the listener must read the keys
+   * that it wants. Without this method, a start loads all entries.
+   */
   missed?(): void;
 }
 

@@ -135,6 +135,7 @@ export class KvStore implements Store, StoreHistory {
       restore: ({ revision, founded }) => {
         this.#revision = revision;
         this.#versions.founded = founded;
+        this.listener?.missed?.();
       },
     });
   }

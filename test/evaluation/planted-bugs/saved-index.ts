@@ -69,4 +69,18 @@ export const SAVED_INDEX_BUGS: readonly Mutation[] = [
     "if (this.#unread !== null) return;",
     "",
   ),
+  bug(
+    "tree-reads-appended-keys",
+    "appended keys do not prolong the reading of a tree",
+    "server/proofs/prefix-tree.ts",
+    "{ ...this.range, reverse: true }",
+    "{ ...this.range, reverse: false }",
+  ),
+  bug(
+    "own-listener-misses-changes",
+    "a listener without `missed` hears of all stored changes",
+    "server/service/kv-service.ts",
+    "if (listener && !listener.missed) return undefined;",
+    "",
+  ),
 ];

@@ -2,13 +2,15 @@
 import { describe, expect, it } from "vitest";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
 import { Trees } from "../../../server/proofs/trees.ts";
 import { IndexWriter } from "../../../server/replica/index-writer.ts";
 import { type IndexUse, loadedExecutor, loadedQuickly } from "../../../server/replica/load.ts";
+import type { ServiceFactory } from "../../../server/service/contract.ts";
 import type { Executor } from "../../../server/service/executor.ts";
 import { KvService, kvService } from "../../../server/service/kv-service.ts";
-import type { IndexChange, ServiceIndex } from "../../../server/service/store/contract.ts";
+import type { ChangeListener, IndexChange, ServiceIndex } from "../../../server/service/store/contract.ts";
 import { changeName } from "../../../server/service/store/entries.ts";
 import type { Storage } from "../../../storage/base/contract.ts";
 import { searched } from "../../long.ts";
@@ -47,8 +49,17 @@ class World {
     this.steady.batch([], NOW - 1);
   }
 
-  static async at(level = 6): Promise<World> {
-    const world = new World(new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]));
+  /** The `older` commands were executed at level 0, so their keys lie in entries of their own. */
+  static async at(level = 6, older: readonly StoreCommand[] = []): Promise<World> {
+    const entries = new Map<string, Uint8Array>([["mlevel", Uint8Array.of(0, 0, 0, level)]]);
+    const service = new KvService({
+      get: (key) => entries.get(`k${key}`),
+      set: (key, value) => entries.set(`k${key}`, Uint8Array.from(value)),
+      delete: (key) => entries.delete(`k${key}`),
+    });
+    const context = { instance: 0, timestampMs: 0, client: STORE_WRITER, replyFull: false };
+    for (const command of older) service.execute(encodeStoreCommand(command), context);
+    const world = new World(entries);
     const founding = { cluster: cluster.id, replica: 0, genesis: cluster.genesis };
     world.storage = await world.disk.open({ founding });
     world.steady.write();
@@ -218,7 +229,7 @@ describe("a start from a saved index", () => {
     const uses = { used: 0, none: 0, unusable: 0 };
     for (let seed = 1; seed <= searched(25); seed++) {
       const { below } = seeded(seed);
-      const world = await World.at();
+      const world = await World.at(6, seed % 2 === 0 ? [] : [put("k0", "old"), ...puts("k4", 2), put("k9", "old")]);
       for (let step = 0; step < 50; step++) {
         const commands = Array.from({ length: below(6) }, () => commandFrom(below, world.executor.revision));
         world.execute(commands, [1, 1_000, 20_000][below(3)]);
@@ -328,6 +339,19 @@ describe("a start from a saved index", () => {
     world.slices();
     expect(world.trees.head(rangeOf("k"), NOW + 3_000)).toEqual(head);
   });
+
+  it("ends the reading of a tree although keys are appended faster than they are read", async () => {
+    const world = await saved();
+    expect(await world.start()).toBe("used");
+    for (let at = 0; at < 5; at++) {
+      world.slices(1);
+      world.execute([put(`k3/${at}/a`, ""), put(`k3/${at}/b`, "")]);
+    }
+    const head = storedHead(world.executor, "k");
+    world.execute([], 1_000);
+    world.slices();
+    expect(world.trees.head(rangeOf("k"), NOW + 1_000)).toEqual(head);
+  });
 });
 
 describe("the index", () => {
@@ -387,5 +411,30 @@ describe("the index", () => {
     }
     await loadedQuickly({ ...(await saved()).options, service: (state, level) => new Counting(state, level) });
     expect(changes).toBe(6);
+  });
+
+  it("hides no change from the listener of a service of one's own, unless that takes `missed`", async () => {
+    const { options } = await saved();
+    const heard: string[] = [];
+    const own: ChangeListener = { wants: () => true, changed: ({ key }) => heard.push(key) };
+    const listening = (listener: ChangeListener): ServiceFactory => {
+      return (state, level) => {
+        const service = new KvService(state, level);
+        service.listen(listener);
+        return service;
+      };
+    };
+    class Listening extends KvService {
+      override listen(): void {
+        super.listen(own);
+      }
+    }
+    await loadedQuickly({ ...options, service: listening(own) });
+    expect(heard.splice(0)).toHaveLength(6);
+    const listener = new Trees(nodeCrypto, ["k"]);
+    await loadedQuickly({ ...options, listener, service: (state, level) => new Listening(state, level) });
+    expect(heard.splice(0)).toHaveLength(6);
+    await loadedQuickly({ ...options, service: listening({ ...own, missed: () => heard.push("missed") }) });
+    expect(heard).toEqual(["missed"]);
   });
 });

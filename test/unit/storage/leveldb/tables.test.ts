@@ -2,8 +2,9 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { ClassicLevel } from "classic-level";
 import { Level } from "level";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { damageIn } from "../../../../storage/leveldb/damaged-files.ts";
 import { crc32c, tableIntact } from "../../../../storage/leveldb/tables.ts";
 
@@ -19,6 +20,18 @@ describe("crc32c", () => {
   it("of 32 bytes of zeros and of ones (RFC 3720, B.4)", () => {
     expect(crc32c(Buffer.alloc(32))).toBe(0x8a91_36aa);
     expect(crc32c(Buffer.alloc(32, 0xff))).toBe(0x62a8_ab43);
+  });
+
+  it("is the same as bit by bit, for every length and alignment", () => {
+    const bytes = Uint8Array.from({ length: 600 }, (_, at) => Math.imul(at + 1, 0x9e37_79b1) >>> 24);
+    for (let from = 0; from <= 16; from++) {
+      let crc = -1;
+      for (let to = from; to < bytes.length; to++) {
+        expect(crc32c(bytes.subarray(from, to))).toBe(~crc >>> 0);
+        crc ^= bytes[to] as number;
+        for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f6_3b78 : crc >>> 1;
+      }
+    }
   });
 });
 
@@ -70,5 +83,32 @@ describe("tableIntact", () => {
     expect(await damageIn(directory)).toBe(`a block of ${name} does not match its checksum`);
     await rm(join(directory, name));
     expect(await damageIn(directory)).toBe(`its file ${name} is missing`);
+  });
+});
+
+describe("damageIn", () => {
+  it("checks each of many tables by its own bytes, although they share buffers", async () => {
+    const directory = await mkdtemp(join(tmpdir(), "quorate-tables-"));
+    onTestFinished(() => rm(directory, { recursive: true, force: true }));
+    const level = new ClassicLevel(directory, { compression: false });
+    for (const [at, bytes] of [90_000, 300, 90_000, 200_000, 50, 7_000].entries()) {
+      await level.put(`key ${at}`, "v".repeat(bytes));
+      // Only flushes the memtable.
+      await level.compactRange("z", "z");
+    }
+    await level.close();
+    const names = (await readdir(directory)).filter((file) => file.endsWith(".ldb"));
+    expect(names).toHaveLength(6);
+    for (const name of names) {
+      const path = join(directory, name);
+      const table = await readFile(path);
+      const flipped = Buffer.concat([table.subarray(0, 30), Buffer.from("w"), table.subarray(31)]);
+      for (const damaged of [flipped, table.subarray(0, -1), Buffer.alloc(0)]) {
+        await writeFile(path, damaged);
+        expect(await damageIn(directory)).toBe(`a block of ${name} does not match its checksum`);
+      }
+      await writeFile(path, table);
+    }
+    expect(await damageIn(directory)).toBeNull();
   });
 });
