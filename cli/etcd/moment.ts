@@ -89,7 +89,7 @@ export class AtRevision implements Moment {
   }
 
   async #page(wanted: Wanted): Promise<StoreResultOf<"pageAt">> {
-    return as("pageAt", await this.#store.read(pageCommand(wanted, this.#revision), this.#options));
+    return as("pageAt", await this.#store.readPast(pageCommand(wanted, this.#revision), this.#options));
   }
 }
 

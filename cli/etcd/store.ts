@@ -1,6 +1,6 @@
 /**
  * The API server's connection to the cluster. Every answer comes from a quorum of replicas, except for `serializable`
- * reads. The calls of one turn of the event loop share a request.
+ * reads and `readPast`. The calls of one turn of the event loop share a request.
  */
 import { randomBytes } from "node:crypto";
 import Long from "long";
@@ -14,7 +14,7 @@ import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { bytesOf, fromHex } from "../../protocol/base/bytes.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import type { StoreCommand, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";
@@ -97,6 +97,11 @@ export class Store {
     // One replica alone may lie about the revision.
     if (!serializable) this.#see(result);
     return result;
+  }
+
+  /** For the later pages of a range, at the revision of the first. @throws QuorateError */
+  readPast(command: StoreCommandOf<"rangeAt">, { serializable, ...options }: ReadOptions): Promise<StoreResult> {
+    return serializable ? this.read(command, { serializable, ...options }) : this.#commands.readPast(options, command);
   }
 
   /** Executes a command exactly once. @throws QuorateError */

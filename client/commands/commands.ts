@@ -1,6 +1,11 @@
 /** Sends the commands of the key-value service and reads their results, for all `Kv` objects of one connection. */
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { encodeStoreCommand, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
+import {
+  encodeStoreCommand,
+  type StoreCommand,
+  type StoreCommandOf,
+  type StoreResult,
+} from "../../protocol/store/store-commands.ts";
 import type { RequestId } from "../base/errors.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "../base/kv-types.ts";
 import type { Clock } from "../base/ports.ts";
@@ -80,6 +85,22 @@ export class Commands {
       result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
     }
     return decode(atLevel(made, result), made);
+  }
+
+  /**
+   * A page at a past revision is true whichever correct replica gives it, so f+1 answers suffice. A refusal may be that of a replica
+   * that is behind, so it needs a quorum.
+   */
+  async readPast(options: CallOptions, command: StoreCommandOf<"rangeAt">): Promise<StoreResult> {
+    const asked = { ...options, consistency: "linearizable" } as const;
+    const submit = { ...asked, crowdedOut, immutable: command.revision > 0 };
+    const result = readResult(await this.service.invokeUnorderedHashed(encodeStoreCommand(command), submit));
+    if (result.type === "pageAt") return result;
+    return this.read(
+      asked,
+      () => command,
+      (again) => again,
+    );
   }
 
   /** Orders an idempotent command. It can always be sent again, so its outcome is never unknown. */

@@ -41,8 +41,8 @@ export type Route =
   /** All replicas got it after a shortcut had failed. */
   | { readonly type: "fallback" }
   | { readonly type: "leader"; readonly position: number }
-  /** An unordered read that all but the `spared` members have got. */
-  | { readonly type: "quorum"; readonly spared: readonly number[] }
+  /** An unordered read that all but the `spared` members have got: Q of them, or W if it is `weak`. */
+  | { readonly type: "quorum"; readonly spared: readonly number[]; readonly weak?: true }
   /** A local read, which goes to `InFlight.replier`. */
   | { readonly type: "one" };
 
@@ -77,6 +77,8 @@ export interface Call {
   readonly reject: (error: unknown) => void;
   /** Recognizes a read's result for which the reply had no room. The read is then sent again. */
   readonly crowdedOut: ((result: Uint8Array) => boolean) | null;
+  /** The caller has said that the result never changes, so one correct replica is enough. */
+  readonly immutable: boolean;
   /** Every replica sends a large result in full, not only the replier. */
   readonly everybody: boolean;
   readonly onReply: ((reply: ReplicaReply) => void) | null;
@@ -133,6 +135,7 @@ export interface CallOptions {
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
+  readonly immutable?: boolean | undefined;
   readonly everybody?: boolean | undefined;
   readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
 }
@@ -168,6 +171,7 @@ export class Calls {
       settle,
       reject,
       crowdedOut: options.crowdedOut ?? null,
+      immutable: options.immutable ?? false,
       everybody: options.everybody ?? false,
       onReply: options.onReply ?? null,
       done: false,

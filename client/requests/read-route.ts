@@ -1,6 +1,6 @@
 /**
  * The shortcut for unordered reads (protocol section 3, "Unordered requests"). Answers beyond a quorum are usually wasted work. So a client
- * that reads often asks only the replicas that answered its last sample first.
+ * that reads often asks only the replicas that answered its last sample first. For a result that never changes, it asks W of them.
  *
  * Guarantee: whatever these replicas do, reads take on average at most one and a half times as long as samples, or half a millisecond
  * longer.
@@ -29,6 +29,7 @@ export class ReadRoute {
   readonly #latency = new Latency(1 / 4);
   /** The members of `#view` that answered the last sample first. */
   #quorum = SAMPLE;
+  #weakQuorum = SAMPLE;
   #view: View | null = null;
   #reads = 0;
   #sinceSample = 0;
@@ -58,8 +59,8 @@ export class ReadRoute {
     for (const { timeoutAt } of calls) if (timeoutAt < now + HURRY_MS) return SAMPLE;
     const { view, readyCount } = this.#replicas;
     const known = this.#view === view && this.#reads >= FIRST_READS && now - this.#sampledMs < SAMPLE_MS;
-    if (known && readyCount === view.n && this.#creditMs > 0 && this.#sinceSample++ < SAMPLED) return this.#quorum;
-    return SAMPLE;
+    if (!known || readyCount < view.n || this.#creditMs <= 0 || this.#sinceSample++ >= SAMPLED) return SAMPLE;
+    return calls.every(isImmutable) ? this.#weakQuorum : this.#quorum;
   }
 
   answered(entry: InFlight, now: number): void {
@@ -93,7 +94,12 @@ export class ReadRoute {
     this.#sampledMs = now;
     // More voters than a quorum mean that one of them gave another answer.
     this.#view = votes.voters === view.quorum ? view : null;
-    const spared = view.members.map((_, position) => position).filter((position) => !votes.has(position));
+    const positions = view.members.map((_, position) => position);
+    const spared = positions.filter((position) => !votes.has(position));
     this.#quorum = spared.length > 0 ? { type: "quorum", spared } : SAMPLE;
+    const surplus = positions.filter((position) => votes.has(position)).slice(0, -view.weakQuorum);
+    this.#weakQuorum = { type: "quorum", spared: [...spared, ...surplus], weak: true };
   }
 }
+
+const isImmutable = ({ immutable }: Call): boolean => immutable;

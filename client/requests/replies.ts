@@ -89,10 +89,13 @@ export class Replies {
 
   #judge(entry: InFlight, reply: Reply): Verdict {
     const { crypto, replicas } = this.#options;
-    const { votes, lane } = entry;
-    const judge = { crypto, view: replicas.view, votes };
+    const { votes, lane, route } = entry;
+    const { view } = replicas;
+    const judge = { crypto, view, votes };
     if (lane === "local") return judgeLocal(judge, reply);
-    return lane === "query" ? judgeUnordered(judge, reply, replicas.unanswered(votes)) : judgeOrdered(judge, reply);
+    if (lane !== "query") return judgeOrdered(judge, reply);
+    const need = route.type === "quorum" && route.weak ? view.weakQuorum : view.quorum;
+    return judgeUnordered(judge, reply, replicas.unanswered(votes), need);
   }
 
   #answer(entry: InFlight, result: Uint8Array): void {

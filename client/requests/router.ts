@@ -1,6 +1,6 @@
 /**
  * Chooses who gets a request (`Route`) and how long the client waits for them, and learns from each answer and failure (protocol section 3).
- * A route never decides which answer is accepted, so it can cost time, but cannot make a result wrong.
+ * A route can cost time, but cannot make a result wrong: each needs Q equal answers, or W if the result never changes.
  *
  * Invariants:
  * 1. A request that fails on a shortcut (`leader` or `quorum`) goes to all replicas, and never takes a shortcut again.

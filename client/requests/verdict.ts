@@ -1,6 +1,6 @@
 /**
  * Decides from the votes how a request ends (protocol section 3). It needs a quorum of equal votes, except for a local
- * read. Advice (BUSY, MUST_SIGN) needs a weak quorum, so that one correct replica gives it.
+ * read and a result that never changes. Advice (BUSY, MUST_SIGN) needs a weak quorum, so that one correct replica gives it.
  */
 import { textOf } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -84,16 +84,16 @@ export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
   }
 }
 
-/** `reply` is already among the votes, and `pending` members may still answer. */
-export function judgeUnordered(judge: Judge, reply: Reply, pending: number): Verdict {
+/** `reply` is already among the votes, `pending` members may still answer, and `need` equal results are an answer. */
+export function judgeUnordered(judge: Judge, reply: Reply, pending: number, need = judge.view.quorum): Verdict {
   const { view, votes } = judge;
-  if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= view.quorum) {
+  if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= need) {
     const verdict = resultOf(judge, reply);
     return verdict.type === "result" || pending > 0 ? verdict : REORDER;
   }
   if (reply.status === "MUST_SIGN" && votes.countStatus("MUST_SIGN") >= view.weakQuorum) return MUST_SIGN;
   if (reply.status === "BUSY" && votes.countStatus("BUSY") >= view.weakQuorum) return BUSY;
-  return votes.okPossible(view.quorum, pending) ? WAIT : REORDER;
+  return votes.okPossible(need, pending) ? WAIT : REORDER;
 }
 
 export function judgeLocal({ crypto }: Pick<Judge, "crypto">, reply: Reply): Verdict {

@@ -36,6 +36,11 @@ export interface UnorderedOptions extends InvokeOptions {
    * (`ExecutionContext.replyFull`). The client then sends the command again.
    */
   readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
+  /**
+   * Says that the result never changes, so the client may accept it from f+1 replicas instead of a quorum. It can then be that of a
+   * replica that is behind. False by default.
+   */
+  readonly immutable?: boolean | undefined;
 }
 
 /** The outcome of an ordered command. */
@@ -238,7 +243,7 @@ export class ServiceProxy implements AsyncDisposable {
     options: UnorderedOptions,
     { everybody }: { everybody: boolean },
   ): Promise<Uint8Array> {
-    const { timeoutMs = this.#timeoutMs, signal, crowdedOut, onReply } = options;
+    const { timeoutMs = this.#timeoutMs, signal, crowdedOut, immutable, onReply } = options;
     const lane = this.#laneOf(options);
     return await this.#session.submit(command, {
       lane,
@@ -246,6 +251,7 @@ export class ServiceProxy implements AsyncDisposable {
       extendable: options.timeoutMs === undefined && lane !== "local",
       signal,
       crowdedOut,
+      immutable,
       onReply,
       everybody,
     });

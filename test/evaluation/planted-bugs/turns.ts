@@ -120,7 +120,7 @@ export const TURN_BUGS: readonly Mutation[] = [
     name: "old-wish-for-an-empty-batch",
     rule: "4: a wish for an empty batch is met when somebody else's batch has passed an instance",
     find: "if (this.#proposedUs === 0) this.#emptyWanted = false;",
-    replace: "",
+    replace: "if (this.#proposedUs === 0) void 0;",
     test: TURNS_TEST,
   }),
   unit(SUSPICION, {

@@ -1,7 +1,11 @@
 /** Unordered reads that go only to a quorum (protocol section 3, "Unordered requests"), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
+import { Commands } from "../../../../client/commands/commands.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { encodeResults } from "../../../../protocol/store/commands.ts";
+import { encodeStoreResult } from "../../../../protocol/store/store-commands.ts";
 import { behaviours, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
-import { answerOf, connected, type Fixture } from "../fixture.ts";
+import { answerOf, connected, connectedToStore, type Fixture } from "../fixture.ts";
 import { LARGE, ordered } from "../received.ts";
 
 const frames = (cluster: FakeCluster): number[] => cluster.replicas.map(({ received }) => received.length);
@@ -28,8 +32,8 @@ async function reads({ clock, kv }: Fixture, count: number, value = "1"): Promis
 }
 
 /** A client that has read often. Replica 1 is slower than the others. */
-async function reading(value = "1"): Promise<Fixture> {
-  const fixture = await connected();
+async function reading(value = "1", fixture?: Fixture): Promise<Fixture> {
+  fixture ??= await connected();
   const { clock, cluster, kv } = fixture;
   await answerOf(clock, kv.put("a", value));
   cluster.replica(1).behaviour = (honest) => ({ ...honest, delayMs: value === LARGE ? 0 : 1 });
@@ -114,4 +118,49 @@ describe("a client that reads often", () => {
       expect(totalMs).toBeLessThanOrEqual(1.5 * 300 * usualMs + 60);
     },
   );
+});
+
+describe("a page at a past revision", () => {
+  async function paging() {
+    const fixture = await reading("1", await connectedToStore());
+    const { clock, cluster, kv } = fixture;
+    const revision = Number((await answerOf(clock, kv.get("a")))?.modRevision);
+    forget(cluster);
+    const commands = new Commands(kv.service, { clock, orderedReads: false, consistency: "linearizable" });
+    const range = { type: "rangeAt", from: utf8("a"), to: null, limit: 0, reverse: false, keysOnly: false } as const;
+    return { ...fixture, page: (at = revision) => commands.readPast({}, { ...range, revision: at }) };
+  }
+  const PAGE = { type: "pageAt", entries: [{ version: 1 }] };
+
+  test("is asked of f+1 replicas", async () => {
+    const { clock, cluster, page } = await paging();
+    expect(await answerOf(clock, page(), 1_000)).toMatchObject(PAGE);
+    expect(frames(cluster)).toEqual([0, 0, 1, 1]);
+  });
+
+  test("needs a quorum at the newest revision, and in one request with another read", async () => {
+    const { clock, cluster, kv, page } = await paging();
+    await answerOf(clock, page(0));
+    await answerOf(clock, Promise.all([page(), kv.get("a")]));
+    expect(frames(cluster)).toEqual([2, 0, 2, 2]);
+  });
+
+  test.each([
+    ["lies", behaviours.wrongResult],
+    ["is silent", behaviours.silent],
+  ])("is asked of all if one of them %s", async (_, behaviour) => {
+    const { clock, cluster, page } = await paging();
+    cluster.replica(2).behaviour = behaviour;
+    cluster.replica(3).behaviour = behaviours.delayed(1);
+    expect(await answerOf(clock, page(), 1_000)).toMatchObject(PAGE);
+    expect(frames(cluster)).toEqual([1, 1, 1, 1]);
+  });
+
+  test("is not refused by a liar and a replica that is behind", async () => {
+    const { clock, cluster, page } = await paging();
+    const refusal = behaviours.says("OK", encodeResults([encodeStoreResult({ type: "compacted", oldest: 9 })]));
+    for (const id of [2, 3])
+      cluster.replica(id).behaviour = (honest, { kind }) => (kind === "unordered" ? refusal() : honest);
+    expect(await answerOf(clock, page(), 1_000)).toMatchObject(PAGE);
+  });
 });
