@@ -34,7 +34,7 @@ export interface LeaderAdvice {
   /** As a quorum reports it; null during a leader change. */
   readonly leader: ReplicaId | null;
   readonly quickest: ReplicaId;
-  /** Null unless a move is worth it. */
+  /** Null unless a move is worth it, and no lie of this member can be the reason. */
   readonly moveTo: ReplicaId | null;
   /** For each member that could lead now, the quickest first. */
   readonly estimates: readonly Estimate[];
@@ -68,6 +68,10 @@ export function estimateMs(sizes: Sizes, ids: readonly ReplicaId[], distance: Di
   return puts.length < counted ? Number.POSITIVE_INFINITY : puts.reduce((sum, ms) => sum + ms, 0) / counted;
 }
 
+export function gainsEnough(presentMs: number, otherMs: number): boolean {
+  return presentMs - otherMs >= Math.max(GAIN_MS_MIN, GAIN_SHARE_MIN * presentMs);
+}
+
 /** Null where leaders take turns, and if too few links have a figure. */
 export function leaderAdvice(
   cluster: Sizes & { readonly rotation: number; readonly replicas: readonly StatusAnswer[] },
@@ -89,9 +93,7 @@ export function leaderAdvice(
   const leader = named.find((id) => named.filter((other) => other === id).length >= cluster.quorum) ?? null;
   const present = estimates.find((estimate) => estimate.leader === leader);
   const isWorthIt = ({ leader: chosen, milliseconds }: Estimate): boolean => {
-    if (!present) return false;
-    if (present.milliseconds - milliseconds < Math.max(GAIN_MS_MIN, GAIN_SHARE_MIN * present.milliseconds))
-      return false;
+    if (!present || !gainsEnough(present.milliseconds, milliseconds)) return false;
     if (cluster.mode === "cft" || cluster.f === 0) return true;
     const withoutDoubt: Distance = (from, to) => (from === chosen || to === chosen ? 0 : distance(from, to));
     return milliseconds <= estimateMs(cluster, ids, withoutDoubt, present.leader);

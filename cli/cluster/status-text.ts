@@ -7,7 +7,7 @@ import { shownName } from "../../protocol/governance/names.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
-import { leaderAdvice } from "./leader-advice.ts";
+import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "./measurements.ts";
 import {
   levelInForce,
@@ -217,16 +217,17 @@ function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
   if (!advice) return [];
   const { leader, quickest, moveTo, estimates } = advice;
   const times = new Map(estimates.map((each) => [each.leader, `${millisecondsText(each.milliseconds)} ms`]));
-  const present = leader !== null && leader !== quickest && times.has(leader);
-  const others = present ? `, ${times.get(leader)} with the present leader, replica ${leader}` : "";
-  const stays = leader === quickest ? "; it leads" : present && moveTo === null ? "; a move would gain little" : "";
+  const present = leader === quickest ? undefined : estimates.find((each) => each.leader === leader);
+  const gains = present && estimates.some((each) => gainsEnough(present.milliseconds, each.milliseconds));
+  const others = present ? `, ${times.get(present.leader)} with the present leader, replica ${leader}` : "";
+  const stays = leader === quickest ? "; it leads" : present && !gains ? "; a move would gain little" : "";
   const first = (levelOf(cluster) ?? HARDENING_LEVEL) < HARDENING_LEVEL ? " (after kv view upgrade)" : "";
+  const doubt = moveTo === null ? `, if you trust replica ${quickest} not to fake slow links` : "";
+  const command = `kv leader move ${moveTo ?? quickest}${cluster.needsProposals ? " --propose" : ""}`;
   return [
     `quickest leader: replica ${quickest} (messages of a put: about ${times.get(quickest)}${others})${stays}`,
     ...(wide ? [`with each leader: ${[...times].map(([id, time]) => `replica ${id} ${time}`).join(", ")}`] : []),
-    ...(moveTo === null
-      ? []
-      : [`for quicker writes${first}: kv leader move ${moveTo}${cluster.needsProposals ? " --propose" : ""}`]),
+    ...(gains ? [`for quicker writes${first}${doubt}: ${command}`] : []),
   ];
 }
 

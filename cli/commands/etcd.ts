@@ -48,7 +48,7 @@ export function etcdCommand(io: Io): Command {
     .option("--tls-cert <file>", "use TLS, with this certificate (PEM)")
     .option("--tls-key <file>", "the private key of the certificate (PEM)")
     .option("--tls-client-ca <file>", "accept only clients with a certificate from this authority (PEM)")
-    .option("--admin-key <file...>", "let etcd's clients move the leader, with these administrators' key files")
+    .option("--admin-key <file...>", "let all of etcd's clients move the leader, with these administrators' key files")
     .addHelpText(
       "after",
       helpTail({
@@ -56,8 +56,8 @@ export function etcdCommand(io: Io): Command {
           "Programs for etcd connect to this address as they connect to etcd, for example: etcdctl --endpoints 127.0.0.1:2379 get greeting\n" +
           "A quorum of replicas gives each answer, so the programs get correct answers even if some replicas lie. The programs have all\n" +
           "rights of this client's key, and need no password. So other machines can connect only with --allow-remote; then also use\n" +
-          "--tls-client-ca. With --admin-key, etcdctl move-leader ID makes the replica ID the leader; the keys serve nothing else. The\n" +
-          "command runs until Ctrl-C.",
+          "--tls-client-ca. With --admin-key, every program that can connect may also move the leader, as with etcdctl move-leader ID;\n" +
+          "the keys serve nothing else. The command runs until Ctrl-C.",
         examples: ["kv etcd", "kv etcd --listen 127.0.0.1:12379"],
       }),
     )
@@ -92,7 +92,7 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
   return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
 }
 
-/** Reads the key files once now, so that a wrong one stops the start. */
+/** Reads the key files once now, so that an unreadable one stops the start. */
 async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
   const cluster = chooseCluster(globals);
   await administratorsOf(cluster, adminKey);

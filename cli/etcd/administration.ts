@@ -46,7 +46,6 @@ const MOVE_STATUS: Readonly<Record<string, number>> = {
   REFUSED: status.FAILED_PRECONDITION,
   LEVEL_TOO_LOW: status.FAILED_PRECONDITION,
   TIMEOUT: status.FAILED_PRECONDITION,
-  NOT_ADMINISTRATOR: status.PERMISSION_DENIED,
 };
 
 const ACTION = { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 } as const;
@@ -107,6 +106,10 @@ export class MaintenanceService {
     try {
       await this.#move(targetID.low);
     } catch (error) {
+      if (codeOf(error) === "NOT_ADMINISTRATOR") {
+        const todo = "start it with more, or use: kv leader move --propose";
+        throw new EtcdError(status.PERMISSION_DENIED, `kv etcd has too few keys of administrators; ${todo}`);
+      }
       const code = MOVE_STATUS[codeOf(error) ?? ""];
       throw code === undefined ? error : new EtcdError(code, (error as Error).message);
     } finally {

@@ -32,6 +32,8 @@ test("the leader moves by the command, by a proposal and by etcd's API, and the 
   await leads(2);
 
   expect(await transfer(await startApiServer(cluster), "1")).toContain("start kv etcd with --admin-key");
+  const stranger = ["--admin-key", join(dirname(cluster.clusterPath), "client.key")];
+  expect(await transfer(await startApiServer(cluster, 0, stranger), "1")).toContain("too few keys of administrators");
   const apiServer = await startApiServer(cluster, 0, ["--admin-key", join(dirname(cluster.clusterPath), "admin.key")]);
   expect(await transfer(apiServer, "9")).toContain("replica 9 is not a member");
   expect(await transfer(apiServer, `${2 ** 32 + 1}`)).toBe("etcdserver: bad leader transferee");

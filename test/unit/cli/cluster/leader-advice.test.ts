@@ -46,6 +46,16 @@ test("the text and the JSON name the times and the command", () => {
   expect(JSON.parse(statusJson(cluster)).leaderAdvice).toEqual(leaderAdvice(cluster));
 });
 
+test("a gain that the quickest member could have faked is not called little, and is offered with a warning", () => {
+  const places = [0, 150, 90, 160];
+  const cluster = clusterOf(FOUR, (from, to) => Math.abs((places[from] as number) - (places[to] as number)));
+  expect(leaderAdvice(cluster)).toMatchObject({ leader: 0, moveTo: null });
+  expect(statusTable(cluster)).toMatch(
+    /replica 0\)\nfor quicker writes, if you trust replica (\d) .*: kv leader move \1\n$/,
+  );
+  expect(statusTable(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))).toMatch(/; a move would gain little\n$/);
+});
+
 test("no move is advised for a small gain, during a leader change, or where leaders take turns", () => {
   expect(leaderAdvice(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))?.moveTo).toBeNull();
   expect(leaderAdvice(clusterOf(FOUR, (from, to) => 100 + FAR(from, to) / 10))?.moveTo).toBeNull();

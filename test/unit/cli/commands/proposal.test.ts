@@ -68,7 +68,8 @@ test("every command that signs a change takes --propose, --note and --valid-for"
     ([, flags]) => !["--propose", "--note", "--valid-for"].every((flag) => flags.includes(flag)),
   );
   const others = lacking.map(([path]) => path).filter((path) => !/^kv proposal | list$/.test(path));
-  expect(others).toEqual(["kv view set-addresses", "kv sign"]);
+  // `kv etcd` signs for a caller that waits for the answer, and cannot wait for approvals.
+  expect(others.sort()).toEqual(["kv etcd", "kv sign", "kv view set-addresses"]);
 });
 
 test.each([
