@@ -4,7 +4,7 @@
  */
 import type Long from "long";
 import { decodeStoreResult, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
-import type { StreamCall } from "./calls.ts";
+import type { Call, StreamCall } from "./calls.ts";
 import type { WithEncodedEntries } from "./encoded-entries.ts";
 import { codeOf } from "./errors.ts";
 import { boundsOf } from "./key-range.ts";
@@ -47,14 +47,14 @@ export class KvService {
     this.#plainRanges = new PlainRanges(store);
   }
 
-  async range(request: RangeRequest): Promise<RangeResponse & WithEncodedEntries> {
+  async range(request: RangeRequest, call: Pick<Call, "signal">): Promise<RangeResponse & WithEncodedEntries> {
     const asked = readRevisionOf(request.revision);
     this.#store.compaction.requireKept(asked);
     const { serializable } = request;
     if (asked === 0 && !serializable) await this.#store.compaction.beforeRead();
     const [{ revision, fields }, newest] = await Promise.all([
       isPlainRange(request)
-        ? this.#plainRanges.read(request)
+        ? this.#plainRanges.read(request, call)
         : this.#execute(rangeOperation(request), { serializable }),
       asked > 0 ? this.#store.history({ serializable }) : null,
     ]);
@@ -69,7 +69,7 @@ export class KvService {
     { signal, send }: StreamCall<{ readonly range_response: Partial<RangeResponse> }>,
   ): Promise<void> {
     for await (const request of requests) {
-      if (!isPlainRange(request)) return send({ range_response: await this.range(request) });
+      if (!isPlainRange(request)) return send({ range_response: await this.range(request, { signal }) });
       const store = this.#store;
       const options = { serializable: request.serializable, signal };
       const { from, to } = boundsOf(request);

@@ -8,6 +8,7 @@
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
 import { Garbage } from "../../server/replica/garbage.ts";
+import type { Call } from "./calls.ts";
 import { encodeEntries, type WithEncodedEntries } from "./encoded-entries.ts";
 import { type Bounds, boundsOf, only } from "./key-range.ts";
 import type { RangeRequest, RangeResponse } from "./messages.ts";
@@ -36,7 +37,7 @@ export class PlainRanges {
   }
 
   /** @throws EtcdError, QuorateError */
-  async read(request: RangeRequest): Promise<Answer> {
+  async read(request: RangeRequest, call: Pick<Call, "signal">): Promise<Answer> {
     const { serializable, keys_only: keysOnly } = request;
     const asked = readRevisionOf(request.revision);
     const bounds = boundsOf(request);
@@ -49,7 +50,9 @@ export class PlainRanges {
     const results = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const first = as("pageAt", results[0]);
     const { revision } = first;
-    const state = new AtRevision(this.#store, revision, { serializable });
+    // A call makes its signal on demand, and a range of one page needs none.
+    const signal = first.next === null ? undefined : call.signal;
+    const state = new AtRevision(this.#store, revision, { serializable, signal });
     const encodedEntries: Uint8Array[] = [];
     let length = 0;
     let last = first;

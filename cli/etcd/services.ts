@@ -41,7 +41,7 @@ export function servicesOf(store: Store, scheme: "http" | "https", reports: Repo
   const election = new ElectionService(store);
   return {
     "etcdserverpb.KV": {
-      Range: unary((request) => kv.range(request)),
+      Range: unary((request, call) => kv.range(request, call)),
       RangeStream: streaming((requests, call) => kv.rangeStream(requests, call)),
       Put: unary((request) => kv.put(request)),
       DeleteRange: unary((request) => kv.deleteRange(request)),

@@ -17,6 +17,11 @@ export const LESS_WORK_BUGS: readonly Mutation[] = [
     "revision: number): string {\n  revision = 0;",
   ]),
   unit("count-of-another-range", COUNT, LISTS, [RANGES, 'to === null ? ""', 'true ? ""']),
+  unit("a-range-outlives-its-client", "10: a cancelled range is not read on", LISTS, [
+    RANGES,
+    "{ serializable, signal }",
+    "{ serializable }",
+  ]),
   unit("a-range-fills-the-cache", "6: a read adds few values to the cache", "service/state", [
     "server/service/state.ts",
     " && this.#cachedLeft-- > 0",

@@ -50,6 +50,8 @@ export interface ApiServer {
 
 interface Asking {
   readonly requiresLeader?: boolean;
+  /** Cancels a call that is no stream. */
+  readonly signal?: AbortSignal;
 }
 
 /** A call with a stream of requests and answers. */
@@ -82,11 +84,10 @@ export async function startApiServer(
       await clock.advance(6_000);
       return page;
     },
-    async call(path, json = {}, { requiresLeader = false } = {}) {
+    async call(path, json = {}, { requiresLeader = false, signal = new AbortController().signal } = {}) {
       const { handler, request, response } = handlerOf(path);
       if (handler.streams) throw new Error(`${path} is a stream`);
       const message = messageOf(request, json);
-      const { signal } = new AbortController();
       const answering = handler.answer(message, { signal, address: ADDRESS, requiresLeader });
       const answer = await answerOf(clock, answering, ANSWER_MS).catch((error) => {
         throw etcdErrorOf(error);

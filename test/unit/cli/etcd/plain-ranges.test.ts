@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { loadDefinitions } from "../../../../cli/etcd/definitions/load.ts";
 import { encodeEntries } from "../../../../cli/etcd/encoded-entries.ts";
+import { status } from "../../../../cli/etcd/errors.ts";
 import { keyValueOf } from "../../../../cli/etcd/operations.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { type Answer, base64, startApiServer } from "./fixture.ts";
@@ -44,7 +45,7 @@ async function withKeys(value: string) {
     const counted = read.mock.calls.some(([{ type }]) => type === "txn");
     return `${kvs.map((kv: Answer) => kv.key).join("")} of ${count}${more ? ", more" : ""}${counted ? ", counted" : ""}`;
   };
-  return { put, list, revision: server.store.revision };
+  return { server, read, put, list, revision: server.store.revision };
 }
 
 test.each([1, 100_000])("a list of values of %i bytes is counted once, at its revision", async (bytes) => {
@@ -70,4 +71,20 @@ test("the count of one replica is not kept", async () => {
   const { list, revision } = await withKeys("v");
   expect(await list("a", { limit: 2, serializable: true })).toBe("ab of 7, more, counted");
   expect(await list("b\0", { limit: 2, revision })).toBe("cd of 5, more, counted");
+});
+
+test("a range is not read to its end for a client that has left", async () => {
+  const { server, read } = await withKeys("v".repeat(100_000));
+  const request = { key: base64("a"), range_end: base64("x") };
+  const answer = server.call("etcdserverpb.KV/Range", request, { signal: AbortSignal.abort() });
+  await expect(answer).rejects.toMatchObject({ code: status.CANCELLED });
+  expect(read.mock.calls.filter(([{ type }]) => type === "rangeAt").length).toBeLessThan(3);
+});
+
+test("a kept count does not outlive the history", async () => {
+  const { server, put, list, revision } = await withKeys("v");
+  await list("a", { limit: 2 });
+  await put("h");
+  await server.call("etcdserverpb.KV/Compact", { revision: revision + 1 });
+  await expect(list("b\0", { limit: 2, revision })).rejects.toThrow("has been compacted");
 });
