@@ -135,6 +135,7 @@ export class Batching {
 
   take(at: Place, nowUs: number, level = FOUNDING_LEVEL): Taken {
     this.#proposedUs = nowUs;
+    this.#closedLoop?.proposed();
     this.#measureReturn(nowUs);
     const waitInstances = this.#waitInstances + (this.#returning.back ? WAIT_STEP : -WAIT_STEP);
     this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), this.#waitInstancesMax);

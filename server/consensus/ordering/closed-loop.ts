@@ -21,6 +21,9 @@ const MISSED_MAX = 3;
 const SPREAD_SHARE = 1 / 2;
 /** So many instances after a decision, the leader counts as idle. */
 const IDLE_INSTANCES = 2;
+/** After so many waits in a row for which at most half of the missing callers came back, the leader does not wait for some instances. */
+const IN_VAIN_MAX = 2;
+const PAUSE_INSTANCES = 32;
 /** About what a request needs in a PROPOSE besides its own bytes. */
 const ENVELOPE_BYTES = 256;
 
@@ -37,6 +40,10 @@ export class ClosedLoop {
   #missed = 0;
   /** How long after the last decision the first request was ready. */
   #firstUs: number | null = null;
+  /** The commands that were pending at the last decision. */
+  #left = 0;
+  #inVain = 0;
+  #pausedFor = 0;
 
   constructor(queue: Pending, limits: Limits) {
     this.#queue = queue;
@@ -51,7 +58,9 @@ export class ClosedLoop {
   /** `requests` have left the queue. */
   decided(requests: readonly Pick<Request, "commands" | "bytes">[]): void {
     this.#firstUs = null;
-    let population = this.#queue.pendingCommands;
+    this.#left = this.#queue.pendingCommands;
+    if (this.#pausedFor > 0) this.#pausedFor--;
+    let population = this.#left;
     const count = this.#queue.pending + requests.length;
     let size = this.#queue.pendingBytes + count * ENVELOPE_BYTES;
     for (const { commands, bytes } of requests) {
@@ -65,9 +74,18 @@ export class ClosedLoop {
     this.#missed = 0;
   }
 
+  /** The wait, if there was one, is over. */
+  proposed(): void {
+    if (this.#firstUs === null) return;
+    const back = this.#queue.pendingCommands - this.#left;
+    this.#inVain = 2 * back > this.#population - this.#left ? 0 : this.#inVain + 1;
+    if (this.#inVain >= IN_VAIN_MAX) this.#pausedFor = PAUSE_INSTANCES;
+  }
+
   /** Asked while a request is ready. The wait, like `waitedUs`, counts from the last decision. */
   waitUs({ waitedUs, instanceUs }: { readonly waitedUs: number; readonly instanceUs: number }): number {
     if (this.#reached < REACHED_MIN || !this.#fits || this.#queue.pendingCommands >= this.#population) return 0;
+    if (this.#pausedFor > 0) return 0;
     this.#firstUs ??= waitedUs;
     if (this.#firstUs > IDLE_INSTANCES * instanceUs) return 0;
     return Math.max(instanceUs, this.#firstUs + SPREAD_SHARE * instanceUs);

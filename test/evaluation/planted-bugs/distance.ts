@@ -65,6 +65,7 @@ export const DISTANCE_BUGS: readonly Mutation[] = [
   ]),
   ...bugs("4: no message delay is wasted over distance", "simulation/distance", [
     ["early-splits-a-closed-loop", at("batching"), " && this.#closedLoop?.suspected === false", ""],
+    ["waits-in-vain-go-on", at("batching"), "this.#closedLoop?.proposed();", ""],
     ["an-input-has-the-time-of-the-last-turn", "server/replica/driver.ts", "!this.#timeKnown &&", "!this.#turnDue &&"],
     ["a-far-first-read-is-ordered", "client/requests/read-route.ts", "FIRST_WAIT_HANDSHAKES * this.#handshakeMs", "0"],
   ]),

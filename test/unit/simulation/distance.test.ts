@@ -32,6 +32,10 @@ it("callers that fill three batches need three instances, and no wait", async ()
   expect(await roundTrips({ rttMs: 50, consensus: { batchRequestsMax: 4 } }, 12, closed)).toBeLessThan(4.75);
 });
 
+it("callers that cannot be back within the longest wait are hardly waited for", async () => {
+  expect(await roundTrips({ rttMs: 300 }, 10, closed)).toBeLessThan(3.3);
+});
+
 it("a put at a random time waits about half a round trip for the next proposal", async () => {
   const random: Load = (world, sessions) => world.randomArrivals(sessions, { perSecond: 100, count: 300 });
   expect(await roundTrips({ rttMs: 50 }, 4, random)).toBeLessThan(3.15);

@@ -73,6 +73,23 @@ describe("the wait for a closed loop", () => {
     expect(having(STEADY, limits)(9)).toBe(0);
   });
 
+  test.each([
+    { back: 6, waits: 80 },
+    { back: 5, waits: 4 },
+  ])("if $back of 10 missing callers come back, happens in $waits of 80 instances", ({ back, waits }) => {
+    const queue = { pending: 0, pendingBytes: 0, pendingCommands: 0 };
+    const loop = new ClosedLoop(queue, { batchRequestsMax: 100, batchBytesMax: 100_000 });
+    let count = 0;
+    for (let instance = -4; instance < 80; instance++) {
+      queue.pendingCommands = 0;
+      loop.decided([{ commands: Array(10).fill(EMPTY), bytes: EMPTY }]);
+      queue.pendingCommands = back;
+      if (loop.waitUs({ waitedUs: 0, instanceUs: 100 }) > 0) count++;
+      loop.proposed();
+    }
+    expect(count).toBe(waits);
+  });
+
   test("does not delay a request to an idle leader", () => {
     expect(having(STEADY)(1, 201)).toBe(0);
   });
