@@ -2,10 +2,11 @@
  * The metrics of one replica (docs/reference/status-and-metrics.md), in a registry of their own. Hot paths count in
  * plain numbers and maps, which prom-client reads only for `/metrics`.
  */
-import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
+import { Counter, Gauge, Registry } from "prom-client";
 import type { KeptHistory } from "../../service/store/contract.ts";
 import type { Fault } from "../base/fault-log.ts";
 import { Distribution } from "./distribution.ts";
+import { publishProcess } from "./process-metrics.ts";
 
 /** The timed phases of an instance. */
 export type Phase = "journal" | "verify" | "execute" | "state_write";
@@ -89,7 +90,7 @@ export class Metrics {
   readonly #phases: Distribution;
 
   constructor() {
-    collectDefaultMetrics({ register: this.registry, prefix: "quorate_" });
+    publishProcess(this.registry);
     this.#publishNumbers();
     this.#publishMaps();
     this.#publishTransfer();

@@ -78,6 +78,19 @@ describe("metrics", () => {
     expect(text.some((line) => line.startsWith("quorate_nodejs_eventloop_lag_seconds"))).toBe(true);
   });
 
+  test("a blocked event loop shows as lag, and the next scrape is without it", async () => {
+    const maxLag = async () =>
+      Number((await lines()).find((line) => line.startsWith("quorate_nodejs_eventloop_lag_max"))?.split(" ")[1]);
+    const blocked = async () => {
+      await new Promise((resolve) => setTimeout(resolve, 600));
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 800);
+      await new Promise((resolve) => setTimeout(resolve, 10));
+      return maxLag();
+    };
+    await expect.poll(blocked, { timeout: 20_000 }).toBeGreaterThan(0.5);
+    await expect.poll(maxLag, { timeout: 20_000, interval: 300 }).toBeLessThan(0.25);
+  });
+
   test("labels an attacker can vary are bounded, and every rejection is still counted", async () => {
     for (let index = 0; index < 3_000; index++) {
       metrics.countRejected({ source: "link", from: index, code: "LINK_MAC" });
