@@ -13,6 +13,8 @@ const TIMEOUT_MS = 600_000;
 /** Lines that are there only if something happens by chance, such as an alarm on a busy machine. */
 const BY_CHANCE =
   /alarms\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\./;
+/** A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only POST. */
+const ONLY_REFUSED = new Set(["route etcd GET /v3/maintenance/transfer-leadership"]);
 
 const recordOf = (release: Release): URL => new URL(`${release}.txt`, import.meta.url);
 
@@ -38,7 +40,7 @@ test("exports, flags, JSON fields, routes and metrics of both releases are still
     expect([...kinds]).toEqual(["documented", "export", "field", "flag", "metric", "route", "variable", "verb"]);
     expect
       .soft(
-        offered.filter((line) => !today.has(line)),
+        offered.filter((line) => !today.has(line) && !ONLY_REFUSED.has(line)),
         `gone since ${release}`,
       )
       .toEqual([]);
