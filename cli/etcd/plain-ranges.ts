@@ -1,6 +1,6 @@
 /**
  * Answers the ranges that the store can page (`isPlainRange`), which may have hundreds of megabytes. Every page and
- * every count is a read like any other.
+ * every count is a read of its own.
  *
  * Each answer with a limit also counts the rest of the range. A client that goes on after the last key, at the same
  * revision, gets its count from the answer before: the keys at a revision never change.

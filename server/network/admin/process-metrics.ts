@@ -5,7 +5,7 @@
 import { type Histogram, monitorEventLoopDelay } from "node:perf_hooks";
 import { collectDefaultMetrics, Gauge, type Registry } from "prom-client";
 
-const PERIOD_MS = 250;
+const PERIOD_MS = 500;
 const NEVER_MS = 2 ** 31 - 1;
 
 const late = (ns: number): number => Math.max(0, ns - PERIOD_MS * 1e6);

@@ -8,6 +8,8 @@ function unit(name: string, rule: string, test: string, [file, find, replace]: [
 const RANGES = "cli/etcd/plain-ranges.ts";
 const LISTS = "cli/etcd/plain-ranges";
 const COUNT = "10: a kept count is that of a quorum, for the same range and revision";
+const ROUTES = "client/requests/read-route";
+const PAST = "3: only a result that never changes is accepted from W replicas";
 
 export const LESS_WORK_BUGS: readonly Mutation[] = [
   unit("count-of-one-replica-kept", COUNT, LISTS, [RANGES, " && !serializable", ""]),
@@ -22,6 +24,18 @@ export const LESS_WORK_BUGS: readonly Mutation[] = [
     "{ serializable, signal }",
     "{ serializable }",
   ]),
+  unit("newest-page-by-weak-quorum", PAST, ROUTES, ["client/commands/commands.ts", "command.revision > 0", "true"]),
+  unit("any-read-beside-a-past-page", PAST, ROUTES, [
+    "client/requests/read-route.ts",
+    "calls.every(isImmutable)",
+    "calls.some(isImmutable)",
+  ]),
+  unit("past-page-from-one-replica", PAST, ROUTES, [
+    "client/requests/replies.ts",
+    "route.weak ? view.weakQuorum",
+    "route.weak ? 1",
+  ]),
+  unit("refusal-by-weak-quorum", PAST, ROUTES, ["client/commands/commands.ts", 'result.type === "pageAt"', "true"]),
   unit("a-range-fills-the-cache", "6: a read adds few values to the cache", "service/state", [
     "server/service/state.ts",
     " && this.#cachedLeft-- > 0",

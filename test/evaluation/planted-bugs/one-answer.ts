@@ -186,7 +186,7 @@ export const ONE_ANSWER_BUGS: readonly Mutation[] = [
   {
     name: "slow-replicas-delay-every-read",
     rule: "3: reads go only to a quorum while they have not lost more time than their credit",
-    changes: [{ file: "client/requests/read-route.ts", find: " && this.#creditMs > 0", replace: "" }],
+    changes: [{ file: "client/requests/read-route.ts", find: " || this.#creditMs <= 0", replace: "" }],
     suite: "unit",
     tests: ["test/unit/client/requests/read-route.test.ts"],
   },

@@ -185,7 +185,7 @@ export const SERVICE_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: VERDICT,
-        find: 'if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= view.quorum) {',
+        find: 'if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= need) {',
         replace: 'if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= view.weakQuorum) {',
       },
     ],

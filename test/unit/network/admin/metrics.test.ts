@@ -82,8 +82,8 @@ describe("metrics", () => {
     const maxLag = async () =>
       Number((await lines()).find((line) => line.startsWith("quorate_nodejs_eventloop_lag_max"))?.split(" ")[1]);
     const blocked = async () => {
-      await new Promise((resolve) => setTimeout(resolve, 600));
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 800);
+      await new Promise((resolve) => setTimeout(resolve, 1_100));
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200);
       await new Promise((resolve) => setTimeout(resolve, 10));
       return maxLag();
     };
