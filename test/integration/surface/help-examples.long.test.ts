@@ -211,7 +211,11 @@ async function folderOfCluster(stopped?: number): Promise<TestCluster> {
   symlinkSync(".", join(cluster.directory, ".kv"));
   if (stopped === undefined) return cluster;
   await until(async () => (await cluster.status(stopped)).executed > 0 || null, { what: "data to leave behind" });
+  await cluster.agreement();
   await cluster.kill(stopped, "SIGTERM");
+  // One of the others may still wait for batches that it has asked of the stopped replica.
+  for (const id of cluster.ids.filter((other) => other !== stopped))
+    await until(async () => (await cluster.status(id)).state === "voting" || null, { what: `the votes of ${id}` });
   return cluster;
 }
 
