@@ -19,8 +19,8 @@ import type { KeyIndex } from "./key-index.ts";
 const HEAD = "";
 /** A start loads this many changes in about half a second. */
 const CHANGES_MIN = 100_000;
-/** An update writes all keys. With at least one change for every two of them, it costs each change little. */
-const CHANGES_PER_KEY = 1 / 2;
+/** An update writes all keys. With at least one change for every four of them, it costs each change little. */
+const CHANGES_PER_KEY = 1 / 4;
 
 /** As in kv-store.ts and versions.ts. */
 interface Revisions {
