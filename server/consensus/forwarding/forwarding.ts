@@ -119,6 +119,9 @@ export class Forwarding implements Listener {
       return null;
     }
     this.#holders.add({ replica: from, kind: "forwarded" }, digest);
+    // Some requests leave no trace in the state, such as a RESOLVE. Two followers that are nearer to the leader than to each other
+    // would hand one back and forth for ever. The leader takes it, because its client may have sent it again.
+    if (this.#queue.hasExecutedForward(digest) && this.#ordering.chain.leader !== this.#context.self) return null;
     const add = (): void => {
       const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot: 0 };
       if (this.#queue.room(wanted, "replica")) this.add(request, message.envelope, envelope.replier, "replica");

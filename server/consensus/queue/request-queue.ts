@@ -53,6 +53,7 @@ const NOBODY: ReadonlySet<ReplicaId> = new Set();
 
 /** The limit for a client with debts, so that each of its requests is served in a bounded time. */
 const DEBTOR_PENDING_MAX = 64;
+const EXECUTED_FORWARDS_MAX = 4_096;
 
 export class RequestQueue {
   readonly #byKey = new Map<string, PendingRequest>();
@@ -62,6 +63,7 @@ export class RequestQueue {
   readonly #arrivals = new Set<PendingRequest>();
   /** Decided before this replica received them, and not executed yet. */
   readonly #decidedUnseen = new Map<string, { asked: boolean }>();
+  readonly #executedForwards = new Set<Digest>();
   /** Needs a batch of its own, and gets the next one. */
   #alone: PendingRequest | null = null;
   readonly #mustSign = new Set<Digest>();
@@ -409,7 +411,13 @@ export class RequestQueue {
       if (entry.state !== "decided") continue;
       this.#byKey.delete(request.key);
       this.#byDigest.delete(entry.request.digest);
+      if (entry.holders.size > 0) remember(this.#executedForwards, request.digest, EXECUTED_FORWARDS_MAX);
     }
+  }
+
+  /** Another member had forwarded the request, and it was executed since. Only the newest ones are known. */
+  hasExecutedForward(digest: Digest): boolean {
+    return this.#executedForwards.has(digest);
   }
 
   addHolder(digest: Digest, replica: ReplicaId, kind: Holding = "forwarded"): void {
