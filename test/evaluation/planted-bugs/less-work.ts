@@ -36,6 +36,12 @@ export const LESS_WORK_BUGS: readonly Mutation[] = [
     "route.weak ? 1",
   ]),
   unit("refusal-by-weak-quorum", PAST, ROUTES, ["client/commands/commands.ts", 'result.type === "pageAt"', "true"]),
+  unit(
+    "executed-forward-taken-again",
+    "5: a follower takes an executed request only from its client",
+    "simulation/distance",
+    ["server/consensus/forwarding/forwarding.ts", "this.#queue.hasExecutedForward(digest)", "false"],
+  ),
   unit("a-range-fills-the-cache", "6: a read adds few values to the cache", "service/state", [
     "server/service/state.ts",
     " && this.#cachedLeft-- > 0",

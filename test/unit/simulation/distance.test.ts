@@ -1,6 +1,7 @@
 /** The message delays of puts and gets over distance, in virtual time (protocol section 4, "Distance"). */
 import { expect, it } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
+import { runSeed } from "../../simulation/run.ts";
 import { type Distances, DistantWorld } from "../../simulation/service/distant-world.ts";
 import { judgeService, SHARES, serviceWorld } from "../../simulation/service/judge.ts";
 
@@ -71,3 +72,7 @@ it.each(["writes now and then", "counts, ordered"] as const)(
     expect(await judgeService(serviceWorld(odd), odd)).toBeGreaterThan(SHARES.one);
   },
 );
+
+it("two followers that are nearer to the leader than to each other stop forwarding an executed request", async () => {
+  expect((await runSeed({ seed: 900_174, distant: true })).failure).toBeNull();
+}, 120_000);
