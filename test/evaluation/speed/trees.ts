@@ -33,13 +33,15 @@ interface Options extends Load {
   readonly keys: number;
   readonly rounds: number;
   readonly "value-bytes": number;
+  /** Seconds without load before the memory is read. */
+  readonly settle: number;
 }
 
 interface Turn extends Measured {
   readonly startSeconds: number;
   /** Since the start began; NaN without a tree, like `treeBytes`. */
   readonly headSeconds: number;
-  /** Of the process, after the start. */
+  /** Of the process, when it has settled. */
   readonly memoryBytes: number;
   /** As the replica reports it. */
   readonly treeBytes: number;
@@ -111,6 +113,8 @@ async function turn(cluster: LocalCluster, kv: URL, prefix: string | null, optio
     }),
   );
   const headSeconds = prefix === null ? Number.NaN : seconds();
+  // The garbage of the start and of its checkpoint can be as large as the tree, until V8 collects it in an idle time.
+  await pause(options.settle * 1_000);
   // RssAnon leaves out the tables of LevelDB, which the system may drop from memory at any time.
   const status = readFileSync(`/proc/${cluster.pid(REPLICA)}/status`, "utf8");
   const memoryBytes = 1_024 * Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]);
@@ -172,7 +176,7 @@ function findingsOf(all: readonly Rounds<Turn>[], { keys }: Options): Findings {
 async function main(): Promise<void> {
   const place = takePlace();
   const usual = { keys: 1_000_000, rounds: 3, seconds: 5, warmup: 4, clients: 200, connections: 4, "value-bytes": 100 };
-  const options = numbersFrom(usual);
+  const options = numbersFrom({ ...usual, settle: 40 });
   const all = await (place === undefined
     ? compare(undefined, options)
     : withRival(place, ([rival]) => compare(rival, options)));
