@@ -306,9 +306,10 @@ async function founding(world: World): Promise<void> {
   if (!done()) throw new Stall(`a new cluster without faults stays at level ${world.level}`);
 }
 
-function upgraderOf(world: World, { released, upgradeUs, storeUs }: Plan): Upgrader | null {
+function upgraderOf(world: World, { released, upgradeUs, storeUs, distances }: Plan): Upgrader | null {
   if (released) return null;
-  if (storeUs !== null) return new Upgrader(world, { fromUs: storeUs, level: LEVEL_NEWEST });
+  const delayUs = Math.max(0, ...(distances?.delaysUs.flat() ?? []));
+  if (storeUs !== null) return new Upgrader(world, { fromUs: storeUs, level: LEVEL_NEWEST, delayUs });
   return upgradeUs === null ? null : new Upgrader(world, { fromUs: upgradeUs, level: 1 });
 }
 

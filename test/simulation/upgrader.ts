@@ -9,16 +9,21 @@ import type { World } from "./world.ts";
 const REPEAT_US = 2_000_000;
 /** Several statements lead to the newest level, and clients use level 2 only then: so the next one comes soon. */
 const STORE_REPEAT_US = 300_000;
+/** Each statement needs an instance of its own. If they came more often than instances, stale ones would pile up before the next step. */
+const REPEAT_DELAYS = 6;
 
 export class Upgrader {
   readonly #world: World;
   readonly #administrator: Administrator;
   readonly #fromUs: number;
   readonly #level: number;
+  readonly #repeatUs: number;
   #stopped = false;
   #lastMs = 0;
 
-  constructor(world: World, { fromUs, level }: { fromUs: number; level: number }) {
+  /** `delayUs` is that of the longest path. */
+  constructor(world: World, { fromUs, level, delayUs = 0 }: { fromUs: number; level: number; delayUs?: number }) {
+    this.#repeatUs = level === 1 ? REPEAT_US : Math.max(STORE_REPEAT_US, REPEAT_DELAYS * delayUs);
     this.#world = world;
     this.#administrator = new Administrator(world);
     this.#fromUs = fromUs;
@@ -57,7 +62,7 @@ export class Upgrader {
       trace.count("upgrades asked for");
       if (this.#level === 1) this.#administrator.raise(1);
       else this.#administrator.raise(this.#world.level + 1, undefined, this.#nextMs());
-      this.#after(this.#level === 1 ? REPEAT_US : STORE_REPEAT_US);
+      this.#after(this.#repeatUs);
     });
   }
 }
