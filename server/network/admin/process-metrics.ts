@@ -1,6 +1,6 @@
 /**
- * The usual metrics of a Node.js process. prom-client would measure the event loop's lag with a timer of 10 ms, which is half of what an
- * idle replica costs. It counts the period as lag, so a longer one needs gauges of our own, under the same names.
+ * The usual metrics of a Node.js process. prom-client would measure the event loop's lag with a timer of 10 ms, which would cause most
+ * wake-ups of an idle replica. It counts the period as lag, so a longer one needs gauges of our own, under the same names.
  */
 import { type Histogram, monitorEventLoopDelay } from "node:perf_hooks";
 import { collectDefaultMetrics, Gauge, type Registry } from "prom-client";
