@@ -1,10 +1,7 @@
 /** Rules for moving the leader, and for the advice where to (protocol section 5, "Moving the leader"). */
-import type { Mutation } from "./mutation.ts";
+import { type Mutation, unitBug } from "./mutation.ts";
 
-function unit(name: string, rule: string, test: string, [file, find, replace]: [string, string, string]): Mutation {
-  const tests = [`test/unit/${test}.test.ts`];
-  return { name, rule: `5: ${rule}`, changes: [{ file, find, replace }], suite: "unit", tests };
-}
+const unit: typeof unitBug = (name, rule, ...rest) => unitBug(name, `5: ${rule}`, ...rest);
 
 const MOVE = "server/consensus/leader-change/leader-move.ts";
 const ADVICE = "cli/cluster/leader-advice.ts";

@@ -1,9 +1,5 @@
 /** Rules that save work in large ranges and in idle replicas (decisions 098 and 099). */
-import type { Mutation } from "./mutation.ts";
-
-function unit(name: string, rule: string, test: string, [file, find, replace]: [string, string, string]): Mutation {
-  return { name, rule, changes: [{ file, find, replace }], suite: "unit", tests: [`test/unit/${test}.test.ts`] };
-}
+import { type Mutation, unitBug } from "./mutation.ts";
 
 const RANGES = "cli/etcd/plain-ranges.ts";
 const LISTS = "cli/etcd/plain-ranges";
@@ -12,47 +8,47 @@ const ROUTES = "client/requests/read-route";
 const PAST = "3: only a result that never changes is accepted from W replicas";
 
 export const LESS_WORK_BUGS: readonly Mutation[] = [
-  unit("count-of-one-replica-kept", COUNT, LISTS, [RANGES, " && !serializable", ""]),
-  unit("count-of-another-revision", COUNT, LISTS, [
+  unitBug("count-of-one-replica-kept", COUNT, LISTS, [RANGES, " && !serializable", ""]),
+  unitBug("count-of-another-revision", COUNT, LISTS, [
     RANGES,
     "revision: number): string {",
     "revision: number): string {\n  revision = 0;",
   ]),
-  unit("count-of-another-range", COUNT, LISTS, [RANGES, 'to === null ? ""', 'true ? ""']),
-  unit("a-range-outlives-its-client", "10: a cancelled range is not read on", LISTS, [
+  unitBug("count-of-another-range", COUNT, LISTS, [RANGES, 'to === null ? ""', 'true ? ""']),
+  unitBug("a-range-outlives-its-client", "10: a cancelled range is not read on", LISTS, [
     RANGES,
     "{ serializable, signal }",
     "{ serializable }",
   ]),
-  unit("newest-page-by-weak-quorum", PAST, ROUTES, ["client/commands/commands.ts", "command.revision > 0", "true"]),
-  unit("any-read-beside-a-past-page", PAST, ROUTES, [
+  unitBug("newest-page-by-weak-quorum", PAST, ROUTES, ["client/commands/commands.ts", "command.revision > 0", "true"]),
+  unitBug("any-read-beside-a-past-page", PAST, ROUTES, [
     "client/requests/read-route.ts",
     "calls.every(isImmutable)",
     "calls.some(isImmutable)",
   ]),
-  unit("past-page-from-one-replica", PAST, ROUTES, [
+  unitBug("past-page-from-one-replica", PAST, ROUTES, [
     "client/requests/replies.ts",
     "route.weak ? view.weakQuorum",
     "route.weak ? 1",
   ]),
-  unit("refusal-by-weak-quorum", PAST, ROUTES, ["client/commands/commands.ts", 'result.type === "pageAt"', "true"]),
-  unit(
+  unitBug("refusal-by-weak-quorum", PAST, ROUTES, ["client/commands/commands.ts", 'result.type === "pageAt"', "true"]),
+  unitBug(
     "executed-forward-taken-again",
     "5: a follower takes an executed request only from its client",
     "simulation/distance",
     ["server/consensus/forwarding/forwarding.ts", "this.#queue.hasExecutedForward(digest)", "false"],
   ),
-  unit("a-range-fills-the-cache", "6: a read adds few values to the cache", "service/state", [
+  unitBug("a-range-fills-the-cache", "6: a read adds few values to the cache", "service/state", [
     "server/service/state.ts",
     " && this.#cachedLeft-- > 0",
     "",
   ]),
-  unit("rare-heartbeats-during-work", "4: only an idle replica sends STATUS less often", "simulation/idle", [
+  unitBug("rare-heartbeats-during-work", "4: only an idle replica sends STATUS less often", "simulation/idle", [
     "server/replica/core.ts",
     "untold > 0 || nowUs < this.#busyUs || this.#waiting || this.#caution.active",
     "nowUs < this.#busyUs",
   ]),
-  unit("bad-health-waits", "1: a replica says at once that it does not vote", "health/voters", [
+  unitBug("bad-health-waits", "1: a replica says at once that it does not vote", "health/voters", [
     "server/health/voters.ts",
     "!voted || !this.#told",
     "!voted",

@@ -44,3 +44,13 @@ export function changed(text: string, change: Change): string {
 export function filesOf({ changes }: Mutation): string[] {
   return changes.map(({ file }) => file);
 }
+
+/** One change that one file of unit tests finds. `test` is its path under test/unit, without the ending. */
+export function unitBug(
+  name: string,
+  rule: string,
+  test: string,
+  [file, find, replace]: [string, string, string],
+): Mutation {
+  return { name, rule, changes: [{ file, find, replace }], suite: "unit", tests: [`test/unit/${test}.test.ts`] };
+}
