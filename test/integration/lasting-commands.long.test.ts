@@ -37,6 +37,9 @@ async function idsOf(program: Program): Promise<number[]> {
   return ids;
 }
 
+const childrenOf = (id: number): string[] =>
+  spawnSync("ps", ["-o", "pid=", "--ppid", String(id)], { encoding: "latin1" }).stdout.match(/\d+/g) ?? [];
+
 const gone = (ids: readonly number[]) => expect.poll(() => ids.filter(isRunning), SOON).toEqual([]);
 
 test("they wait for a cluster that starts later, outlive the signals of a logout, and end at SIGTERM", async () => {
@@ -149,8 +152,11 @@ describe("the command of kv lock", () => {
       `trap : INT; echo | kv lock job -- '${process.execPath}' count.cjs; echo "code $?"`,
     );
     const [kv] = (await idsOf(terminal)) as [number];
+    const before = childrenOf(kv);
     terminal.type("\x03");
     await printed(terminal, "got");
+    // The kernel merges equal signals that wait. kv has taken the first when it has started a new witness.
+    await expect.poll(() => childrenOf(kv).some((id) => !before.includes(id)), SOON).toBe(true);
     process.kill(kv, "SIGINT");
     await expect.poll(() => terminal.stdout.match(/got/g)?.length, SOON).toBeGreaterThan(1);
     process.kill(kv, "SIGUSR2");
