@@ -72,34 +72,29 @@ export class KvService {
       if (!isPlainRange(request)) return send({ range_response: await this.range(request, { signal }) });
       const store = this.#store;
       const options = { serializable: request.serializable, signal };
-      const { from, to } = boundsOf(request);
-      const limit = limitOf(request);
-      let revision = readRevisionOf(request.revision);
-      if (revision === 0 && !request.serializable) await store.compaction.beforeRead();
-      let header = revision > 0 ? await store.newestHeader(options) : null;
-      for (let next = from, count = 0; ; ) {
-        store.compaction.requireKept(revision);
-        const wanted = {
-          bounds: { from: next, to },
-          limit: limit - count,
-          reverse: false,
-          keysOnly: request.keys_only,
-        };
-        const page = as("pageAt", await store.read(pageCommand(wanted, revision), options));
-        revision = page.revision;
-        header ??= store.header(revision);
+      const wanted = {
+        bounds: boundsOf(request),
+        limit: limitOf(request),
+        reverse: false,
+        keysOnly: request.keys_only,
+      };
+      const asked = readRevisionOf(request.revision);
+      if (asked === 0 && !request.serializable) await store.compaction.beforeRead();
+      const newest = asked > 0 ? await store.newestHeader(options) : null;
+      store.compaction.requireKept(asked);
+      const first = as("pageAt", await store.read(pageCommand(wanted, asked), options));
+      const header = newest ?? store.header(first.revision);
+      const state = new AtRevision(store, first.revision, options);
+      let count = 0;
+      for await (const page of state.pages(wanted, first)) {
         count += page.entries.length;
         const kvs = page.entries.map(keyValueOf);
-        if (page.next === null || count === limit) {
-          const rest = await new AtRevision(store, revision, options).count(wanted.bounds, {
-            ...page,
-            type: "counted",
-            count: 0,
-          });
+        if (page.next === null || count === wanted.limit) {
+          const rest = await state.count(wanted.bounds, { ...page, type: "counted", count: 0 });
           return send({ range_response: { header, kvs, more: rest > 0, count: count + rest } });
         }
         if (kvs.length > 0) await send({ range_response: { kvs } });
-        next = page.next;
+        store.compaction.requireKept(first.revision);
       }
     }
   }
