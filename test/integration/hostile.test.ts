@@ -45,7 +45,8 @@ const atTheGateway: Record<string, (cluster: TestCluster, replica: number) => Pr
   async garbage(cluster, replica) {
     const stranger = new Stranger(cluster.file, replica);
     await stranger.hello();
-    stranger.send(nodeCrypto.random(1_000));
+    // No frame has this type. With a random one, the bytes can be a valid frame.
+    stranger.send(Buffer.concat([Buffer.of(0xff), nodeCrypto.random(1_000)]));
     expect(await stranger.closed).toBe(4400);
   },
   async text(cluster, replica) {
