@@ -3,7 +3,7 @@
  * session and sequence has its own entry, so only changed records are written.
  *
  *   c client                    -> watermark u53, lastMs u53 and, from level 1 on, sinceMs u53 and u8 regular (absent: 0)
- *   c client session            -> base u53, lastInstance u53
+ *   c client session            -> base (a sequence bound), lastInstance u53
  *   q client session sequence   -> form u8, request digest, result digest, instance u53, index u32, result
  *
  * `client` has 32 bytes, and numbers in keys have 8 bytes, big-endian. So keys sort by client, session and sequence.
@@ -166,6 +166,28 @@ const REPLIED = 1;
 const REPLY_GONE = 2;
 const CANCELLED = 3;
 
+/** One above the largest sequence: the first unused sequence of a session that has used them all. */
+const SEQUENCE_BOUND_MAX = 2 ** 53;
+const U32_VALUES = 2 ** 32;
+
+/**
+ * A *sequence bound* is encoded like a u53, but may be `SEQUENCE_BOUND_MAX`. This holds at every level: releases that
+ * cannot store that value compute it too, and halt when they write it, so no result differs.
+ */
+export function writeSequenceBound(out: Writer, bound: number): Writer {
+  return bound === SEQUENCE_BOUND_MAX ? out.u32(bound / U32_VALUES).u32(0) : out.u53(bound);
+}
+
+/** @throws Malformed */
+export function readSequenceBound(reader: Reader): number {
+  const high = reader.u32();
+  const low = reader.u32();
+  // V8 would box a small result of the formula below.
+  if (high === 0) return low;
+  if (high * U32_VALUES > SEQUENCE_BOUND_MAX - low) throw new Malformed("NUMBER_RANGE");
+  return high * U32_VALUES + low;
+}
+
 const writer = new Writer(1024);
 
 /** All encoders here share one buffer: their bytes are valid only until the next call of any of them. */
@@ -176,7 +198,7 @@ export function clientBytes(client: Client): Uint8Array {
 }
 
 export function sessionBytes(session: Session): Uint8Array {
-  return writer.reset().u53(session.base).u53(session.lastInstance).view();
+  return writeSequenceBound(writer.reset(), session.base).u53(session.lastInstance).view();
 }
 
 export function executedBytes(executed: Executed): Uint8Array {
@@ -221,7 +243,7 @@ export function readClient(id: Digest, value: Uint8Array): Client {
 export function readSession(client: Client, number: number, value: Uint8Array): Session {
   const reader = new Reader(value);
   const session = newSession(client, number, FROM_DISK);
-  session.base = reader.u53();
+  session.base = readSequenceBound(reader);
   session.lastInstance = reader.u53();
   reader.end();
   return session;

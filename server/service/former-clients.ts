@@ -7,11 +7,12 @@
  * 2. Before a client is forgotten, `forget` raises the floor of the client table to its newest session, so these stay closed.
  * 3. No client is forgotten while its newest session is ahead of agreed time. So the floor is never ahead of agreed time.
  *
- *   c client -> watermark u53, lastMs u53, sinceMs u53, next u53 (0: it cannot continue its session), u8 regular
+ *   c client -> watermark u53, lastMs u53, sinceMs u53, next (a sequence bound; 0: it cannot continue its session), u8 regular
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { Malformed } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
+import { readSequenceBound, writeSequenceBound } from "./client-records.ts";
 import { Ranking } from "./ranking.ts";
 import { CLIENT_SPACE, type ReplicatedState } from "./state.ts";
 
@@ -126,7 +127,7 @@ export class FormerClients {
   load(id: Digest, value: Uint8Array): void {
     const reader = new Reader(value);
     const times = { watermark: reader.u53(), lastMs: reader.u53(), sinceMs: reader.u53() };
-    const next = reader.u53();
+    const next = readSequenceBound(reader);
     const regular = reader.u8();
     reader.end();
     if (regular > 1) throw new Malformed("STORED_FORMER");
@@ -183,12 +184,8 @@ const writer = new Writer(FORMER_BYTES);
 
 /** The bytes are valid until the next call. */
 function bytesOfFormer({ watermark, lastMs, sinceMs, next, regular }: Remembered): Uint8Array {
-  return writer
-    .reset()
-    .u53(watermark)
-    .u53(lastMs)
-    .u53(sinceMs)
-    .u53(next)
+  writer.reset().u53(watermark).u53(lastMs).u53(sinceMs);
+  return writeSequenceBound(writer, next)
     .u8(regular ? 1 : 0)
     .view();
 }

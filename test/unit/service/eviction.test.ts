@@ -247,3 +247,19 @@ describe("3: sessions that have ended", () => {
     expect(reasonOf(benchAt(5).one(end(ALICE, living), START_MS))).toBe("REFUSED INVALID_ARGUMENT");
   });
 });
+
+describe.each([1, 6])("3: the largest sequence, at level %i", (level) => {
+  const last = Number.MAX_SAFE_INTEGER;
+  const lastRequest = request({ session: START_MS * 1000, sequence: last, ackedBelow: last });
+
+  test("survives eviction and restarts, and is never executed again", () => {
+    const bench = benchAt(level);
+    expect(bench.one(lastRequest, START_MS).status).toBe("OK");
+    flood(bench, 3, { atMs: START_MS + 1 });
+    bench.restart();
+    expect(bench.one(lastRequest, START_MS + 2).status).toBe("ACKED");
+    bench.restart();
+    expect(bench.one(lastRequest, START_MS + 3).status).toBe("ACKED");
+    expect(bench.one(request({ session: START_MS * 1000 + 1 }), START_MS + 4).status).toBe("OK");
+  });
+});
