@@ -9,6 +9,7 @@
  */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { requireValidHost } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
@@ -112,6 +113,7 @@ export class ViewAdministration {
 
   /** @throws QuorateError REFUSED if the change is not possible */
   preview(change: Change, instance: number): View {
+    requireValidHost(change);
     const made = changedView(this.#options.crypto, this.view, { change, instance });
     if ("view" in made) return made.view;
     const { refused } = made;

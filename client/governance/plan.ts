@@ -6,7 +6,7 @@
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { REPLICA_ID_MAX, REPLICAS_MAX } from "../../protocol/base/limits.ts";
-import { hostPort } from "../../protocol/config/host-name.ts";
+import { hostPort, requireValidHost } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
 import { type Address, type Change, readyOf, sameAddress } from "../../protocol/membership/reconfiguration.ts";
@@ -41,9 +41,10 @@ export interface Plan {
 
 /**
  * `reached` are the members at the addresses of a list, if one is in force.
- * @throws QuorateError REFUSED if the cluster would refuse the change
+ * @throws QuorateError REFUSED if the cluster would refuse the change; INVALID_ARGUMENT for an invalid host
  */
 export function planOf(crypto: Crypto, view: View, change: Change, reached = view.members): Plan {
+  requireValidHost(change);
   const made = changedView(crypto, view, { change, instance: readyOf(change)?.instance ?? 0 });
   if ("refused" in made) {
     const { refused } = made;

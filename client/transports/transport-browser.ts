@@ -1,10 +1,12 @@
 /** The `Transport` that uses the global `WebSocket` of browsers (and of newer versions of Node and Deno). */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { hostFault } from "../../protocol/config/host-name.ts";
 import { portableCrypto } from "../../protocol/crypto/portable.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 import { encrypting } from "./encryption.ts";
+import { failedChannel } from "./failed-channel.ts";
 import { gatewayUrl } from "./gateway-url.ts";
 
 /** The project is compiled without the types of browsers. */
@@ -53,6 +55,8 @@ export function browserTransport({ secure = false, url: urlOf }: Addresses = {})
     open(member: Member, events: ChannelEvents): Channel {
       const global = globalThis as { WebSocket?: new (url: string) => BrowserSocket };
       if (!global.WebSocket) throw new TypeError("there is no global WebSocket; on Node use quorate/client");
+      const fault = urlOf ? null : hostFault(member.host);
+      if (fault !== null) return failedChannel(events, fault);
       const url = urlOf?.(member) ?? gatewayUrl(member, secure ? "wss" : "ws");
       const socket = dial(global.WebSocket, url);
       socket.binaryType = "arraybuffer";

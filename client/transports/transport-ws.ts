@@ -5,10 +5,13 @@
 import type { Socket } from "node:net";
 import { WebSocket } from "ws";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { hostFault } from "../../protocol/config/host-name.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { DIAL_EACH_ADDRESS } from "../../protocol/gateway/dialling.ts";
+import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 import { encrypting } from "./encryption.ts";
+import { failedChannel } from "./failed-channel.ts";
 import { gatewayUrl } from "./gateway-url.ts";
 
 const OPTIONS = {
@@ -31,7 +34,12 @@ export const wssTransport: Transport = encrypting(webSockets("wss"), nodeCrypto)
 
 /** Sends frames as they are, without the encryption of encryption.ts. */
 export function webSockets(scheme: "ws" | "wss"): Transport {
-  return { open: (member, events) => new WebSocketChannel(gatewayUrl(member, scheme), events) };
+  return {
+    open(member: Member, events: ChannelEvents): Channel {
+      const fault = hostFault(member.host);
+      return fault === null ? new WebSocketChannel(gatewayUrl(member, scheme), events) : failedChannel(events, fault);
+    },
+  };
 }
 
 class WebSocketChannel implements Channel {

@@ -2,6 +2,7 @@
 
 import { QuorateError } from "../base/errors.ts";
 import type { ClusterFile } from "../membership/cluster.ts";
+import type { Change } from "../membership/reconfiguration.ts";
 
 /** With brackets around an IPv6 address. */
 export function hostPort(host: string, port: number): string {
@@ -44,4 +45,14 @@ export function withHosts(file: ClusterFile, name: string): ClusterFile {
     if (fault !== null) throw new QuorateError("CONFIG_INVALID", `${name}: members.${at}.host: ${fault}`, { name });
   }
   return file;
+}
+
+/**
+ * For whoever signs a change of the view. Replicas accept more hosts, because released ones do (protocol section 9).
+ * @throws QuorateError INVALID_ARGUMENT if the change has a host to which no client could connect
+ */
+export function requireValidHost(change: Change): void {
+  const address = "member" in change ? change.member : "address" in change ? change.address : null;
+  const fault = address && hostFault(address.host);
+  if (fault) throw new QuorateError("INVALID_ARGUMENT", fault);
 }

@@ -12,6 +12,19 @@ const client = (digit: string, state: ClientRights["state"] = "granted"): Client
 };
 const typesOf = (list: readonly { type: string }[]): string => list.map(({ type }) => type).join(" ");
 
+describe("a new address", () => {
+  const move = (host: string) =>
+    steps({ type: "setAddress", id: 3, address: { host, clientPort: 7030, peerPort: 7031, adminPort: 7032 } });
+
+  it.each(["localhost:7030", "1.2.3.4.5", ":::"])("is refused if no client could connect to %s", (host) => {
+    expect(() => move(host)).toThrow(`"${host}" is no host name or address`);
+  });
+
+  it.each(["q.erin.example", "::1", "10.0.0.7"])("may have the host %s", (host) => {
+    expect(typesOf(move(host))).toBe("reconfigure");
+  });
+});
+
 describe("a change of parties", () => {
   it("invites, changes the members, the rights and the names, and last the administrators", () => {
     const clients = [client("1"), client("2", "founding"), client("3"), client("4"), client("5", "revoked")];

@@ -266,3 +266,10 @@ describe("opening", () => {
     await dial(port, "wss", "localhost").received(1);
   });
 });
+
+test.each(["localhost:7000", "1.2.3.4.5", ":::"])(
+  "a channel to the invalid host %s ends, and names it",
+  async (host) => {
+    expect(await dial(1, "ws", host).ended()).toEqual({ code: 0, reason: expect.stringContaining(host) });
+  },
+);
