@@ -1,0 +1,71 @@
+/**
+ * Executes inputs at their boundaries on two executors, through eviction and expiry. One of them restarts from its stored entries, as
+ * after a crash or a state transfer. Nothing may throw, both must agree, and the client's decoder must accept every result.
+ */
+import { deepStrictEqual } from "node:assert";
+import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
+import { encodeBatch } from "../../../../protocol/ordering/batch.ts";
+import type { Request } from "../../../../protocol/ordering/request.ts";
+import { seeded } from "../../../simulation/random.ts";
+import { firstView, Machine, textsOf } from "../recorded/execution.ts";
+import { ADMINISTRATOR, identityOf } from "../recorded/identities.ts";
+import { resultsIn } from "../recorded/script.ts";
+import { FOUNDERS, Inputs } from "./inputs.ts";
+
+const BATCHES = 60;
+const DAY_MS = 86_400_000;
+const PASSED_MS = [0, 1, 1000, 1000, 1000, 1000, 6000, 6000, 31_000, 3_600_000, 31 * DAY_MS];
+const VIEW = firstView({
+  administrator: hex(ADMINISTRATOR.signKey),
+  members: [0, 1, 2, 3].map((id) => identityOf(`member ${id}`)).map((keys) => hex(keys.signKey) + hex(keys.boxKey)),
+});
+/** Small, so that clients and sessions are evicted all the time. */
+const OPTIONS = { clients: new Set(FOUNDERS), maxClients: 2, limits: { sessionsMax: 3, formerClientsMax: 3 } };
+
+/** Returns how many requests were executed. Half of the seeds run at the newest level. */
+export function fuzz(seed: number): number {
+  const random = seeded(seed);
+  const level = random.chance(0.5) ? LEVEL_NEWEST : random.below(LEVEL_NEWEST);
+  const [steady, restarted] = [new Machine(VIEW, OPTIONS), new Machine(VIEW, OPTIONS)];
+  const known = { revision: 0, modRevision: () => 0, leases: [] as Uint8Array[] };
+  const inputs = new Inputs(random, known);
+  let nowMs = 1_700_000_000_000;
+  let executed = 0;
+
+  const next = (instance: number): (Request | null)[] => {
+    if (instance <= level)
+      return [inputs.signed({ type: "upgrade", body: encodeUpgrade(instance), ...inputs.times(nowMs) })];
+    if (random.chance(0.05)) return [inputs.reconfiguration(steady.view, { instance, nowMs })];
+    const one = () => (random.chance(0.1) ? inputs.statement(nowMs) : inputs.request({ level, nowMs }));
+    return Array.from({ length: random.below(6) }, one);
+  };
+
+  for (let instance = 1; instance <= level + BATCHES; instance++) {
+    nowMs += random.pick(PASSED_MS);
+    const byKey = new Map(next(instance).flatMap((each) => (each ? [[each.key, each] as const] : [])));
+    const requests = [...byKey.values()].map(({ bytes }) => bytes);
+    const bytes = encodeBatch({ instance, timestampMs: nowMs, requests, upgrades: instance <= level });
+    const { replies } = steady.execute(bytes);
+    deepStrictEqual(textsOf(restarted.execute(bytes).replies), textsOf(replies), `replies of batch ${instance}`);
+    for (const { request, status, result } of replies) {
+      steady.executor.settled(request);
+      if (request.kind !== "ordered" || status !== "OK" || !result) continue;
+      executed++;
+      for (const each of resultsIn(result)) if (each.type === "leaseGranted") known.leases.push(each.id);
+    }
+    known.revision = steady.executor.revision;
+    const read = inputs.request({ level, nowMs, kind: "unordered" });
+    const answer = read && steady.executor.query(read);
+    if (answer) resultsIn(answer.result);
+    if (random.chance(0.2)) restarted.restart();
+  }
+  deepStrictEqual(steady.executor.level, level, "the level");
+  deepStrictEqual(entriesOf(restarted), entriesOf(steady), "stored entries");
+  return executed;
+}
+
+function entriesOf({ entries }: Machine): Map<string, string> {
+  return new Map([...entries].map(([name, value]) => [name, latin1(value)]));
+}
