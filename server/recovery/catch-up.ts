@@ -41,6 +41,8 @@ const SMALL_GAP = 8;
 const PATIENCE_US = 300_000;
 /** How long an empty replica waits for the STATUS of 2f+1 members (`#awaitsClaims`). */
 const CLAIMS_PATIENCE_US = 5_000_000;
+/** How long the log is fetched from fewer members while W others lack it (`#isScarceForLong`). */
+const SCARCE_PATIENCE_US = 10_000_000;
 /** How far above the last decided instance batches are requested. */
 const AHEAD_MAX = 4 * RANGE_INSTANCES;
 /** With more bytes waiting, only the very next batches are requested. */
@@ -100,6 +102,7 @@ export class CatchUp {
   #seenInstance = -1;
   #learning = false;
   #unreachableSinceUs: number | null = null;
+  #scarceSinceUs: number | null = null;
   /** When the empty replica first heard that it is more than `emptyLagMax` behind. */
   #claimedUs: number | null = null;
   /** Null while few instances are missing. */
@@ -293,9 +296,10 @@ export class CatchUp {
   }
 
   /**
-   * A checkpoint is needed in two cases:
+   * A checkpoint is needed in three cases:
    * - The state is empty, and too many instances are missing.
    * - W members, and so a correct one, lack the next batch, and no other member serves it.
+   * - W members lack the log, and the rest have not closed the gap in time.
    */
   #isBeyondReach(instance: number): boolean {
     if (this.#beyondReach) return true;
@@ -312,13 +316,24 @@ export class CatchUp {
     const empty = instance === 0 && this.#claims.credible > emptyLagMax;
     this.#unreachableSinceUs = unreachable ? (this.#unreachableSinceUs ?? nowUs) : null;
     const givenUp = this.#unreachableSinceUs !== null && nowUs - this.#unreachableSinceUs >= outOfReachMs * 1_000;
-    if (!givenUp && !empty) return false;
+    if (!givenUp && !empty && !this.#isScarceForLong(outOfReachMs)) return false;
     this.#beyondReach = true;
     const reason = empty
       ? "this replica has no state yet"
-      : `instance ${next} is in the log of no other replica any more`;
+      : givenUp
+        ? `instance ${next} is in the log of no other replica any more`
+        : `too few replicas still have instance ${next} in their log`;
     this.#context.emit({ type: "transfer", reason });
     return true;
+  }
+
+  /** Batches from the remaining members do not extend the time, because a faulty one could send them one by one. */
+  #isScarceForLong(outOfReachMs: number): boolean {
+    const { view, nowUs } = this.#context;
+    const course = this.#course;
+    const lacking = course ? [...this.#lacks.values()].filter((instance) => instance > course.from).length : 0;
+    this.#scarceSinceUs = lacking >= view.weakQuorum ? (this.#scarceSinceUs ?? nowUs) : null;
+    return this.#scarceSinceUs !== null && nowUs - this.#scarceSinceUs >= SCARCE_PATIENCE_US + outOfReachMs * 1_000;
   }
 
   // ---- answers
