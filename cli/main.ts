@@ -1,6 +1,7 @@
 /** The entry point of `kv`. If the reader of stdout closes the pipe, it ends without an error. */
 
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
+import { isolateLookups } from "../files/dial-options.ts";
 import { systemCause } from "../files/system-cause.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
 import { exactArguments } from "./input/exact-arguments.ts";
@@ -17,6 +18,7 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 process.stderr.on("error", () => {});
 
 setDefaultAutoSelectFamilyAttemptTimeout(DIAL_EACH_ADDRESS.autoSelectFamilyAttemptTimeout);
+isolateLookups();
 const { stdin, stdout, stderr, env } = process;
 void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRead, stdout, stderr, env }).then(
   (exitCode) => {

@@ -4,7 +4,6 @@
  * - A request ends within its time limit. A failed one returns its problem and the ports that were tried.
  * - A port whose packets are dropped delays the answer of the other port by at most `SILENT_MS`.
  */
-import { lookup } from "node:dns/promises";
 import { connect } from "node:net";
 import {
   type MemberAnswer,
@@ -15,6 +14,7 @@ import {
 } from "../../client/admin/member-requests.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import type { Transport } from "../../client/base/ports.ts";
+import { addressesOf } from "../../files/dial-options.ts";
 import { EMPTY, fromHex, hex } from "../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -234,6 +234,6 @@ function isSilent({ host, adminPort: port }: AdminAddress, waitMs: number): Prom
 
 async function isOwnOuterAddress(host: string): Promise<boolean> {
   if (isLoopback(host)) return false;
-  const found = await lookup(host, { all: true }).catch(() => []);
+  const found = await addressesOf(host).catch(() => []);
   return found.some(({ address }) => isThisMachine(address));
 }

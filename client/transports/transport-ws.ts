@@ -4,10 +4,10 @@
  */
 import type { Socket } from "node:net";
 import { WebSocket } from "ws";
+import { DIAL_OPTIONS } from "../../files/dial-options.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { hostFault } from "../../protocol/config/host-name.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { DIAL_EACH_ADDRESS } from "../../protocol/gateway/dialling.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 import { encrypting } from "./encryption.ts";
@@ -15,7 +15,7 @@ import { failedChannel } from "./failed-channel.ts";
 import { gatewayUrl } from "./gateway-url.ts";
 
 const OPTIONS = {
-  ...DIAL_EACH_ADDRESS,
+  ...DIAL_OPTIONS,
   perMessageDeflate: false,
   maxPayload: FRAME_BYTES_MAX,
   // After a close frame or a protocol error, the channel ends without waiting for the server.

@@ -5,11 +5,11 @@
  *   -> PRESENT {magic, version, cluster, newest view}   <- KNOWN {newest view}   -> LINKS from there on
  */
 import { connect as dialTcp, type Socket } from "node:net";
+import { DIAL_OPTIONS } from "../../../files/dial-options.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { LINK_BYTES_MAX, LINKS_PER_ANSWER_MAX, WIRE_VERSION } from "../../../protocol/base/limits.ts";
-import { DIAL_EACH_ADDRESS } from "../../../protocol/gateway/dialling.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import { FrameSplitter, framed, type LinkFaultCode } from "./frames.ts";
 
@@ -90,7 +90,7 @@ export function present(
   { host, peerPort }: PeerAddress,
   { cluster, chain, timeoutMs }: { cluster: Digest; chain: ChainPort; timeoutMs: number },
 ): Socket {
-  const socket = dialTcp({ host, port: peerPort, noDelay: true, ...DIAL_EACH_ADDRESS });
+  const socket = dialTcp({ host, port: peerPort, noDelay: true, ...DIAL_OPTIONS });
   const deadline = setTimeout(() => socket.destroy(), timeoutMs);
   const splitter = new FrameSplitter(KNOWN_BYTES_MAX);
   let answered = false;

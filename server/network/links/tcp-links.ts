@@ -4,12 +4,12 @@
  */
 
 import { createServer, connect as dialTcp, type Server, type Socket } from "node:net";
+import { DIAL_OPTIONS } from "../../../files/dial-options.ts";
 import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
 import { HANDSHAKE_MS_MAX, LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { hostPort } from "../../../protocol/config/host-name.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
-import { DIAL_EACH_ADDRESS } from "../../../protocol/gateway/dialling.ts";
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { LinkEvents, Links } from "../base/contract.ts";
@@ -256,7 +256,7 @@ class TcpLinks implements Links {
     slot.redial = null;
     slot.attempts++;
     const { host, peerPort, id } = slot.member;
-    slot.dialling = this.#link(dialTcp({ host, port: peerPort, noDelay: true, ...DIAL_EACH_ADDRESS }), id);
+    slot.dialling = this.#link(dialTcp({ host, port: peerPort, noDelay: true, ...DIAL_OPTIONS }), id);
   }
 
   #link(socket: Socket, dials: ReplicaId | null): TcpLink {

@@ -10,9 +10,9 @@ import { connect as connectBrowser } from "../../../client/browser.ts";
 import { connect, newIdentity } from "../../../client/connect.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
+import { DIAL_OPTIONS } from "../../../files/dial-options.ts";
 import { keyFileText } from "../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
-import { DIAL_EACH_ADDRESS } from "../../../protocol/gateway/dialling.ts";
 import { type ClusterFile, clusterFileText } from "../../../protocol/membership/cluster.ts";
 import { FakeClock, FakeCluster } from "./fake-replicas.ts";
 import { answerOf, errorOf, opened } from "./fixture.ts";
@@ -78,7 +78,7 @@ describe("over WebSockets", () => {
     const kv = await connect({ cluster: file, identity: newIdentity(), timeoutMs: Number.POSITIVE_INFINITY });
     await kv.put("a", "1");
     await kv.close();
-    expect(dialled).toHaveBeenCalledWith(expect.objectContaining(DIAL_EACH_ADDRESS));
+    expect(dialled).toHaveBeenCalledWith(expect.objectContaining(DIAL_OPTIONS));
   });
 
   test("hosts that nobody could dial are refused, also in a parsed cluster file", async () => {

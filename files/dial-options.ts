@@ -1,0 +1,42 @@
+/** What every dial of a member passes to node:net, so that all dials of a process share one bound on lookups. */
+import dns, { type LookupAddress, type LookupOptions } from "node:dns";
+import { isIP, type LookupFunction } from "node:net";
+import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
+import { inChildProcess } from "./lookup-process.ts";
+import { oneAtATime, type Resolve, sharedLookup } from "./name-lookup.ts";
+
+function resolving(lookup: LookupFunction): Resolve {
+  return ({ host, family, hints }) =>
+    new Promise((resolve, reject) => {
+      lookup(host, { family, hints, all: true }, (error, addresses) =>
+        error ? reject(error) : resolve(addresses as LookupAddress[]),
+      );
+    });
+}
+
+/** Reads `dns.lookup` at each call, as node:net does, because applications replace it. */
+const here: Resolve = resolving((host, options, callback) => dns.lookup(host, options, callback));
+let lookup: LookupFunction = sharedLookup(oneAtATime(here, inChildProcess(here)));
+
+export const DIAL_OPTIONS: typeof DIAL_EACH_ADDRESS & { readonly lookup: LookupFunction } = {
+  ...DIAL_EACH_ADDRESS,
+  lookup: (host, options, callback) => lookup(host, options, callback),
+};
+
+export const addressesOf = (host: string): Promise<LookupAddress[]> => resolving(lookup)({ host, family: 0, hints: 0 });
+
+/**
+ * Moves all lookups of this process to the child, because even `process.exit` waits for one that runs here. It replaces
+ * `dns.lookup`, since `fetch` has no option for it, so only a program may call it, never a library.
+ */
+export function isolateLookups(): void {
+  const system = dns.lookup;
+  const inProcess = resolving(system);
+  const inChild = inChildProcess(inProcess);
+  lookup = sharedLookup((query) => (query.host === "localhost" || isIP(query.host) ? inProcess : inChild)(query));
+  type Callback = Parameters<LookupFunction>[2];
+  dns.lookup = ((host: string, options: LookupOptions | number | Callback, callback: Callback): void => {
+    if (typeof options === "function") lookup(host, {}, options);
+    else lookup(host, typeof options === "number" ? { family: options } : (options ?? {}), callback);
+  }) as typeof system;
+}

@@ -1,0 +1,66 @@
+/**
+ * Host names whose name servers do not answer cannot block the lookups of other names (protocol section 8).
+ *
+ * `getaddrinfo` cannot be cancelled, so it outlives the dial that asked for it, and libuv runs only two at a time by
+ * default. So dials of the same name share one lookup, and only one lookup runs in this process. A lookup that would
+ * wait long for it runs in a child process.
+ */
+import type { LookupAddress } from "node:dns";
+import type { LookupFunction } from "node:net";
+
+export interface NameQuery {
+  readonly host: string;
+  readonly family: number | "IPv4" | "IPv6";
+  readonly hints: number;
+}
+
+/** Gives at least one address, or rejects with the error of `dns.lookup`. Never throws. */
+export type Resolve = (query: NameQuery) => Promise<LookupAddress[]>;
+
+/** Long enough that a working resolver rarely causes a child process, and far below the deadline of a handshake. */
+export const TURN_WAIT_MS = 250;
+
+/** The `lookup` option of node:net, with one call of `resolve` in flight for each query. Answers are not cached. */
+export function sharedLookup(resolve: Resolve): LookupFunction {
+  const inFlight = new Map<string, Promise<LookupAddress[]>>();
+  return (host, { family = 0, hints = 0, all }, callback) => {
+    const key = `${family} ${hints} ${host}`;
+    const answer = inFlight.get(key) ?? resolve({ host, family, hints }).finally(() => inFlight.delete(key));
+    inFlight.set(key, answer);
+    answer.then(
+      (addresses) => {
+        const { address, family: found } = addresses[0] as LookupAddress;
+        if (all) callback(null, [...addresses]);
+        else callback(null, address, found);
+      },
+      (error: NodeJS.ErrnoException) => callback(error, []),
+    );
+  };
+}
+
+/** Runs one query at a time with `resolve`, and gives one that has waited for `TURN_WAIT_MS` to `overflow`. */
+export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
+  const waiting = new Set<() => void>();
+  let busy = false;
+  const run: Resolve = (query) => {
+    busy = true;
+    return resolve(query).finally(() => {
+      busy = false;
+      const [next] = waiting;
+      next?.();
+    });
+  };
+  return (query) => {
+    if (!busy) return run(query);
+    return new Promise((settle) => {
+      const start = (how: Resolve): void => {
+        waiting.delete(turn);
+        clearTimeout(timer);
+        settle(how(query));
+      };
+      const turn = (): void => start(run);
+      const timer = setTimeout(() => start(overflow), TURN_WAIT_MS);
+      waiting.add(turn);
+    });
+  };
+}

@@ -1,0 +1,111 @@
+/** Names whose lookups never end do not block other names. No test asks a name server. */
+import type { ChildProcess } from "node:child_process";
+import type { LookupAddress } from "node:dns";
+import { once } from "node:events";
+import type { LookupFunction } from "node:net";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { inChildProcess, startLookupProcess } from "../../../files/lookup-process.ts";
+import { type NameQuery, oneAtATime, type Resolve, sharedLookup, TURN_WAIT_MS } from "../../../files/name-lookup.ts";
+
+const FOUND: LookupAddress[] = [{ address: "127.0.0.1", family: 4 }];
+
+/** Answers at once, except for names that begin with "dead". */
+function resolver(): { resolve: Resolve; asked: string[]; fail(error: Error): void } {
+  const asked: string[] = [];
+  const stuck: ((error: Error) => void)[] = [];
+  const resolve: Resolve = ({ host }) => {
+    asked.push(host);
+    return host.startsWith("dead") ? new Promise((_, reject) => stuck.push(reject)) : Promise.resolve(FOUND);
+  };
+  return { resolve, asked, fail: (error) => stuck.shift()?.(error) };
+}
+
+const ask = (lookup: LookupFunction, host: string, all = true): Promise<unknown> =>
+  new Promise((resolve) => lookup(host, { all }, (error, ...found) => resolve(error ?? found)));
+
+afterEach(() => void vi.useRealTimers());
+
+test("dials of one name share a lookup and its error, and the next dial asks again", async () => {
+  const { resolve, asked, fail } = resolver();
+  const lookup = sharedLookup(resolve);
+  const dials = [ask(lookup, "dead"), ask(lookup, "dead"), ask(lookup, "dead", false)];
+  expect(asked).toEqual(["dead"]);
+  const error = new Error("EAI_AGAIN");
+  fail(error);
+  expect(await Promise.all(dials)).toEqual([error, error, error]);
+  void ask(lookup, "dead");
+  expect(asked).toEqual(["dead", "dead"]);
+});
+
+test("an answer has the form that was asked for, and is not cached", async () => {
+  const { resolve, asked } = resolver();
+  const lookup = sharedLookup(resolve);
+  expect(await ask(lookup, "a")).toEqual([FOUND]);
+  expect(await ask(lookup, "a", false)).toEqual(["127.0.0.1", 4]);
+  expect(asked).toEqual(["a", "a"]);
+});
+
+test("healthy names need no child process", async () => {
+  vi.useFakeTimers();
+  const [own, child] = [resolver(), resolver()];
+  const lookup = sharedLookup(oneAtATime(own.resolve, child.resolve));
+  await Promise.all(["a", "b", "c"].map((host) => ask(lookup, host)));
+  vi.runAllTimers();
+  expect([own.asked, child.asked]).toEqual([["a", "b", "c"], []]);
+});
+
+test.each([1, 2, 10])("%i dead names take one thread of the process, and block no healthy name", async (f) => {
+  vi.useFakeTimers();
+  const [own, child] = [resolver(), resolver()];
+  const lookup = sharedLookup(oneAtATime(own.resolve, child.resolve));
+  const dead = Array.from({ length: f }, (_, index) => `dead-${index}`);
+  for (const host of [...dead, ...dead]) void ask(lookup, host);
+  const healthy = ask(lookup, "a");
+  vi.advanceTimersByTime(TURN_WAIT_MS);
+  expect(await healthy).toEqual([FOUND]);
+  expect([own.asked, child.asked]).toEqual([["dead-0"], [...dead.slice(1), "a"]]);
+
+  own.fail(new Error("EAI_AGAIN"));
+  await vi.runAllTimersAsync();
+  await ask(lookup, "b");
+  expect(own.asked).toEqual(["dead-0", "b"]);
+});
+
+describe("the child process", () => {
+  const query: NameQuery = { host: "127.0.0.2", family: 0, hints: 0 };
+
+  function withChild(): { resolve: Resolve; children: ChildProcess[] } {
+    const children: ChildProcess[] = [];
+    onTestFinished(() => {
+      for (const child of children) child.kill("SIGKILL");
+    });
+    const resolve = inChildProcess(resolver().resolve, () => {
+      const child = startLookupProcess() as ChildProcess;
+      children.push(child);
+      return child;
+    });
+    return { resolve, children };
+  }
+
+  test("passes on addresses and errors, and ends when its parent is gone", async () => {
+    const { resolve, children } = withChild();
+    expect(await resolve(query)).toEqual([{ address: "127.0.0.2", family: 4 }]);
+    await expect(resolve({ ...query, family: 5 })).rejects.toMatchObject({ code: "ERR_INVALID_ARG_VALUE" });
+    expect(children).toHaveLength(1);
+    const child = children[0] as ChildProcess;
+    child.removeAllListeners("disconnect").disconnect();
+    await once(child, "exit");
+  });
+
+  test("if it dies, the fallback answers, and the next lookup starts another", async () => {
+    const { resolve, children } = withChild();
+    const answer = resolve(query);
+    children[0]?.kill("SIGKILL");
+    expect(await answer).toEqual(FOUND);
+    expect(await resolve(query)).toEqual([{ address: "127.0.0.2", family: 4 }]);
+  });
+
+  test("if it cannot start, the fallback answers", async () => {
+    expect(await inChildProcess(resolver().resolve, () => null)(query)).toEqual(FOUND);
+  });
+});
