@@ -6,6 +6,23 @@ import { assertNever } from "../../protocol/base/errors.ts";
 import { prefixJson } from "../terminal/text.ts";
 import type { Names } from "./charter-names.ts";
 
+/**
+ * The text of `JSON.stringify(value)`, in pieces. Each entry repeats a value that the receipt has only once, so the whole
+ * text can be thousands of times larger than the file. An object with `toJSON` is one piece, and is built in its turn.
+ */
+export function* jsonPieces(value: unknown): Generator<string> {
+  if (typeof value !== "object" || value === null || "toJSON" in value) return yield JSON.stringify(value);
+  const isArray = Array.isArray(value);
+  const members = Object.entries(value).filter(([, member]) => member !== undefined);
+  yield isArray ? "[" : "{";
+  for (const [at, [name, member]] of members.entries()) {
+    const start = (at === 0 ? "" : ",") + (isArray ? "" : `${JSON.stringify(name)}:`);
+    if (start !== "") yield start;
+    yield* jsonPieces(member);
+  }
+  yield isArray ? "]" : "}";
+}
+
 export function verdictJson(file: string, verdict: Verdict, names: Names): object {
   if (verdict.type === "refused") return { file, valid: false, reason: verdict.reason, message: verdict.message };
   const valid = { file, valid: true, type: verdict.type, current: isVerdictCurrent(verdict) };
@@ -15,7 +32,7 @@ export function verdictJson(file: string, verdict: Verdict, names: Names): objec
       return {
         ...{ ...valid, kind, revision: String(revision), timeMs, after: after === null ? null : String(after) },
         ranges: ranges.map(({ from, to }) => ({ from: prefixJson(from), to: to && prefixJson(to) })),
-        entries: entries.map((entry) => entryJson(entry, names)),
+        entries: entries.map((entry) => ({ toJSON: (): object => entryJson(entry, names) })),
         ...{ view, newestView, signers: verdict.signers.map((signer) => signerJson(signer, names)) },
       };
     }

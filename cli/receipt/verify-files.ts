@@ -15,7 +15,7 @@ import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeOut } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
 import { charterNames, type Names } from "./charter-names.ts";
-import { contradictionJson, verdictJson } from "./verdict-json.ts";
+import { contradictionJson, jsonPieces, verdictJson } from "./verdict-json.ts";
 import { contradictionRows, rowsText, verdictText } from "./verdict-text.ts";
 
 export interface Verifying {
@@ -52,7 +52,8 @@ export async function verifyFiles(io: Io, { paths, cluster, format, current, evi
       files: verdicts.map((verdict, at) => verdictJson(paths[at] as string, verdict, names)),
       contradictions: contradictions.map((found) => contradictionJson(found, names)),
     };
-    await writeOut(io, `${JSON.stringify(json)}\n`);
+    for (const piece of jsonPieces(json)) await writeOut(io, piece);
+    await writeOut(io, "\n");
   } else {
     const against = rowsText(`checked against ${cluster.path}`, [
       ["cluster", fingerprintOf({ genesis })],

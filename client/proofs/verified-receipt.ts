@@ -101,7 +101,9 @@ export function verifiedReceipt(trust: Trust, saved: string | Uint8Array): Verif
 export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptParts): VerifiedReceipt {
   const { note, signers, chain, current } = withQuorum(crypto, checked);
   const { ranges, entries: noted, values } = statementOf(crypto, note, parts);
-  const entries = noted.map((entry) => receiptEntry(entry, values));
+  // A value stands once in the file, however many entries have it. So they share its text too.
+  const decoded = new Map([...values].map(([hash, bytes]) => [hash, { bytes, text: textOf(bytes) }]));
+  const entries = noted.map((entry) => receiptEntry(entry, decoded));
   return {
     kind: note.kind,
     cluster: hex(note.genesis),
@@ -125,7 +127,12 @@ export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptPa
   };
 }
 
-function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, Uint8Array>): ReceiptEntry {
+interface DecodedValue {
+  readonly bytes: Uint8Array;
+  readonly text: string | null;
+}
+
+function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, DecodedValue>): ReceiptEntry {
   const keyBytes = bytesOf(entry.key);
   const change = {
     key: textOfKey(keyBytes),
@@ -135,14 +142,14 @@ function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, Uint8Array>)
     timeMs: entry.timeMs === 0 ? null : entry.timeMs,
   };
   if (entry.type === "delete") return { type: "delete", ...change };
-  const valueBytes = values.get(entry.valueHash) ?? null;
+  const value = values.get(entry.valueHash);
   return {
     type: "put",
     ...change,
     createRevision: BigInt(entry.createRevision),
     version: BigInt(entry.version),
-    value: valueBytes === null ? null : textOf(valueBytes),
-    valueBytes,
+    value: value?.text ?? null,
+    valueBytes: value?.bytes ?? null,
     valueHash: hex(entry.valueHash),
   };
 }
