@@ -84,7 +84,7 @@ function showCommand(io: Io): Command {
       const invocation = invocationOf(io, command);
       const { printStanding, reviewText } = await import("../proposal/text.ts");
       const info = await reading(invocation, options, (governance) => governance.get(id));
-      if (invocation.format !== "json") await writeOut(io, reviewText(info.review));
+      if (invocation.format !== "json") await writeOut(io, reviewText(info.review, io.stdout));
       await printStanding(invocation, info);
     });
 }

@@ -22,7 +22,7 @@ import { administratorsOf } from "../view/administrators.ts";
 import { ask } from "../view/change.ts";
 import type { Invocation } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
-import { linesText, reviewText } from "./text.ts";
+import { linesText, reviewText, summaryText } from "./text.ts";
 
 /** Reads one byte more than a file with signatures may have. @throws QuorateError CONFIG_MISSING */
 export async function signedFileBytes(path: string): Promise<Uint8Array> {
@@ -76,12 +76,17 @@ export async function signProposalFile(
   const { io, format, cluster } = invocation;
   const read = await reviewedFile(invocation, path, bytes);
   const { review } = read;
-  const text = reviewText(review) + linesText([UNPROVEN, ...(review.raisesLevelTo === null ? [] : [UNCHECKED])]);
+  const text =
+    reviewText(review, options.dryRun ? io.stdout : io.stderr) +
+    linesText([UNPROVEN, ...(review.raisesLevelTo === null ? [] : [UNCHECKED])]);
   if (options.dryRun) return await writeOut(io, format === "json" ? `${JSON.stringify({ review })}\n` : text);
   io.stderr.write(text);
   requireApprovable(review, options);
   const administrators = await administratorsOf(cluster, options.adminKey);
-  if (!options.yes) await ask(io, "approve this? An approval cannot be taken back.");
+  if (!options.yes) {
+    io.stderr.write(summaryText(review, null, io.stderr));
+    await ask(io, "approve this? An approval cannot be taken back.");
+  }
   const file = administrators.reduce(
     (signed, administrator) => withApproval(nodeCrypto, signed, { administrator, nowMs: Date.now() }),
     read.file,

@@ -1,18 +1,24 @@
 /** Proposals for people, and what the user or the other parties do next. */
 
+import type { ClientList } from "../../client/admin/administration.ts";
 import { isOpen } from "../../client/governance/progress.ts";
 import type { ProposalInfo, Voter } from "../../client/governance/proposal-info.ts";
 import { type Review, reviewLines } from "../../client/governance/review.ts";
 import { SHORT_ID_DIGITS } from "../../client/governance/rivals.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
-import { writeOut } from "../terminal/io.ts";
-import { printableText, tableText, timeText } from "../terminal/text.ts";
+import { type OutputStream, writeOut } from "../terminal/io.ts";
+import { folded, printableText, tableText, timeText } from "../terminal/text.ts";
 import type { Invocation } from "./connection.ts";
+import { summaryLines } from "./summary.ts";
 
 export const linesText = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
 
-export const reviewText = (review: Review): string => linesText(reviewLines(review));
+export const reviewText = (review: Review, stream: OutputStream): string =>
+  folded(linesText(reviewLines(review)), stream);
+
+export const summaryText = (review: Review, clients: ClientList | null, stream: OutputStream): string =>
+  folded(linesText(summaryLines(review, clients)), stream);
 
 /** A command that this user can paste. */
 export function ownCommand({ io, globals }: Invocation, words: string): string {

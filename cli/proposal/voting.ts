@@ -23,7 +23,8 @@ import { ask } from "../view/change.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 import { governed, type Invocation } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
-import { ownCommand, printStanding, reviewText, shortId } from "./text.ts";
+import { changesRights } from "./summary.ts";
+import { ownCommand, printStanding, reviewText, shortId, summaryText } from "./text.ts";
 
 /** A connection, and the key that it was opened with. */
 export interface Voting {
@@ -49,13 +50,16 @@ export async function proposed(
     const confirm = async (review: Review): Promise<void> => {
       await requireReleases(voting, review);
       if (options.dryRun) {
-        await writeOut(io, format === "json" ? `${JSON.stringify({ review })}\n` : reviewText(review));
+        await writeOut(io, format === "json" ? `${JSON.stringify({ review })}\n` : reviewText(review, io.stdout));
         throw new OnlyShown();
       }
-      io.stderr.write(reviewText(review));
+      io.stderr.write(reviewText(review, io.stderr));
       const decides = governance.view.administratorThreshold <= 1 + others.length;
       const grave = review.steps.some(({ type }) => ["reconfigure", "upgrade", "encryption"].includes(type));
-      if (!options.yes && (io.stdin.isTTY || (decides && grave))) await ask(io, "propose and approve this?");
+      if (!options.yes && (io.stdin.isTTY || (decides && grave))) {
+        await summarize(voting, review);
+        await ask(io, "propose and approve this?");
+      }
     };
     const { note, validFor: validMs, dropOldClients, force } = options;
     const change = changeIn(governance.view);
@@ -80,9 +84,10 @@ export async function approved(invocation: Invocation, id: string, options: Prop
     const found = await governance.get(id);
     if (found.state === "done") return await printStanding(invocation, found);
     if (!isOpen(found)) throw closed(found);
-    io.stderr.write(reviewText(found.review));
+    io.stderr.write(reviewText(found.review, io.stderr));
     requireApprovable(found.review, options);
     await requireReleases(voting, found.review);
+    if (!options.yes) await summarize(voting, found.review);
     if (!options.yes && !io.stdin.isTTY) {
       const command = ownCommand(invocation, `proposal approve ${found.id} --yes`);
       throw usageError(`there is no terminal on which to ask you; to approve, run: ${command}`);
@@ -92,6 +97,16 @@ export async function approved(invocation: Invocation, id: string, options: Prop
     const info = await governance.approve(found.id, { force: options.force, finish: false });
     await concluded(voting, await approvedBy(others, voting, info));
   });
+}
+
+/** The present rights are not signed, so an approval does not depend on reading them. */
+async function summarize({ invocation: { io }, governance }: Voting, review: Review): Promise<void> {
+  const unknown = (error: unknown): null => {
+    if (error instanceof QuorateError) return null;
+    throw error;
+  };
+  const clients = review.steps.some(changesRights) ? await governance.clients().catch(unknown) : null;
+  io.stderr.write(summaryText(review, clients, io.stderr));
 }
 
 /** Further keys of the same user, who has seen the review. */

@@ -13,7 +13,7 @@ import { damagedViewsText, knowledgeLines } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeOut } from "../terminal/io.ts";
-import { printableText } from "../terminal/text.ts";
+import { folded, printableText } from "../terminal/text.ts";
 import { charterNames, type Names } from "./charter-names.ts";
 import { contradictionJson, jsonPieces, verdictJson } from "./verdict-json.ts";
 import { contradictionRows, rowsText, verdictText } from "./verdict-text.ts";
@@ -59,7 +59,8 @@ export async function verifyFiles(io: Io, { paths, cluster, format, current, evi
       ["cluster", fingerprintOf({ genesis })],
       ["known", ...knowledgeLines(known)],
     ]);
-    await writeOut(io, [...blocksOf(shown, { verdicts, contradictions }, names), against].join("\n"));
+    const blocks = [...blocksOf(shown, { verdicts, contradictions }, names), against];
+    await writeOut(io, folded(blocks.join("\n"), io.stdout));
   }
   for (const [at, verdict] of verdicts.entries()) if (isFormer(verdict)) warn(`${shown[at]}: ${FORMER_KEYS}`);
   if (evidence !== undefined && judged.evidence !== null) await saveEvidence(evidence, judged.evidence);

@@ -43,6 +43,36 @@ export function terminalBytes(bytes: Uint8Array): string {
   return shown;
 }
 
+const CONTINUED = "  | ";
+
+/**
+ * Breaks each line that has quoted text before the terminal would, and marks the rows that continue it. Otherwise the author of
+ * that text could choose how a row begins. A character beyond ASCII counts as two columns, the most that it can take.
+ */
+export function folded(text: string, { isTTY, columns }: { isTTY?: boolean; columns?: number }): string {
+  if (!isTTY || !columns) return text;
+  const fold = (line: string): string => {
+    const rows: string[] = [];
+    let row: string[] = [];
+    let width = 0;
+    for (const character of line) {
+      const needed = character < "\x80" ? 1 : 2;
+      if (width + needed > columns) {
+        rows.push(row.join(""));
+        row = [CONTINUED];
+        width = CONTINUED.length;
+      }
+      row.push(character);
+      width += needed;
+    }
+    return [...rows, row.join("")].join("\n");
+  };
+  return text
+    .split("\n")
+    .map((line) => (line.includes('"') ? fold(line) : line))
+    .join("\n");
+}
+
 function hexByte(byte: number): string {
   return byte.toString(16).padStart(2, "0");
 }

@@ -122,6 +122,13 @@ describe("kv sign for an exported proposal", () => {
     expect((await kv("sign", file, "--yes")).out).toMatch(/has 2 of 2 approvals\n.*kv proposal import /);
   });
 
+  test("puts the summary directly above the question", async () => {
+    writeFileSync(file, exported());
+    const argv = ["--cluster", folder.in("cluster.json"), "sign", file];
+    const { err } = await run(argv, { network, terminal: true, stdin: "n\n" });
+    expect(err).toMatch(/\nsummary: allow at most 9 clients\n[^\n]*approve this\?/);
+  });
+
   test("refuses what the review refuses, and a risk without --force", async () => {
     const ahead = exported(undefined, { number: (Date.now() + 1_800_000) * 1_000 });
     writeFileSync(file, ahead);

@@ -71,7 +71,7 @@ describe("kv verify", () => {
     const [key, value] = ["\xff\n", "x\nsigned by  \x1b[2Jbob"];
     const note = notary.keys({ ranges: [rangeOfKey(key)], entries: [put(key, value)] });
     const { run } = outsider(notary, { a: notary.receipt(note, { values: [utf8(value)] }) });
-    expect((await run("verify @a")).out).toContain('hex ff0a = "x\\u{a}signed by  \\u{1b}[2Jbob"');
+    expect((await run("verify @a")).out).toContain('hex ff0a = "x\\u{a}signed by\\u{20}\\u{20}\\u{1b}[2Jbob"');
     expect(JSON.parse((await run("verify @a -o json")).out)).toMatchObject({
       valid: true,
       cluster: hex(notary.genesis),

@@ -108,7 +108,7 @@ describe("the text", () => {
     const lines = reviewLines(reviewed(proposalOf(steps({ type: "grant", keys, read, write: [""] }), { note })));
     expect(lines.join("")).toMatch(/^[ -~\u0430]+$/);
     expect(lines.filter((line) => /^ {2}(read|write):/.test(line)).map((line) => line.slice(11))).toEqual([
-      '"a\\"\\u{a}  write:   nothing"',
+      '"a\\"\\u{a}\\u{20}\\u{20}write:\\u{20}\\u{20}\\u{20}nothing"',
       '"every key"',
       '"x\\u{200b}" (hex 78e2808b)',
       '"\u0430lice/" (hex d0b06c6963652f)',
