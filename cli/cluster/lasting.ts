@@ -1,6 +1,6 @@
 /**
- * The connection of a long-running command. It waits for a cluster that starts later, and says on stderr when it has no
- * quorum.
+ * The connection of a long-running command. It waits for a cluster that starts later, unless the user has set a timeout,
+ * and says on stderr when it has no quorum.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
@@ -20,6 +20,8 @@ export function isNoAnswer(error: unknown): error is QuorateError {
 export interface LastingOptions extends SessionOptions {
   /** No attempt to reach the cluster begins after this time of `performance.now()`. */
   readonly until?: number | undefined;
+  /** The user's timeout limits each attempt to reach the cluster, but not their number. */
+  readonly outlastsTimeout?: boolean;
 }
 
 /** Null after a signal (see `interruptible`). */
@@ -29,6 +31,8 @@ export function withLastingKv<T>(
   use: (kv: BytesKv, signals: Signals) => Promise<T>,
   options: LastingOptions = {},
 ): Promise<T | null> {
+  const waitMs = (options.outlastsTimeout ? undefined : globals.timeout) ?? Number.POSITIVE_INFINITY;
+  const until = Math.min(options.until ?? Number.POSITIVE_INFINITY, performance.now() + waitMs);
   let waits = false;
   const tell = (reached: boolean, why: string): void => {
     if (reached !== waits) return;
@@ -45,7 +49,7 @@ export function withLastingKv<T>(
         return kv;
       } catch (error) {
         await kv?.close();
-        if (!isNoAnswer(error) || performance.now() >= (options.until ?? Number.POSITIVE_INFINITY)) throw error;
+        if (!isNoAnswer(error) || performance.now() >= until) throw error;
         tell(false, error.message);
       }
     }

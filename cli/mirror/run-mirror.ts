@@ -8,8 +8,10 @@ import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
+import type { BytesKv } from "../cluster/session.ts";
 import type { Globals } from "../input/globals.ts";
 import type { Address } from "../input/hosts.ts";
+import type { Signals } from "../terminal/interrupt.ts";
 import type { Io } from "../terminal/io.ts";
 import { printable, terminalText } from "../terminal/text.ts";
 import { clusterSource } from "./cluster-source.ts";
@@ -35,11 +37,12 @@ export async function runMirror(globals: Globals, io: Io, settings: MirrorSettin
   const served: Served = { keys: new MirroredKeys(nodeCrypto), prefix: latin1(prefix), everyMs, problem: null };
   const server = await listening(listen, served, io);
   try {
-    await withLastingKv(globals, io, (kv, { asked }) => {
+    const mirror = (kv: BytesKv, { asked }: Signals): Promise<void> => {
       const reports = reporter(io, served, { ...settings, url: server.url });
       const source = clusterSource(kv, prefix);
       return follow({ source, keys: served.keys, clock: systemClock(), everyMs, ...reports }, asked);
-    });
+    };
+    await withLastingKv(globals, io, mirror, { outlastsTimeout: true });
   } finally {
     await server.close();
   }

@@ -42,13 +42,13 @@ const childrenOf = (id: number): string[] =>
 
 const gone = (ids: readonly number[]) => expect.poll(() => ids.filter(isRunning), SOON).toEqual([]);
 
-test("they wait for a cluster that starts later, outlive the signals of a logout, and end at SIGTERM", async () => {
+test("they wait for a cluster that starts later unless a timeout is set, outlive the signals of a logout, and end at SIGTERM", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const kv = await cluster.connect();
   const { id } = await kv.lease(3_600);
   await kv.put("a", "1");
   await cluster.kill(0, "SIGTERM");
-  const all = [
+  const commands = [
     [
       "lock",
       "job",
@@ -60,9 +60,16 @@ test("they wait for a cluster that starts later, outlive the signals of a logout
     ["watch", "a", "--from-revision", "1"],
     ["etcd", "--listen", "127.0.0.1:0"],
     ["lease", "keep", id],
-  ].map((args) => kvOn(cluster, "--timeout", "2s", ...args));
-  const impatient = kvOn(cluster, "--timeout", "1s", "lock", "other", "--wait", "0", "--", "true");
-  const interrupted = kvOn(cluster, "--timeout", "1s", "watch");
+  ];
+  const all = commands.map((args) => kvOn(cluster, ...args));
+  const limited = commands.flatMap((args) => [
+    kvOn(cluster, "--timeout", "1s", ...args),
+    started(cluster, "env", ["KV_TIMEOUT=1s", process.execPath, KV, ...args]),
+  ]);
+  for (const program of limited)
+    expect([(await program.exited).code, program.stderr]).toEqual([3, expect.stringContaining("QUORUM_UNAVAILABLE")]);
+  const impatient = kvOn(cluster, "lock", "other", "--wait", "0", "--", "true");
+  const interrupted = kvOn(cluster, "watch");
   for (const program of [...all, interrupted])
     await expect.poll(() => program.stderr, SOON).toContain("waiting for the cluster");
   expect([(await impatient.exited).code, impatient.stderr]).toEqual([3, expect.stringContaining("QUORUM_UNAVAILABLE")]);
