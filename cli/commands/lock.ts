@@ -2,7 +2,7 @@
  * `kv lock`: runs a command while this client holds a lock. Guarantees:
  * - The command starts only when the lock is held.
  * - If the lock may be lost, the command is ended before another client can get the lock.
- * - What the command leaves running is ended before the lock is released.
+ * - What the command leaves running is ended before the lock is released. Only its daemons outlive a normal exit.
  * - If this process is killed or stopped, its guard ends the command.
  */
 import { Command, Option } from "commander";
@@ -143,7 +143,7 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
     if (child.signalCode === "SIGINT" && tree.group === null)
       process.once("exit", () => process.kill(process.pid, "SIGINT"));
     guard.tell();
-    const left = await endTree(tree);
+    const left = await endTree({ ...tree, sparesDaemons: child.exitCode !== null && !lost });
     if (left.length > 0) io.stderr.write(`kv: these processes of the command could not be ended: ${left.join(", ")}\n`);
     if (code !== null && !lost) return code;
     throw new CommandExit(

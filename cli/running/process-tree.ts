@@ -8,6 +8,7 @@ import { setTimeout as pause } from "node:timers/promises";
 
 export const GRACE_MS = 5_000;
 const LOOK_MS = 100;
+const DETACH_MS = 500;
 const KILLS_MAX = 10;
 
 export interface Tree {
@@ -17,12 +18,16 @@ export interface Tree {
   readonly group: number | null;
   /** The name of an environment variable that only COMMAND was given. */
   readonly mark: string;
+  /** Processes that have left the session of COMMAND do not belong to the tree. */
+  readonly sparesDaemons?: boolean;
 }
 
 interface Listed {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
+  /** 0 if unknown. */
+  readonly session: number;
   /** Start time in ticks since boot, to tell a reused id; 0 if unknown. */
   readonly begun: number;
 }
@@ -31,6 +36,9 @@ interface Listed {
 export async function endTree(tree: Tree): Promise<readonly number[]> {
   const find = finder(tree);
   let left = find();
+  // After `setsid PROGRAM &`, a shell can exit before its child has called setsid.
+  const detachedAt = performance.now() + (tree.sparesDaemons ? DETACH_MS : 0);
+  for (; left.length > 0 && performance.now() < detachedAt; left = find()) await pause(LOOK_MS);
   // A stopped process handles SIGTERM only when it continues.
   for (const signal of ["SIGTERM", "SIGCONT"] as const) send(left, signal);
   for (const endsAt = performance.now() + GRACE_MS; left.length > 0 && performance.now() < endsAt; left = find()) {
@@ -58,12 +66,15 @@ export function send(pids: readonly number[], signal: NodeJS.Signals): void {
 }
 
 /** The returned function lists the tree. It remembers what it found, because an orphan gets another parent. */
-function finder({ root, group, mark }: Tree): () => number[] {
+function finder({ root, group, mark, sparesDaemons }: Tree): () => number[] {
   let known: ReadonlyMap<number, number> | null = null;
   return () => {
     const all = listed(root);
-    const ownBegun = all.find(({ pid }) => pid === process.pid)?.begun ?? 0;
-    const others = all.filter(({ pid }) => pid !== process.pid);
+    const own = all.find(({ pid }) => pid === process.pid);
+    const ownBegun = own?.begun ?? 0;
+    // A COMMAND with its own group leads its own session.
+    const isDaemon = ({ session }: Listed): boolean => session !== 0 && session !== (group ?? own?.session);
+    const others = all.filter((each) => each !== own && !(sparesDaemons && isDaemon(each)));
     const belongs = (each: Listed): boolean =>
       (known ? known.get(each.pid) === each.begun : each.pid === root) ||
       each.group === group ||
@@ -82,7 +93,7 @@ function listed(root: number | null): Listed[] {
     return readdirSync("/proc").flatMap((name) => {
       const stat = /^\d+$/.test(name) ? textOf(`/proc/${name}/stat`) : "";
       const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-      return stat === "" ? [] : listedIn([name, ...fields.slice(0, 3), fields[19] ?? "0"]);
+      return stat === "" ? [] : listedIn([name, ...fields.slice(0, 4), fields[19] ?? "0"]);
     });
   }
   const { status, stdout } = spawnSync("ps", ["-A", "-o", "pid=", "-o", "state=", "-o", "ppid=", "-o", "pgid="], {
@@ -94,16 +105,24 @@ function listed(root: number | null): Listed[] {
       .split("\n")
       .flatMap((line) => listedIn(line.trim().split(/\s+/)));
   try {
-    return root !== null && process.kill(root, 0) ? [{ pid: root, parent: 0, group: 0, begun: 0 }] : [];
+    return root !== null && process.kill(root, 0) ? [{ pid: root, parent: 0, group: 0, session: 0, begun: 0 }] : [];
   } catch {
     return [];
   }
 }
 
-function listedIn([pid, state = "", parent, group, begun = "0"]: readonly string[]): Listed[] {
+function listedIn([pid, state = "", parent, group, session = "0", begun = "0"]: readonly string[]): Listed[] {
   return /^[ZX]/.test(state)
     ? []
-    : [{ pid: Number(pid), parent: Number(parent), group: Number(group), begun: Number(begun) }];
+    : [
+        {
+          pid: Number(pid),
+          parent: Number(parent),
+          group: Number(group),
+          session: Number(session),
+          begun: Number(begun),
+        },
+      ];
 }
 
 function textOf(path: string): string {

@@ -115,13 +115,28 @@ describe("the command", () => {
   test.each([
     ["in the background", "sleep 60", true],
     ["without its environment", "env -i sleep 60", false],
-    ["in a session of its own", "setsid sleep 60", false],
   ])("leaves nothing running when the lock is released: a program %s", async (_, program, terminal) => {
     const it = client();
     it.released.mockImplementation(async () => expect(isRunning(Number(written()))).toBe(false));
     const { io, ended } = run(`${program} & echo $! >"$OUT"; sleep 0.2`, it, {}, terminal);
     expect([await ended, io.err()]).toEqual([0, ""]);
     expect(it.released).toHaveBeenCalledOnce();
+  });
+
+  test.skipIf(process.platform !== "linux").each([
+    ["survives its exit", "exit 0", false, 0],
+    ["survives its exit in a terminal", "exit 0", true, 0],
+    ["survives its failure", "exit 7", false, 7],
+    ["ends if a signal kills it", "kill -KILL $$", false, 137],
+  ])("has a daemon, which %s", async (_, last, terminal, code) => {
+    const daemon = `setsid sh -c 'echo $$; exec sleep 60 >/dev/null' &`;
+    const { ended } = run(`daemon=$(${daemon}); sleep 60 & echo $daemon $! >"$OUT"; ${last}`, client(), {}, terminal);
+    expect(await ended).toBe(code);
+    const running = written()
+      .split(" ")
+      .map(Number)
+      .map((pid) => isRunning(pid) && process.kill(pid, "SIGKILL"));
+    expect(running).toEqual([code !== 137, false]);
   });
 
   test("gets the signals of kv, which waits for it", async () => {
