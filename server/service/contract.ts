@@ -44,10 +44,11 @@ export interface ExecutionContext {
   /** The sender of the command. */
   readonly client: Digest;
   /**
-   * Whether the client may read and write all keys. The library always sets it; in a context of your own, absent means
-   * false.
+   * A boolean: whether the client may read and write all keys. The library always sets it; in a context of your own,
+   * absent means false.
    */
-  readonly allRights?: boolean;
+  // biome-ignore lint/suspicious/noExplicitAny: no other type lets programs both omit it (3b6550c) and read it as a boolean (ec15e44a)
+  readonly allRights?: any;
   /** The prefixes (latin1) of the keys that the client may read. Absent means all keys. */
   readonly readPrefixes?: readonly string[] | undefined;
   /**

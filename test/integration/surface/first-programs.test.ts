@@ -74,3 +74,9 @@ test("a KvService on a state and with a context of the program's own", () => {
   const found = again.execute(encodeCommand({ type: "get", key: bytesOf("a") }), context);
   expect(decodeResult(found)).toMatchObject({ type: "found", modRevision: 1 });
 });
+
+test("a service of ec15e44a reads allRights of the same type of context as a boolean", () => {
+  const mayDoAll = (context: ExecutionContext): boolean => context.allRights;
+  const context = { instance: 1, timestampMs: 0, client: "client" as Digest, replyFull: false };
+  expect(mayDoAll({ ...context, allRights: true })).toBe(true);
+});

@@ -17,7 +17,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "ServerConfig.tls is required",
     "View.blocking is required",
   ],
-  // Programs for 3b6550c make contexts without it. The library always sets it.
+  // Programs for 3b6550c make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
   ec15e44a: ["ExecutionContext.allRights may be absent"],
 };
 
