@@ -43,6 +43,10 @@ const BOUNDS = ["key", "prefix", "from", "to"];
 const OTHER_LINE_END = /[\v\f\u0085\u2028\u2029]/;
 /** Text that was copied from a web page may contain these. */
 const INVISIBLE = /[\p{Cc}\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060]/u;
+/** Editors put these in the place of " and '. */
+const TYPOGRAPHIC = "\u00ab\u00bb\u2018-\u201f\u2039\u203a\uff02\uff07";
+/** Only a pair around whole words can be meant as quoting. Any other typographic quote is data. */
+const TYPOGRAPHIC_PAIR = new RegExp(`^[${TYPOGRAPHIC}].*[${TYPOGRAPHIC}"'](?:\\s|$)`, "s");
 const EXAMPLE = "write for example: if KEY missing, put KEY VALUE, or else";
 
 /** Records the line number of each condition and operation in `lines`. @throws LineError, which names the line */
@@ -89,6 +93,9 @@ function wordsIn(line: string): Word[] {
   while (rest !== "") {
     const [written = ""] = /^(?:"(?:[^"\\]|\\.)*"|'[^']*'|[^\s"'][^\s]*)(?=\s|$)/.exec(rest) ?? [];
     if (written === "") throw new LineError("a quote is not closed, or text follows it without a space");
+    if (TYPOGRAPHIC_PAIR.test(rest)) {
+      throw new LineError(`${rest[0]} is a typographic quote; write " or ' instead, or around it if it is text`);
+    }
     words.push(wordOf(written));
     const after = rest.slice(written.length);
     rest = after.trimStart();
@@ -105,8 +112,6 @@ function refuseHidden(characters: RegExp, text: string): void {
 function wordOf(written: string): Word {
   if (written.startsWith("'")) return { text: written.slice(1, -1), quoted: true };
   if (!written.startsWith('"')) {
-    const [quote] = /^\p{Quotation_Mark}/u.exec(written) ?? [];
-    if (quote) throw new LineError(`${quote} is a typographic quote; write " or ' instead, or around it if it is text`);
     refuseHidden(INVISIBLE, written);
     return { text: written, quoted: false };
   }

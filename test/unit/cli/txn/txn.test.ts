@@ -84,6 +84,8 @@ describe("the text form", () => {
     ["put a \u201cb\u201d", /^line 1: \u201c is a typographic quote/],
     ["if \u2018a\u2019 missing", /^line 1: \u2018 is a typographic quote/],
     ["delete --prefix \u00aba\u00bb", /^line 1: \u00ab is a typographic quote/],
+    ["put \u201ea b\u201c", /^line 1: \u201e is a typographic quote/],
+    ['put a \u201cb"', /^line 1: \u201c is a typographic quote/],
     ["delete a\u200b", /^line 1: there is an invisible character \(U\+200B\)/],
     ["# note\u2028if a missing\nput a b", /^line 1: there is an invisible character \(U\+2028\)/],
     ["put a\fb", /^line 1: there is an invisible character/],
@@ -101,6 +103,13 @@ describe("the text form", () => {
     expect(() => read(text)).toThrow(message);
   });
 });
+
+test.each(["\u2019tis", "\u00bb", "\u300c\u672c\u300d", "\u201cHi\u201d!", "5\u201d"])(
+  "the typographic quotes in %s are data",
+  (word) => {
+    expect(read(`put a ${word}\nget ${word}`)).toEqual(read(`put a '${word}'\nget '${word}'`));
+  },
+);
 
 test.each([
   "# a note\nif a missing\nput a '\u201c\u00e4\u201d'\nelse\nput b it\u2019s\n",
