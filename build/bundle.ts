@@ -78,6 +78,15 @@ const loadedOnUse: Plugin = {
   },
 };
 
+const wsForBun: Plugin = {
+  name: "ws-for-bun",
+  setup(builder) {
+    builder.onResolve({ filter: /^ws$/ }, ({ importer }) =>
+      importer.startsWith(join(ROOT, "client", sep)) ? { path: join(ROOT, "build", "ws-for-bun.ts") } : undefined,
+    );
+  },
+};
+
 interface Bundles {
   readonly outputs: readonly string[];
   readonly inputs: readonly string[];
@@ -106,7 +115,7 @@ const ON_NODE: BuildOptions = {
   splitting: true,
   chunkNames: `${PARTS}/[name]-[hash]`,
   external: NATIVE,
-  plugins: [sources("import.meta.url"), required],
+  plugins: [sources("import.meta.url"), required, wsForBun],
 };
 /**
  * Users bundle this again. Without `keepNames`, the minifier of webpack 5.114.1 may lose the body of a function that is
