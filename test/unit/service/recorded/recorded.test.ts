@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import {
   ENCRYPTION_LEVEL,
   ETCD_LEVEL,
+  HARDENING_LEVEL,
   REPAIRS_LEVEL,
   SPEED_LEVEL,
   STORE_LEVEL,
@@ -27,9 +28,9 @@ test("9.1: at level 0 recorded batches have the results and the state that relea
   }
 });
 
-test("there are recordings of levels 1 to 5", () => {
+test("there are recordings of levels 1 to 6", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
-    expect.arrayContaining([REPAIRS_LEVEL, STORE_LEVEL, ENCRYPTION_LEVEL, ETCD_LEVEL, SPEED_LEVEL]),
+    expect.arrayContaining([REPAIRS_LEVEL, STORE_LEVEL, ENCRYPTION_LEVEL, ETCD_LEVEL, SPEED_LEVEL, HARDENING_LEVEL]),
   );
 });
 
