@@ -25,7 +25,9 @@ export const ETCD_LEVEL = 4;
 export const SPEED_LEVEL = 5;
 /** Limits what one faulty member or client can do to the others. */
 export const HARDENING_LEVEL = 6;
-export const LEVEL_NEWEST: number = HARDENING_LEVEL;
+/** Isolates parties from each other: replicated space limits, and revocations that leave no access behind. */
+export const ISOLATION_LEVEL = 7;
+export const LEVEL_NEWEST: number = ISOLATION_LEVEL;
 
 /** The entry of the replicated state with the level in force. It does not exist at level 0. */
 export const LEVEL_ENTRY = "mlevel";

@@ -5,14 +5,7 @@
  */
 
 import { type Digest, latin1Part } from "../../protocol/base/bytes.ts";
-import {
-  assert,
-  assertNever,
-  decoded,
-  InvariantViolation,
-  Malformed,
-  QuorateError,
-} from "../../protocol/base/errors.ts";
+import { assert, decoded, Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, HARDENING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -20,14 +13,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { RECORD_LIMITS, type RecordLimits } from "../../protocol/governance/record.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
-import {
-  type AdministrationResult,
-  administrationRefused,
-  administratorsOf,
-  decodeUpgrade,
-  reconfigures,
-  type Statement,
-} from "../../protocol/ordering/administration.ts";
+import { administratorsOf, reconfigures } from "../../protocol/ordering/administration.ts";
 import type { Batch } from "../../protocol/ordering/batch.ts";
 import { uncountedCommands } from "../../protocol/ordering/command-count.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
@@ -42,7 +28,6 @@ import type { Resource, Service, ServiceFactory, ServiceSpaceUse, StoredState } 
 import { Grants, mayDoAll, mayReadAll, permits } from "./grants.ts";
 import { Level } from "./level.ts";
 import { Membership, VIEW_KEY } from "./membership.ts";
-import { judgeMove } from "./move.ts";
 import { Names } from "./names.ts";
 import { StatementRecord } from "./record.ts";
 import { SETTINGS, Setting } from "./settings.ts";
@@ -56,6 +41,7 @@ import {
   SERVICE_SPACE,
   ServiceSpace,
 } from "./state.ts";
+import { type Administered, carryOut } from "./statement-effects.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
 const MIB = 1024 * 1024;
@@ -147,11 +133,7 @@ export class Executor {
   readonly #record: StatementRecord;
   readonly #membership: Membership;
   readonly #service: Service;
-  readonly #settings: {
-    readonly limit: Setting<number>;
-    readonly history: Setting<Retention>;
-    readonly encryption: Setting<boolean>;
-  };
+  readonly #settings: Administered["settings"];
   readonly #singles: ReadonlyMap<string, Single>;
   #applied: Position;
   /** The last instance whose changes `takeGroup` has returned. */
@@ -182,13 +164,27 @@ export class Executor {
       crypto,
       cluster,
       administrators: () => administratorsOf(this.#membership.view),
-      carryOut: (statement, place) => this.#carryOut(statement, place),
+      carryOut: (statement, place) => carryOut(administered, statement, place),
       level,
       record: this.#record,
     });
     this.#grants = new Grants({ crypto, clients: options.clients, maxClients });
     this.#service = options.service(new ServiceSpace(this.#state), level);
     this.#service.followLevel?.(level);
+    const administered: Administered = {
+      administration: this.#administration,
+      record: this.#record,
+      grants: this.#grants,
+      names: this.#names,
+      level: this.#level,
+      membership: this.#membership,
+      settings: this.#settings,
+      keepsHistory: this.#service.retain !== undefined,
+      revoked: (client, place) => this.#clients.forget(client, place),
+      moveLeader: (leader) => {
+        this.#move = leader;
+      },
+    };
     this.#singles = new Map<string, Single>([
       [ADMINISTRATION_KEY, { level: FOUNDING_LEVEL, part: this.#administration }],
       ...Object.values(this.#settings).map(
@@ -551,44 +547,5 @@ export class Executor {
       this.#work.set(request.client, (this.#work.get(request.client) ?? 0) + cost);
     }
     return encodeResults(results);
-  }
-
-  #carryOut({ type, body }: Statement, place: BatchPlace): AdministrationResult {
-    const { timestampMs: nowMs } = place;
-    switch (type) {
-      case "reconfigure":
-        throw new InvariantViolation("a RECONFIGURE is executed by the membership");
-      case "grant":
-        return this.#grants.grant(body, nowMs);
-      case "revoke": {
-        const { result, client } = this.#grants.revoke(body);
-        if (client !== null) this.#clients.forget(client, place);
-        return result;
-      }
-      case "limit":
-      case "history":
-      case "encryption":
-        if (type === "history" && !this.#service.retain)
-          return administrationRefused("REFUSED", "this service keeps no history");
-        return this.#settings[type].change(body, this.#level.inForce);
-      case "name":
-        return this.#names.change(body);
-      case "move": {
-        const { result, leader } = judgeMove(this.view, body);
-        this.#move = leader ?? this.#move;
-        return result;
-      }
-      case "list":
-        return this.#grants.list(body, { nowMs, number: this.#administration.number });
-      case "invite":
-        return administrationRefused(
-          "INVALID_ARGUMENT",
-          "an invitation is not ordered: members take it at their admin ports",
-        );
-      case "upgrade":
-        return this.#level.raise(decodeUpgrade(body));
-      default:
-        return assertNever(type);
-    }
   }
 }
