@@ -5,16 +5,20 @@
  * Invariants
  * 1. A forwarded request is taken if its origin is proven here, or if W members forward it.
  * 2. One member can cause only a bounded use of memory and a bounded number of signature checks.
+ * 3. f members cannot have a request ordered twice: one that may leave no trace in the state needs W members.
+ * 4. A leader is blamed only for a request that W correct members have forwarded. So it has taken that request, and
+ *    treats it as urgent (client-queue.ts).
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
+import { SESSION_AHEAD_FULL_MS_MAX, SESSION_WINDOW } from "../../../protocol/base/limits.ts";
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../ordering/ordering.ts";
-import { costOf, type PendingRequest, type Source } from "../queue/client-queue.ts";
+import type { PendingRequest, Source } from "../queue/client-queue.ts";
 import type { Holders } from "../queue/holders.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
@@ -35,6 +39,12 @@ const ANSWERS_MAX = 3;
 /** After so many T, a request that too few members have is dropped: no leader could order it. */
 const HOPELESS_TIMEOUTS = 8;
 const SETTLED_CHECKS_MAX = 256;
+
+/** Whether the request may still be unsettled after it was ordered, because it uses no sequence or may be refused one. */
+function mayRepeat({ kind, session, sequence, ackedBelow }: Request, nowMs: number): boolean {
+  if (kind !== "ordered") return true;
+  return sequence - ackedBelow >= SESSION_WINDOW || session > (nowMs + SESSION_AHEAD_FULL_MS_MAX) * 1_000;
+}
 
 class Correspondent {
   readonly answered = new Map<Digest, number>();
@@ -88,9 +98,16 @@ export class Forwarding implements Listener {
     const { digest } = request;
     this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind));
     const entry = this.#queue.authentic(digest);
-    if (entry && entry.holders.size + 1 >= this.#context.view.witnesses) entry.witnessedUs = this.#context.nowUs;
+    if (entry) this.#countForwards(entry);
     this.#vouching.proven(digest);
     this.#ordering.vouched(digest);
+  }
+
+  #countForwards(entry: PendingRequest): void {
+    const { view, nowUs } = this.#context;
+    const { size } = entry.holders;
+    if (size + 1 >= view.witnesses) entry.witnessedUs ??= nowUs;
+    if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
 
   onForward(from: ReplicaId, message: MessageOf<"FORWARD">): Rejection | null {
@@ -105,9 +122,9 @@ export class Forwarding implements Listener {
     }
     const { digest } = request;
     const pending = this.#queue.find(request.key);
-    if (pending && !this.#isReplaced(pending, digest, from)) {
+    if (pending && !this.#isReplaced(pending, digest, from, message.envelope)) {
       this.#queue.addHolder(digest, from);
-      if (pending.holders.size + 1 >= view.witnesses) pending.witnessedUs ??= this.#context.nowUs;
+      this.#countForwards(pending);
       if (pending.request.digest === digest) this.#vouching.proven(digest);
       return null;
     }
@@ -122,12 +139,14 @@ export class Forwarding implements Listener {
     // Some requests leave no trace in the state, such as a RESOLVE. Two followers that are nearer to the leader than to each other
     // would hand one back and forth for ever. The leader takes it, because its client may have sent it again.
     if (this.#queue.hasExecutedForward(digest) && this.#ordering.chain.leader !== this.#context.self) return null;
+    const confirmed = this.#holders.count(digest) >= view.weakQuorum;
+    if (!confirmed && mayRepeat(request, this.#context.wallMs)) return null;
     const add = (): void => {
-      const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot: 0 };
-      if (this.#queue.room(wanted, "replica")) this.add(request, message.envelope, envelope.replier, "replica");
+      const source = this.#queue.roomForForwarded(request, confirmed);
+      if (source) this.add(request, message.envelope, envelope.replier, source);
     };
     const verdict = this.#context.authenticate(request, message.envelope);
-    const vouched = this.#holders.count(digest) >= view.weakQuorum && this.#mayPropose(message.envelope);
+    const vouched = confirmed && this.#mayPropose(message.envelope);
     if (verdict === "authentic" || vouched) add();
     else if (verdict !== "unproven") this.#verify(member, verdict, add);
     return null;
@@ -139,14 +158,17 @@ export class Forwarding implements Listener {
 
   /**
    * A client may equivocate: another request with the same sequence for each replica. One that W members have replaces
-   * an unseen one, or a cautious leader would order neither.
+   * a copy that no batch can take, or the leader would order neither. Any other copy becomes urgent in its place.
    */
-  #isReplaced({ state, request }: PendingRequest, digest: Digest, from: ReplicaId): boolean {
-    if (state !== "unseen" || request.digest === digest) return false;
+  #isReplaced(pending: PendingRequest, digest: Digest, from: ReplicaId, envelope: Uint8Array): boolean {
+    const { state, request } = pending;
+    if (state === "barred" ? !isSigned(envelope) : request.digest === digest) return false;
     this.#holders.add({ replica: from, kind: "forwarded" }, digest);
     if (this.#holders.count(digest) < this.#context.view.weakQuorum) return false;
-    this.#queue.forget(request.key);
-    return true;
+    const blocked = state === "unseen" || state === "barred";
+    if (blocked) this.#queue.forget(request.key);
+    else this.#queue.makeUrgent(pending, this.#context.nowUs);
+    return blocked;
   }
 
   #verify(member: Correspondent, check: SignatureCheck, add: () => void): void {
@@ -175,6 +197,7 @@ export class Forwarding implements Listener {
     const forwardAfterUs = this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs);
     const regency = this.#regency.number;
     const late = this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX);
+    for (const entry of late) this.#countForwards(entry);
     const unseen = this.#queue.unseenToForward(nowUs, nowUs - timeoutUs * UNSEEN_SHARE);
     for (const { request, envelope } of [...late, ...unseen]) {
       this.#context.broadcast({ type: "FORWARD", view: view.id, regency, request: request.bytes, envelope });

@@ -54,13 +54,14 @@ export class LeaderWatch implements Listener {
     if (ordering.obstructs) synchronization.leaveRegency();
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
+    const doubtUs = this.#context.options.requestTimeoutMs * 1_000;
     const reason = this.#suspicion.verdict({
       nowUs,
       synced: synchronization.delivered,
       acting,
       leading: acting === self,
       // On probation no witnesses are awaited: that would take the time that probation is meant to save.
-      oldestDueUs: queue.lateness.oldestDueUs(this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses),
+      oldestDueUs: queue.lateness.oldestDueUs(this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses, doubtUs),
       neglectedSinceUs: view.faultModel === "malicious" ? queue.lateness.neglectedSinceUs(view.witnesses) : null,
       behind: catchUp.behind,
       proposedSinceUs: ordering.proposedSinceUs,

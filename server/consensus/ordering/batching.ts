@@ -24,6 +24,9 @@ const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
 /** The longest wait for a closed loop, as a part of T. After a longer one the leader could seem slow. */
 const LOOP_WAIT_SHARE = 1 / 4;
+/** How long an urgent request stays within its client's share, as a part of T: half the time until the leader is blamed. */
+const URGENT_SHARE = 1 / 2;
+const URGENT_SHARE_IN_TURNS = 1 / 4;
 
 type Place = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 
@@ -33,6 +36,7 @@ export class Batching {
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
+  readonly #urgentWaitUs: number;
   readonly #returning: Returning;
   /** Null where leaders take turns. */
   readonly #closedLoop: ClosedLoop | null;
@@ -55,6 +59,7 @@ export class Batching {
     this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, options);
     this.#founding = founding;
     this.#options = options;
+    this.#urgentWaitUs = options.requestTimeoutMs * 1_000 * (rotation > 0 ? URGENT_SHARE_IN_TURNS : URGENT_SHARE);
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
   }
 
@@ -157,6 +162,7 @@ export class Batching {
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
       timestampMs: at.timestampMs,
+      exemptBeforeUs: nowUs - this.#urgentWaitUs,
     });
     const requests = entries.map((entry) => entry.request);
     const batch = encodeBatch({

@@ -20,6 +20,8 @@ export interface BatchLimits {
   readonly overheadBytes: number;
   readonly nowUs: number;
   readonly timestampMs: number;
+  /** A request that has been urgent since this time may exceed its client's share. */
+  readonly exemptBeforeUs?: number;
 }
 
 interface Filled {

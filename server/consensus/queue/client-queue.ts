@@ -42,6 +42,8 @@ export interface PendingRequest {
   relayedUs: number | null;
   /** Since when so many members have forwarded it that a correct leader can get it ordered. */
   witnessedUs: number | null;
+  /** Since when it is *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
+  urgentUs: number | null;
   /** The client sent it again, so it still waits for the answer. */
   asked: boolean;
   /** Members that forwarded it. */
@@ -68,6 +70,8 @@ export class ClientQueue implements Standing {
   /** The places before `head` are empty. */
   readonly entries: (PendingRequest | undefined)[] = [];
   head = 0;
+  /** The urgent entries, in the order in which they became so. Null saves an allocation for most clients. */
+  urgent: Set<PendingRequest> | null = null;
   cost = 0;
   /** When the client's debts are paid (debts.ts); -Infinity if it had none. */
   paidUs: number;
@@ -114,6 +118,7 @@ export class ClientQueue implements Standing {
 
   leave(entry: PendingRequest): void {
     this.#tally(entry, -1);
+    this.urgent?.delete(entry);
     this.#trim();
   }
 
@@ -134,9 +139,9 @@ export class ClientQueue implements Standing {
   }
 
   /** Adds `costMax` to the budget for the next batch; null means no bound. */
-  lane(costMax: number | null): ClientLane {
+  lane(costMax: number | null, exemptBeforeUs?: number): ClientLane {
     if (costMax !== null) this.#budget = Math.min(this.#budget, this.cost) + costMax;
-    return new ClientLane(this, costMax !== null);
+    return new ClientLane(this, costMax !== null, exemptBeforeUs);
   }
 
   affords(cost: number): boolean {
@@ -144,18 +149,24 @@ export class ClientQueue implements Standing {
   }
 
   pay(cost: number): void {
-    this.#budget -= cost;
+    this.#budget = Math.max(0, this.#budget - cost);
   }
 }
 
+/** Offers the urgent requests first, then the others in order of arrival. */
 export class ClientLane implements Lane<PendingRequest> {
   readonly queue: ClientQueue;
   readonly #bounded: boolean;
+  readonly #exemptBeforeUs: number;
+  /** The next one is last. */
+  readonly #urgent: PendingRequest[] | null;
   #at: number;
 
-  constructor(queue: ClientQueue, bounded: boolean) {
+  constructor(queue: ClientQueue, bounded: boolean, exemptBeforeUs = Number.NEGATIVE_INFINITY) {
     this.queue = queue;
     this.#bounded = bounded;
+    this.#exemptBeforeUs = exemptBeforeUs;
+    this.#urgent = queue.urgent && [...queue.urgent].filter(({ state }) => state === "waiting").reverse();
     this.#at = queue.head;
   }
 
@@ -168,14 +179,25 @@ export class ClientLane implements Lane<PendingRequest> {
   }
 
   next(): PendingRequest | undefined {
-    const { entries } = this.queue;
-    while (this.#at < entries.length && entries[this.#at]?.state !== "waiting") this.#at++;
-    const entry = entries[this.#at];
-    return entry && (!this.#bounded || this.queue.affords(entry.cost)) ? entry : undefined;
+    const entry = this.#urgent?.at(-1) ?? this.#nextOrdinary();
+    return entry && (!this.#bounded || this.queue.affords(entry.cost) || this.#isExempt(entry)) ? entry : undefined;
+  }
+
+  #nextOrdinary(): PendingRequest | undefined {
+    for (const { entries } = this.queue; this.#at < entries.length; this.#at++) {
+      const entry = entries[this.#at];
+      if (entry?.state === "waiting" && entry.urgentUs === null) return entry;
+    }
+    return undefined;
+  }
+
+  /** Time with debts does not count, because no leader is blamed for it. */
+  #isExempt({ urgentUs }: PendingRequest): boolean {
+    return urgentUs !== null && Math.max(urgentUs, this.queue.paidUs) <= this.#exemptBeforeUs;
   }
 
   advance(): void {
-    const cost = this.queue.entries[this.#at++]?.cost ?? 0;
+    const cost = (this.#urgent?.pop() ?? this.queue.entries[this.#at++])?.cost ?? 0;
     if (this.#bounded) this.queue.pay(cost);
   }
 }

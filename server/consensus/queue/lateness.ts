@@ -85,11 +85,14 @@ export class Lateness {
     }
   }
 
-  /** Ignores a request that fewer than `witnesses` replicas have: even a correct leader might not get it ordered. */
-  oldestDueUs(witnesses: number): number | null {
+  /**
+   * Ignores a request that fewer than `witnesses` replicas have: even a correct leader might not get it ordered. At most
+   * `doubtUs` count from before they had forwarded it, because only that makes it urgent at the leader.
+   */
+  oldestDueUs(witnesses: number, doubtUs = Number.POSITIVE_INFINITY): number | null {
     let oldest: number | null = null;
     for (const entry of this.#witnessed(witnesses)) {
-      const dueUs = this.dueUs(entry);
+      const dueUs = Math.max(this.dueUs(entry), (entry.witnessedUs ?? 0) - doubtUs);
       if (oldest === null || dueUs < oldest) oldest = dueUs;
     }
     return oldest;
@@ -101,7 +104,7 @@ export class Lateness {
     for (const entry of this.#witnessed(witnesses)) {
       const queue = this.#clients.get(entry.request.client);
       if (queue?.oldest !== entry) continue;
-      const waitingUs = Math.max(this.dueUs(entry), queue.servedUs);
+      const waitingUs = Math.max(this.dueUs(entry), queue.servedUs, entry.witnessedUs ?? 0);
       if (since === null || waitingUs < since) since = waitingUs;
     }
     return since;

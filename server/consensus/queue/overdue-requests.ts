@@ -42,7 +42,7 @@ export class OverdueRequests {
 
   /**
    * Marks the returned requests as forwarded. While the queue is crowded, an overdue request that its client did not
-   * send again is dropped: the leader has refused it too.
+   * send again is dropped, unless it is urgent: the leader has refused it too.
    */
   take(nowUs: number, timeoutUs: number, max: number): PendingRequest[] {
     if (this.#turnedAway) this.#turnedAwayUs = nowUs;
@@ -57,7 +57,7 @@ export class OverdueRequests {
       if (entry.state === "barred") continue;
       if (lateness.forwardUs(entry) > nowUs - timeoutUs) continue;
       if (entry.forwardedUs > nowUs - FORWARD_AGAIN_TIMEOUTS * timeoutUs) continue;
-      if (this.#crowded && isIdle(entry) && entry.source === "client" && !entry.asked) {
+      if (this.#crowded && isIdle(entry) && entry.source === "client" && !entry.asked && entry.urgentUs === null) {
         drop(entry);
         continue;
       }

@@ -13,6 +13,7 @@
  *    first one: no decision would remove it.
  * 3. There is at most one entry per (client, session, sequence): the first one.
  * 4. A client with few pending requests does not wait longer because other clients have many.
+ * 5. An urgent request (client-queue.ts) waits for no backlog that the other members may not know of.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -151,6 +152,17 @@ export class RequestQueue {
     return true;
   }
 
+  /**
+   * The source to which a forwarded request is charged; null without room. An urgent one may also use the room that
+   * admission control keeps free, because its client can fill that of forwarded requests through a single member.
+   */
+  roomForForwarded(request: Request, urgent: boolean): Source | null {
+    const { client, bytes } = request;
+    if (this.room({ client, bytes: bytes.length, cost: costOf(request), lot: 0 }, "replica")) return "replica";
+    const own = this.#clients.get(client)?.fills.client ?? { count: 0, bytes: 0 };
+    return urgent && this.#limits.fits("client", bytes.length, own) ? "client" : null;
+  }
+
   #admits({ cost: wanted, lot, lone = false }: Wanted, queue: ClientQueue | undefined): boolean {
     const { cost, count, shed } = queue ?? { cost: 0, count: 0, shed: 0 };
     const clients = this.#clientsSeen + (queue && queue.seen > 0 ? 0 : 1);
@@ -197,6 +209,7 @@ export class RequestQueue {
       announcedUs: null,
       relayedUs: null,
       witnessedUs: null,
+      urgentUs: null,
       asked: false,
       holders: NOBODY,
       had: NOBODY,
@@ -338,7 +351,7 @@ export class RequestQueue {
     const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(this.#clientsSeen));
     for (const queue of this.#clients.values()) {
       const ready = queue.seen > 0 && queue.paidUs <= limits.nowUs;
-      if (ready) lanes.push(queue.lane(queue.debtor ? costMaxOfDebtor : costMaxEach));
+      if (ready) lanes.push(queue.lane(queue.debtor ? costMaxOfDebtor : costMaxEach, limits.exemptBeforeUs));
     }
     const { taken, alone, served } = fillBatch(lanes, limits);
     if (alone) this.#alone = alone;
@@ -427,6 +440,14 @@ export class RequestQueue {
     if (entry.had.has(replica)) return;
     entry.had = new Set([...entry.had, replica]);
     this.#show(entry);
+  }
+
+  makeUrgent(entry: PendingRequest, nowUs: number): void {
+    const queue = this.#clients.get(entry.request.client);
+    if (!queue || entry.urgentUs !== null || entry.state === "decided") return;
+    entry.urgentUs = nowUs;
+    queue.urgent ??= new Set();
+    queue.urgent.add(entry);
   }
 
   overdue(nowUs: number, timeoutUs: number, max: number): PendingRequest[] {

@@ -161,7 +161,7 @@ export const TURN_BUGS: readonly Mutation[] = [
   unit(LATENESS, {
     name: "served-client-still-waits",
     rule: "5: a client waits since it was served last",
-    find: "const waitingUs = Math.max(this.dueUs(entry), queue.servedUs);",
+    find: "const waitingUs = Math.max(this.dueUs(entry), queue.servedUs, entry.witnessedUs ?? 0);",
     replace: "const waitingUs = this.dueUs(entry);",
     test: "test/unit/consensus/queue/request-queue.test.ts",
   }),

@@ -97,7 +97,7 @@ export const VOUCHING_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/consensus/forwarding/forwarding.ts",
-        find: 'if (state !== "unseen" || request.digest === digest) return false;',
+        find: 'if (state === "barred" ? !isSigned(envelope) : request.digest === digest) return false;',
         replace: "if (state) return false;",
       },
     ],
