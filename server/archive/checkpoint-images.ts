@@ -1,7 +1,8 @@
 /**
  * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest,
  * and older ones that are *pinned* because a receiver still fetches them. A pin ends after a minute without a request
- * for a new chunk, when two newer checkpoints are pinned, or when the transfer is too slow ever to catch up.
+ * for a new chunk, or when the transfer is too slow ever to catch up. It also ends when two newer checkpoints are pinned,
+ * unless it is the last that some receiver has used: otherwise a faulty member could end the transfers of all others.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -79,6 +80,7 @@ export class HeldImages {
   readonly #unpinned: () => void;
   /** Newest first. */
   #held: HeldImage[] = [];
+  readonly #lastUsed = new Map<ReplicaId, number>();
   #cancelTimer: (() => void) | null = null;
 
   constructor(clock: PaceClock, unpinned: () => void) {
@@ -105,6 +107,7 @@ export class HeldImages {
   /** `index` null stands for the manifest. A repeated request for a chunk does not extend the pin. */
   used(held: HeldImage, receiver: ReplicaId, index: number | null): void {
     if (index !== null && !held.asks(receiver, index)) return;
+    this.#lastUsed.set(receiver, held.instance);
     held.lastUsedUs = this.#clock.nowUs();
   }
 
@@ -131,7 +134,10 @@ export class HeldImages {
     const nowUs = this.#clock.nowUs();
     const [newest, ...older] = this.#held;
     if (!newest) return;
-    const pinned = older.filter((held) => held.pinnedUntilUs > nowUs).slice(0, PINS_MAX);
+    const fetched = new Set(this.#lastUsed.values());
+    const pinned = older
+      .filter((held) => held.pinnedUntilUs > nowUs)
+      .filter((held, at) => at < PINS_MAX || fetched.has(held.instance));
     this.#held = [newest, ...pinned];
     for (const held of older) if (!pinned.includes(held)) held.drop();
     this.#cancelTimer?.();

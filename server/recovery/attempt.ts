@@ -5,6 +5,7 @@
  * 1. The state is *believed* only when f members besides the donor confirm it: each has signed a root at or above the
  *    checkpoint, and the state has the same root there, after executing proven log.
  * 2. Until then, batches are executed only up to the next instance for which a member has a root, so none is skipped.
+ * 3. Chunks or batches that trickle in cannot prolong the attempt without bound while there is another donor.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -26,6 +27,7 @@ import { Witnesses } from "./witnesses.ts";
 const LOG_STALL_US = 10_000_000;
 /** Likewise, without a root to compare. */
 const ROOT_STALL_US = 60_000_000;
+const STARVED_US = 1_000_000;
 const REPLAY_BYTES = 4 * 1024 * 1024;
 
 export interface AttemptOptions {
@@ -48,6 +50,8 @@ export type Ending =
   | FetchFailure
   /** Another donor may be better. */
   | { readonly type: "dropped"; readonly code: string }
+  /** The chunks or the log arrive, but too slowly. */
+  | { readonly type: "slow" }
   /** The missing log can be fetched instead. */
   | { readonly type: "needless" };
 
@@ -62,7 +66,11 @@ export class Attempt {
   #stage: "fetching" | "loading" | "ready" | "busy" = "fetching";
   #place: Position;
   #believed = false;
+  readonly #startedUs: number;
   #progressUs: number;
+  /** The total time in which only log was missing. Unlike `#progressUs`, no batch resets it. */
+  #logWaitUs = 0;
+  #logWaitSinceUs: number | null = null;
   /** The last proven instance, once no member has sent more log for a long time. Then a trial can begin (trial.ts). */
   #provenEnd: number | null = null;
 
@@ -73,7 +81,8 @@ export class Attempt {
     this.header = header;
     this.#options = options;
     this.#place = { instance, digest, timestampMs };
-    this.#progressUs = port.nowUs();
+    this.#startedUs = port.nowUs();
+    this.#progressUs = this.#startedUs;
     this.fetch = new CheckpointFetch({
       crypto,
       view: view.id,
@@ -102,6 +111,11 @@ export class Attempt {
 
   get believed(): boolean {
     return this.#believed;
+  }
+
+  /** All chunks have arrived, and the log keeps the attempt waiting. */
+  get starved(): boolean {
+    return this.#logWaitUs >= STARVED_US;
   }
 
   get phase(): "checkpoint" | "log" | "verify" {
@@ -142,7 +156,17 @@ export class Attempt {
     if (this.#believed) return this.#replay(Number.POSITIVE_INFINITY) ? null : { type: "complete" };
     if (this.#witnesses.refuted) return { type: "lied", code: "CHECKPOINT_ROOT" };
     this.#towardsRoot();
+    if (this.#logTrickles()) return { type: "slow" };
     return this.#stage === "ready" ? this.#stalled() : null;
+  }
+
+  #logTrickles(): boolean {
+    const { port, donors } = this.#options;
+    const nowUs = port.nowUs();
+    this.#logWaitUs += nowUs - (this.#logWaitSinceUs ?? nowUs);
+    const waits = this.#stage === "ready" && this.#witnesses.next(this.#place.instance, this.#reachable) !== null;
+    this.#logWaitSinceUs = waits ? nowUs : null;
+    return waits && donors.outwaited(this.donor, this.#logWaitUs);
   }
 
   /** A fault code if the proven log contradicts the checkpoint below it. */
@@ -167,7 +191,9 @@ export class Attempt {
     fetch.ask();
     // Gone even if there is no other donor: waiting for one that is down is useless.
     if (fetch.stalled) return { type: "gone", code: "STALLED" };
-    return fetch.slow && this.#options.donors.other(donor) ? { type: "dropped", code: "SLOW" } : null;
+    if (!fetch.slow) return null;
+    const { donors, port } = this.#options;
+    return donors.other(donor) || donors.outwaited(donor, port.nowUs() - this.#startedUs) ? { type: "slow" } : null;
   }
 
   #judgeRoots(): void {

@@ -270,12 +270,11 @@ export class CatchUp {
   #nextSource(from: number): ReplicaId | null {
     const ids = this.#context.view.members.map((member) => member.id);
     const start = ids.indexOf(this.#lastAsked) + 1;
-    for (let step = 0; step < ids.length; step++) {
-      const id = ids[(start + step) % ids.length] as ReplicaId;
-      if (id === this.#context.self || this.#requests.open.has(id) || this.#claims.of(id) < from) continue;
-      if (!this.#requests.avoids(id) && (this.#lacks.get(id) ?? 0) < from) return id;
-    }
-    return null;
+    const able = [...ids.slice(start), ...ids.slice(0, start)].filter((id) => {
+      if (id === this.#context.self || this.#claims.of(id) < from) return false;
+      return !this.#requests.avoids(id) && (this.#lacks.get(id) ?? 0) < from;
+    });
+    return this.#requests.eligible(able)[0] ?? null;
   }
 
   /** A member has the digest `theirs` at an instance where this replica has `ours`. */
@@ -339,7 +338,7 @@ export class CatchUp {
   // ---- answers
 
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): Rejection | null {
-    if (!this.#requests.answered(from, message.from)) return null;
+    if (!this.#requests.answered(from, message)) return null;
     if (message.batches.length === 0) {
       this.#lacks.set(from, message.from);
       this.#ask();

@@ -17,6 +17,8 @@ const NO_DONOR_US = 5_000_000;
 const OPTIONAL_US = 20_000_000;
 /** How long to wait for a newer checkpoint before using a stale one. */
 const YOUNGER_PATIENCE_US = 10_000_000;
+/** How long a trickle is endured. It doubles with each slow attempt, so a transfer over a slow link ends too. */
+const SLOW_PATIENCE_US = 60_000_000;
 
 export interface DonorSearchOptions {
   readonly view: View;
@@ -39,6 +41,7 @@ export class DonorSearch {
   #sinceUs = 0;
   /** While the offers are stale: the instance from which roots, and so new checkpoints, are requested. Otherwise 0. */
   #youngerFrom = 0;
+  #slowPatienceUs = SLOW_PATIENCE_US;
   readonly #liars = new Set<ReplicaId>();
   readonly #tried = new Set<ReplicaId>();
   /** Roots of checkpoints that a member failed to deliver. They are skipped until its next offer. */
@@ -109,6 +112,17 @@ export class DonorSearch {
   other(donor: ReplicaId): DonorChoice | null {
     const other = this.#choose(donor);
     return other !== null && !this.#tried.has(other.donor) ? other : null;
+  }
+
+  /** Whether to give up a slow attempt for any other donor, even one that was tried: it may have failed only once. */
+  outwaited(donor: ReplicaId, waitedUs: number): boolean {
+    return waitedUs >= this.#slowPatienceUs && this.#choose(donor) !== null;
+  }
+
+  /** The next donor is another one, even if all were tried. */
+  wasSlow(donor: ReplicaId): void {
+    this.#slowPatienceUs *= 2;
+    if (!this.other(donor)) this.#tried.clear();
   }
 
   /** Other donors are tried first from now on. */

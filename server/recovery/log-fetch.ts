@@ -3,7 +3,7 @@
  * its own certificate or W signed STATUS messages prove it.
  *
  * Invariants, besides those of log-requests.ts
- * 1. The donor is busy sending chunks, so it is asked only for log that no other member can send.
+ * 1. The donor is busy sending chunks, so it is asked only for log that no other member sends in time.
  * 2. A member whose segment contradicts its own proof is not asked again.
  */
 
@@ -68,17 +68,19 @@ export class LogFetch {
     this.#requests.disconnected(peer);
   }
 
-  ask(target: number, donor: ReplicaId): void {
+  /** `donor` is null once it is to be asked like any member. */
+  ask(target: number, donor: ReplicaId | null): void {
     const { view, log } = this.#options;
     this.#requests.expire();
     const { open } = this.#requests;
-    for (const { id } of view.members) {
-      if (open.has(id) || this.#checking.has(id)) continue;
+    for (;;) {
       const range = log.gap(target, RANGE_INSTANCES, [...open.values(), ...this.#checking.values()]);
       if (!range || (log.full && range.from !== log.base + 1)) return;
-      if (!this.#willing(id, range.from)) continue;
-      if (id === donor && this.#othersServe(range.from, donor)) continue;
-      this.#requests.ask(id, { view: view.id, regency: 0 }, range);
+      const willing = view.members.map(({ id }) => id).filter((id) => this.#willing(id, range.from));
+      const able = willing.length > 1 ? willing.filter((id) => id !== donor) : willing;
+      const source = this.#requests.eligible(able).find((id) => !this.#checking.has(id));
+      if (source === undefined) return;
+      this.#requests.ask(source, { view: view.id, regency: 0 }, range);
     }
   }
 
@@ -90,12 +92,8 @@ export class LogFetch {
     return this.serves(id, from) && !this.#requests.avoids(id);
   }
 
-  #othersServe(from: number, donor: ReplicaId): boolean {
-    return this.#options.view.members.some(({ id }) => id !== donor && this.#willing(id, from));
-  }
-
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): void {
-    if (!this.#requests.answered(from, message.from)) return;
+    if (!this.#requests.answered(from, message)) return;
     if (message.batches.length === 0) {
       this.#lacksBelow.set(from, Math.max(this.#lacksBelow.get(from) ?? 0, message.from + 1));
       return;

@@ -297,7 +297,7 @@ export class StateTransfer {
     }
     const attempt = this.#attempt;
     if (!attempt) return;
-    if (!attempt.believed) this.#logFetch.ask(this.#offers.target, attempt.donor);
+    if (!attempt.believed) this.#logFetch.ask(this.#offers.target, attempt.starved ? null : attempt.donor);
     this.#end(attempt, attempt.advance());
   }
 
@@ -315,6 +315,10 @@ export class StateTransfer {
       case "gone":
         this.#donors.gone(attempt);
         this.#drop(ending.code);
+        return;
+      case "slow":
+        this.#donors.wasSlow(attempt.donor);
+        this.#drop("SLOW");
         return;
       case "dropped":
         this.#drop(ending.code);
