@@ -110,11 +110,15 @@ function keyLine(change: AuditedChange, { writer: wanted, keysOnly, format }: Lo
   return `${format === "json" ? changeJson(shown) : changeLine(shown, { stamps: true })}\n`;
 }
 
-function statementLine({ statement, instance, timeMs, refusal }: AuditedStatement, context: Context): string {
+/** A refusal is attributed to the sender, who may have replayed the statement without its signers' knowledge. */
+function statementLine(audited: AuditedStatement, context: Context): string {
+  const { statement, instance, timeMs, refusal } = audited;
   const { archive, replay, request } = context;
   const nameOf = (digits: string): string | null => replay.executor.names.get(latin1(fromHex(digits)));
   const signers = statement.signatures.map(({ key }) => ({ key: hex(key), name: nameOf(hex(key)) }));
-  if (!isWanted(request.writer, signers)) return "";
+  const sender = { key: hex(audited.sender), name: nameOf(hex(audited.sender)) };
+  const authors = refusal === null ? signers : [sender];
+  if (!isWanted(request.writer, authors)) return "";
   const names = {
     get: (digits: string) => nameOf(digits) ?? undefined,
     has: (digits: string) => nameOf(digits) !== null,
@@ -124,9 +128,9 @@ function statementLine({ statement, instance, timeMs, refusal }: AuditedStatemen
     statement,
   );
   if (request.format === "json") {
-    return `${JSON.stringify({ type: "statement", statement: type, title, fields, refusal, signers, timeMs, instance })}\n`;
+    return `${JSON.stringify({ type: "statement", statement: type, title, fields, refusal, signers, sender, timeMs, instance })}\n`;
   }
-  const who = signers.map(({ key, name }) => shownName(name, key)).join(", ");
+  const who = authors.map(({ key, name }) => shownName(name, key)).join(", ");
   const what = refusal === null ? title : `refused (${printableText(refusal)}): ${title}`;
   const detail = fields.map(({ label, value }) => `${label}: ${value}`).join("; ");
   return `${["-", timeText(timeMs), who, "statement", what, detail].join("\t").trimEnd()}\n`;

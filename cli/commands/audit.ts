@@ -119,7 +119,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
           `go to stderr, and the exit code is then 4.\n${TRUST}`,
         json:
           'one line each: a change as kv watch prints it, with "timeMs", "writer" (null if a lease ended) and "writerName" if it has one; ' +
-          'or {"type":"statement","statement":"grant","title","fields":[{"label","value"}],"refusal":null,"signers":[{"key","name"}],' +
+          'or {"type":"statement","statement":"grant","title","fields":[{"label","value"}],"refusal":null,"signers":[{"key","name"}],"sender":{"key","name"},' +
           '"timeMs","instance"}',
         examples: [
           "kv audit log archive --prefix user/",

@@ -42,10 +42,12 @@ export interface AuditedChange extends Placed {
   readonly put: (Pick<Version, "createRevision" | "version" | "lease"> & { readonly value: Uint8Array }) | null;
 }
 
-/** Signed by enough administrators, and ordered for the first time. */
+/** Signed by enough administrators, and without a stored result from an earlier batch. */
 export interface AuditedStatement extends Placed {
   readonly type: "statement";
   readonly statement: SignedStatement;
+  /** The client of the request. Anybody who has the signatures can send them, at any time. */
+  readonly sender: Digest;
   /** Why it changed nothing, or null. */
   readonly refusal: string | null;
 }
@@ -131,7 +133,16 @@ export class Replay {
     const replies = executor.execute(batch, digest);
     this.#onChange = null;
     for (const [index, statement] of statements) {
-      audited.push({ type: "statement", instance, timeMs, index, statement, refusal: refusalIn(replies[index]) });
+      const sender = (requests[index] as Request).client;
+      audited.push({
+        type: "statement",
+        instance,
+        timeMs,
+        index,
+        statement,
+        sender,
+        refusal: refusalIn(replies[index]),
+      });
     }
     return statements.size === 0 ? audited : audited.sort((a, b) => a.index - b.index);
   }

@@ -125,6 +125,19 @@ describe("kv audit log", () => {
     ]);
   });
 
+  it("attributes a refused statement to its sender", async () => {
+    const { audited, log } = await archived((empty) =>
+      empty.decide([empty.request("administer", empty.statement("revoke", utf8("no id")), BOB)]),
+    );
+    const key = audited.keys.file.administrators[0] as string;
+    expect((await log("--writer", hex(BOB)))[0]?.[2]).toBe(hex(BOB).slice(0, 8));
+    expect(await log("--writer", key)).toEqual([]);
+    expect(JSON.parse(String(await log("-o", "json")))).toMatchObject({
+      sender: { key: hex(BOB) },
+      signers: [{ key }],
+    });
+  });
+
   it.each([
     ["--since", "yesterday"],
     ["--since", "2030-02-30"],
