@@ -27,7 +27,8 @@ const JOINS =
   "The new party runs kv party init --join, starts kv-server, and sends its party file. Each approver compares the keys\n" +
   "in the proposal with that party. The last approval waits until the new replica has the state.";
 const LEAVES =
-  "The clients that have the party's name lose their rights. Clients without a name are listed, and keep theirs.";
+  "The clients that have the party's name lose their rights; below level 7, only those that it has when you run this command.\n" +
+  "Clients without a name are listed, and keep theirs.";
 
 function partyChange(name: string, description: string, help: { notes: string; examples: string[] }): Command {
   const threshold = new Option(

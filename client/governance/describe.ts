@@ -7,12 +7,13 @@
 
 import { bytesOf, type Digest, hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { ISOLATION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type PublicKeys, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, shownName } from "../../protocol/governance/names.ts";
+import { type PartyRevocation, partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import {
   type Address,
   type Change,
@@ -23,7 +24,7 @@ import {
 } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeUpgrade, type Statement, type StatementType } from "../../protocol/ordering/administration.ts";
-import { decodeGrant, decodeRevocation, type Grant } from "../../protocol/ordering/grants.ts";
+import { decodeGrant, decodeRevocation } from "../../protocol/ordering/grants.ts";
 import { decodeMove, moveFault } from "../../protocol/ordering/move.ts";
 import {
   decodeClientEncryption,
@@ -100,8 +101,10 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
       return { title: `let replica ${member.id} fetch all data`, fields: [...memberFields(member), ...during] };
     }
     case "grant":
-      return grantWords(context, decodeGrant(body));
+      return grantWords(context, body);
     case "revoke": {
+      const revocation = partyRevocationIn({ type, body });
+      if (revocation) return partyRevocationWords(context, revocation);
       const id = decodeRevocation(body);
       return { title: `revoke client ${whoIs(context.names, id)}`, fields: [field("client", hex(id))] };
     }
@@ -140,12 +143,31 @@ function moveWords({ chain, names, later = [] }: DescriptionContext, leader: Rep
 function upgradeWords(level: number): Words {
   return {
     title: `raise the level to ${level}`,
-    notes: ["afterwards no replica can go back to a release that does not know this level"],
+    notes: [
+      "afterwards no replica can go back to a release that does not know this level",
+      ...(level === ISOLATION_LEVEL
+        ? ["afterwards removing a party revokes every client that has its name; check kv name list"]
+        : []),
+    ],
     fault: level > LEVEL_NEWEST ? `this release knows levels up to ${LEVEL_NEWEST}; install a later one` : null,
   };
 }
 
-function grantWords({ crypto, names }: DescriptionContext, { keys, expiresMs, read, write }: Grant): Words {
+function partyRevocationWords({ names }: DescriptionContext, { party, except }: PartyRevocation): Words {
+  return {
+    title: `revoke all clients of party ${party}${except === null ? "" : ` except ${whoIs(names, except)}`}`,
+    fields: [field("party", party), ...(except === null ? [] : [field("except", hex(except))])],
+    notes: [
+      `this covers every client named ${party} or ${party}/LABEL at execution, and the grants that are pending for them`,
+      "clients without a name keep their rights",
+    ],
+  };
+}
+
+/** @throws Malformed */
+function grantWords({ crypto, names }: DescriptionContext, body: Uint8Array): Words {
+  const { grant, name } = splitGrant(body);
+  const { keys, expiresMs, read, write } = decodeGrant(grant);
   const id = clientIdOf(crypto, publicKeysFrom(keys));
   const prefixes = (label: string, list: readonly string[]): Field[] =>
     list.length === 0
@@ -159,6 +181,7 @@ function grantWords({ crypto, names }: DescriptionContext, { keys, expiresMs, re
       ...prefixes("read", read),
       ...prefixes("write", write),
       field("expires", expiresMs === 0 ? "never" : timeText(expiresMs)),
+      ...(name === null ? [] : [field("name", name)]),
     ],
     fault: isSmallOrder(keys) ? "anybody could sign with these keys" : null,
   };

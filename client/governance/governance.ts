@@ -1,12 +1,14 @@
 /** Proposals for one administrator, or for a client that may read everything (protocol section 11). */
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import {
   excessOf,
+  PROPOSAL_STEPS_MAX,
   PROPOSAL_VALID_MS,
   PROPOSAL_VALID_MS_MAX,
   type Proposal,
@@ -47,6 +49,8 @@ import { idPrefix, Tallies, type Tally } from "./tally.ts";
 
 const TIMEOUT_MS = 5_000;
 const NOT_ASKED: MemberProblem = { problem: "was not asked", cause: "timeout" };
+const TOO_MANY_CLIENTS =
+  "; below level 7 each client of the party takes a step, so run kv view upgrade --propose first, or revoke some clients";
 const NO_CLIENTS: ClientList = { open: false, clients: [] };
 
 export interface GovernanceOptions {
@@ -168,7 +172,8 @@ export class Governance implements AsyncDisposable {
       const number = Math.max(nowMs * 1_000, highest + 1);
       const proposal: Proposal = { number, notAfterMs: nowMs + Math.floor(validMs), note, dropsOldClients, steps };
       const excess = excessOf(proposal);
-      if (excess !== null) throw new QuorateError("INVALID_ARGUMENT", excess);
+      const advice = ofParties && level < ISOLATION_LEVEL && steps.length > PROPOSAL_STEPS_MAX ? TOO_MANY_CLIENTS : "";
+      if (excess !== null) throw new QuorateError("INVALID_ARGUMENT", excess + advice);
       return await this.#approve(survey, proposal, { ...options, ...wait });
     });
   }

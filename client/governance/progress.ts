@@ -4,7 +4,8 @@
  */
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { HARDENING_LEVEL, ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -74,6 +75,8 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
     case "refused":
       return voided(`the cluster refused it: ${quoted(outcome.message)}`);
     case "overtaken":
+      // A later REVOKE of the same party has done its work.
+      if (facts.level >= ISOLATION_LEVEL && partyRevocationIn(step)) return DONE;
       return voided(facts.level < HARDENING_LEVEL ? LATER_CHANGE : "a later change of the same thing came first");
     case "forgotten":
       if (level !== null) return voided(LATER_CHANGE);
@@ -100,12 +103,13 @@ function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
 }
 
 /** A GRANT or REVOKE that will not be executed counts as done while what it says is in force. */
-export function needsRights({ type }: Step, { state }: Outcome): boolean {
-  return (type === "grant" || type === "revoke") && state !== "open" && state !== "executed";
+export function needsRights(step: Step, { state }: Outcome): boolean {
+  const ofClient = step.type === "grant" || (step.type === "revoke" && !partyRevocationIn(step));
+  return ofClient && state !== "open" && state !== "executed";
 }
 
 function isInForce({ type, body }: Step, rights: Rights): boolean {
-  return type === "revoke" ? !rights.clients.has(hex(body)) : rights.grants.has(latin1(body));
+  return type === "revoke" ? !rights.clients.has(hex(body)) : rights.grants.has(latin1(splitGrant(body).grant));
 }
 
 function voided(reason: string): StepInfo {

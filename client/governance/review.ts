@@ -6,8 +6,13 @@
 
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { ENCRYPTION_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
-import { decodeNaming } from "../../protocol/governance/names.ts";
+import {
+  ENCRYPTION_LEVEL,
+  HARDENING_LEVEL,
+  ISOLATION_LEVEL,
+  REPAIRS_LEVEL,
+  STORE_LEVEL,
+} from "../../protocol/base/levels.ts";
 import {
   PROPOSAL_AHEAD_MS_MAX,
   PROPOSAL_VALID_MS_MAX,
@@ -24,6 +29,7 @@ import {
 import { decodeUpgrade, type StatementType } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { quoted, timeText } from "../base/text.ts";
+import { accessChangeOf, accessWarnings } from "./access.ts";
 import { type Description, type DescriptionContext, describeStatement, descriptionLines } from "./describe.ts";
 import {
   concentrations,
@@ -106,6 +112,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (course.level ?? HARDENING_LEVEL) >= HARDENING_LEVEL;
   const others = context.pending.filter((other) => other.id !== id);
+  const access = accessWarnings(crypto, { steps: proposal.steps, before, after: course, level: context.level, others });
   return {
     id,
     number,
@@ -131,6 +138,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),
       ...atAnyStage("THRESHOLD", weakThreshold),
+      ...access.map((text) => ({ code: "PARTY_ACCESS", text })),
       ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, later: course.later }),
     ],
   };
@@ -217,11 +225,14 @@ class Course implements NamedView {
     this.#requireLevel(LEVELS[step.type] ?? 0);
     if (step.type === "reconfigure") this.#reconfigure(decodeReconfiguration(step.body));
     if (step.type === "upgrade") this.#upgrade(decodeUpgrade(step.body));
-    if (step.type === "name") {
-      const { key, name } = decodeNaming(step.body);
+    const change = accessChangeOf(this.#context.crypto, step);
+    if (change?.type === "revokeParty" || (change?.type === "grant" && change.name))
+      this.#requireLevel(ISOLATION_LEVEL);
+    if (change && "name" in change && change.name !== null) {
+      const { key, name } = change;
       this.given.add(name || "(none)");
-      if (name === "") this.names.delete(hex(key));
-      else this.names.set(hex(key), name);
+      if (name === "") this.names.delete(key);
+      else this.names.set(key, name);
     }
   }
 

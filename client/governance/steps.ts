@@ -4,12 +4,13 @@
  * view expects the result of the one before it.
  */
 
-import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { ISOLATION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import { encodeNamedGrant, encodePartyRevocation } from "../../protocol/governance/party-access.ts";
 import {
   joiningMember,
   type Party,
@@ -113,7 +114,10 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
   const alone = (single: Change): Step[] => new ViewSteps(crypto, view).of(single);
   switch (change.type) {
     case "grant":
-      return grantSteps(crypto, change);
+      return [
+        grantStep(context, grantBody(change), change.name),
+        ...named(clientIdOf(crypto, publicKeysFrom(change.keys)), change.name),
+      ];
     case "revoke":
       return [{ type: "revoke", body: revocationBody(change.id) }];
     case "limitClients":
@@ -164,9 +168,9 @@ function named(key: Uint8Array | string, name: string | undefined): Step[] {
   return name === undefined ? [] : [nameStep({ key: hex(key), name })];
 }
 
-function grantSteps(crypto: Crypto, grant: GrantOptions & { readonly name?: string | undefined }): Step[] {
-  const body = grantBody(grant);
-  return [{ type: "grant", body }, ...named(clientIdOf(crypto, publicKeysFrom(grant.keys)), grant.name)];
+/** A NAME step still follows, because only that voids earlier NAMEs of the client. */
+function grantStep({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
+  return { type: "grant", body: name && level >= ISOLATION_LEVEL ? encodeNamedGrant(grant, name) : grant };
 }
 
 function upgradeSteps(from: number, to: number): Step[] {
@@ -219,19 +223,27 @@ function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): 
   const views = new ViewSteps(crypto, view);
   const leaving = view.members.filter(({ signKey }) => goes(hex(signKey))).map(({ id }) => id);
   const members = memberChanges(view, leaving, joins && joiningMember(joins, view)).flatMap((each) => views.of(each));
-  const revocations = clients.clients
-    .filter(({ id, state }) => goes(id) && state !== "revoked")
-    .map(({ id }): Step => ({ type: "revoke", body: revocationBody(id) }));
+  const rights = clients.open ? "none" : change.joins?.clients;
+  const successor = joins?.name === leaves && rights !== "none" ? clientIdOf(crypto, joins.client) : null;
   const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.admin.signKey] : [])];
   const usual = view.administratorThreshold === view.quorum ? views.view.quorum : view.administratorThreshold;
   const threshold = change.threshold ?? Math.min(usual, keys.length);
   const stay = !joins && keys.length === view.administrators.length && threshold === view.administratorThreshold;
   return [
     ...members,
-    ...revocations,
-    ...(joins ? welcomeSteps(crypto, joins, clients.open ? "none" : change.joins?.clients) : []),
+    ...(leaves === null ? [] : revocationSteps(context, leaves, successor)),
+    ...(joins ? welcomeSteps(crypto, context, joins, rights) : []),
     ...(stay ? [] : views.of(administratorsChange(keys, threshold))),
   ];
+}
+
+/** Below level 7, only the clients that the party has now can be revoked. */
+function revocationSteps({ level, names, clients }: StepContext, party: string, except: Digest | null): Step[] {
+  if (clients.open) return [];
+  if (level >= ISOLATION_LEVEL) return [{ type: "revoke", body: encodePartyRevocation({ party, except }) }];
+  return clients.clients
+    .filter(({ id, state }) => partyOfKey(names, id) === party && state !== "revoked")
+    .map(({ id }) => ({ type: "revoke", body: revocationBody(id) }));
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
@@ -271,7 +283,13 @@ function partyIn(crypto: Crypto, { file }: JoiningParty): Party {
   return verifiedParty(crypto, parsed.data, "the party file");
 }
 
-function welcomeSteps(crypto: Crypto, party: Party, rights: JoiningParty["clients"] = "own"): Step[] {
-  const grant: Step[] = rights === "none" ? [] : [{ type: "grant", body: encodeGrant(partyGrant(party, rights)) }];
+function welcomeSteps(
+  crypto: Crypto,
+  context: StepContext,
+  party: Party,
+  rights: JoiningParty["clients"] = "own",
+): Step[] {
+  const grant: Step[] =
+    rights === "none" ? [] : [grantStep(context, encodeGrant(partyGrant(party, rights)), party.name)];
   return [...grant, ...partyNamedKeys(crypto, party).flatMap((key) => named(key, party.name))];
 }

@@ -18,6 +18,7 @@ import {
   type Statement,
 } from "../ordering/administration.ts";
 import { NAMED_KEY_BYTES } from "./names.ts";
+import { partyRevocationIn } from "./party-access.ts";
 
 /** Beyond either, the oldest entry is cut. */
 export interface RecordLimits {
@@ -30,6 +31,8 @@ export const RECORD_LIMITS: RecordLimits = { entriesMax: 100_000, bytesMax: 64 *
 /** A body, with room for the signatures and the result. */
 export const RECORD_ENTRY_BYTES_MAX = STATEMENT_BODY_BYTES_MAX + 8 * 1024;
 const CLIENT_ID_BYTES = 32;
+/** Begins the subject of a party, and no other. */
+export const PARTY_SUBJECT = "@";
 
 export interface RecordEntry {
   readonly instance: number;
@@ -57,14 +60,19 @@ export function decodeRecordEntry(input: Uint8Array): RecordEntry {
 }
 
 /**
- * The client of a GRANT or REVOKE, the key of a NAME, and otherwise the type; also if the body is too short to say
- * more. The result is only good for comparing.
+ * The client of a GRANT, the client or party of a REVOKE, the key of a NAME, and otherwise the type; also if the body is
+ * too short to say more. The result is only good for comparing.
  */
 export function subjectOf(crypto: Crypto, { type, body }: Pick<Statement, "type" | "body">): string {
   if (type === "grant" && body.length >= PUBLIC_KEYS_BYTES) {
     return `c${clientIdOf(crypto, publicKeysFrom(body.subarray(0, PUBLIC_KEYS_BYTES)))}`;
   }
   if (type === "revoke" && body.length === CLIENT_ID_BYTES) return `c${latin1(body)}`;
-  if (type === "name" && body.length >= NAMED_KEY_BYTES) return `n${latin1(body.subarray(0, NAMED_KEY_BYTES))}`;
-  return type;
+  if (type === "name" && body.length >= NAMED_KEY_BYTES) return nameSubject(latin1(body.subarray(0, NAMED_KEY_BYTES)));
+  const revocation = partyRevocationIn({ type, body });
+  return revocation ? PARTY_SUBJECT + revocation.party : type;
+}
+
+export function nameSubject(key: string): string {
+  return `n${key}`;
 }

@@ -36,12 +36,17 @@ export function encodeGrant({ keys, expiresMs, read, write }: Grant): Uint8Array
 /** @throws Malformed, also if the grant gives no rights */
 export function decodeGrant(body: Uint8Array): Grant {
   const reader = new Reader(body);
+  const grant = readGrant(reader);
+  reader.end();
+  if (grant.read.length === 0 && grant.write.length === 0) throw new Malformed("GRANT_EMPTY");
+  return grant;
+}
+
+export function readGrant(reader: Reader): Grant {
   const keys = reader.raw(PUBLIC_KEYS_BYTES);
   const expiresMs = reader.u53();
   const read = readPrefixes(reader);
   const write = readPrefixes(reader);
-  reader.end();
-  if (read.length === 0 && write.length === 0) throw new Malformed("GRANT_EMPTY");
   return { keys, expiresMs, read, write };
 }
 

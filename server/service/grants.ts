@@ -95,6 +95,16 @@ export class Grants {
     return this.#records.size;
   }
 
+  get isOpen(): boolean {
+    return this.#founding === "open";
+  }
+
+  /** Of the GRANT with this body; null if it is malformed. */
+  clientOf(body: Uint8Array): Digest | null {
+    const grant = decoded(() => decodeGrant(body));
+    return isRejection(grant) ? null : clientIdOf(this.#crypto, publicKeysFrom(grant.keys));
+  }
+
   /** The new rights replace all earlier ones. */
   grant(body: Uint8Array, nowMs: number): AdministrationResult {
     const grant = decoded(() => decodeGrant(body));
@@ -234,7 +244,7 @@ export class Grants {
   }
 }
 
-const OPEN_CLUSTER =
+export const OPEN_CLUSTER =
   "this cluster is open: everybody may do everything; rights need a cluster made with --clients listed";
 
 /** The value of a granted client's entry. */

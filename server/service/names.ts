@@ -5,12 +5,14 @@
  */
 import { bytesOf, latin1, latin1Part } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
-import { decodeNaming, isName, NAMED_KEY_BYTES, NAMES_MAX } from "../../protocol/governance/names.ts";
+import { decodeNaming, isName, NAMED_KEY_BYTES, NAMES_MAX, partyOf } from "../../protocol/governance/names.ts";
 import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
 import { NAME_SPACE, type ReplicatedState } from "./state.ts";
 
 /** Of the heap, roughly. */
 const HELD_BYTES_EACH = 160;
+
+export const NAMES_FULL = administrationRefused("REFUSED", `there are ${NAMES_MAX} names already; delete one first`);
 
 export class Names {
   readonly #state: Pick<ReplicatedState, "set" | "delete">;
@@ -40,6 +42,15 @@ export class Names {
     return keys.map((each) => [each, this.#names.get(each) as string]);
   }
 
+  /** Sorted. */
+  keysOf(party: string): string[] {
+    return [...this.#names].flatMap(([key, name]) => (partyOf(name) === party ? [key] : [])).sort();
+  }
+
+  hasRoomFor(key: string): boolean {
+    return this.#names.size < NAMES_MAX || this.#names.has(key);
+  }
+
   get heldBytes(): number {
     return this.#names.size * HELD_BYTES_EACH;
   }
@@ -54,9 +65,7 @@ export class Names {
       if (this.#names.delete(key)) this.#state.delete(NAME_SPACE + key);
       return { type: "executed" };
     }
-    if (this.#names.size >= NAMES_MAX && !this.#names.has(key)) {
-      return administrationRefused("REFUSED", `there are ${NAMES_MAX} names already; delete one first`);
-    }
+    if (!this.hasRoomFor(key)) return NAMES_FULL;
     this.#names.set(key, naming.name);
     this.#state.set(NAME_SPACE + key, bytesOf(naming.name));
     return { type: "executed" };

@@ -13,9 +13,11 @@ import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
 import {
   decodeRecordEntry,
   encodeRecordEntry,
+  PARTY_SUBJECT,
   type RecordEntry,
   type RecordLimits,
   subjectOf,
@@ -28,11 +30,24 @@ const HELD_BYTES_EACH = 240;
 /** Nearly all entries share this result. */
 const EXECUTED = new Uint8Array(encodeAdministrationResult({ type: "executed" }));
 
+/**
+ * Level 6 refuses the REVOKE of a party as malformed, and records it under this subject. So every refused one is
+ * recorded there, and counts for all parties.
+ */
+const REFUSED_REVOCATIONS = "revoke";
+
 /** A statement that has used up its number. */
 export interface Judged {
   readonly number: number;
   readonly digest: Digest;
   readonly result: Uint8Array;
+}
+
+/** An executed REVOKE of a party. */
+export interface Removal {
+  /** Statements up to this number were made before it was executed. */
+  readonly horizon: number;
+  readonly except: Digest | null;
 }
 
 export interface RecordOptions {
@@ -46,6 +61,8 @@ export class StatementRecord {
   readonly #options: RecordOptions;
   readonly #results = new Map<Digest, Uint8Array>();
   readonly #numbers = new Map<string, number>();
+  /** The newest of each party, by subject. */
+  readonly #removals = new Map<string, Removal>();
   #first = 0;
   #next = 0;
   #bytes = 0;
@@ -75,7 +92,13 @@ export class StatementRecord {
 
   /** Of the subject's newest entry, if it has one. */
   numberOf(subject: string): number | undefined {
-    return this.#numbers.get(subject);
+    const own = this.#numbers.get(subject);
+    const shared = subject.startsWith(PARTY_SUBJECT) ? this.#numbers.get(REFUSED_REVOCATIONS) : undefined;
+    return shared === undefined ? own : Math.max(own ?? 0, shared);
+  }
+
+  removalOf(party: string): Removal | undefined {
+    return this.#removals.get(PARTY_SUBJECT + party);
   }
 
   resultOf(statement: Digest): Uint8Array | undefined {
@@ -102,7 +125,10 @@ export class StatementRecord {
     throw new QuorateError("STORAGE_DAMAGED", message, { store: "state" });
   }
 
-  /** Returns the statements that were cut to make room. The record no longer stops their repetition. */
+  /**
+   * Returns the statements that were cut to make room. The record no longer stops their repetition. A removal has its
+   * horizon as its number, so that the floor stops what the removal did.
+   */
   append(entry: RecordEntry): Judged[] {
     const { state, limits } = this.#options;
     const value = encodeRecordEntry(entry);
@@ -133,7 +159,10 @@ export class StatementRecord {
   #index(entry: RecordEntry, bytes: number): void {
     const { number, digest, result } = this.#judged(entry);
     this.#results.set(digest, result);
-    this.#numbers.set(subjectOf(this.#options.crypto, entry.statement), number);
+    const subject = this.#subjectOf(entry);
+    this.#numbers.set(subject, number);
+    const removal = removalIn(entry);
+    if (removal) this.#removals.set(subject, removal);
     this.#highest = Math.max(this.#highest, number);
     this.#bytes += bytes;
     this.#next++;
@@ -143,12 +172,18 @@ export class StatementRecord {
     const value = this.read(this.#first);
     const entry = decodeRecordEntry(value);
     const judged = this.#judged(entry);
-    const subject = subjectOf(this.#options.crypto, entry.statement);
+    const subject = this.#subjectOf(entry);
     this.#results.delete(judged.digest);
     if (this.#numbers.get(subject) === judged.number) this.#numbers.delete(subject);
+    if (!this.#numbers.has(subject)) this.#removals.delete(subject);
     this.#bytes -= value.length;
     this.#options.state.delete(RECORD_SPACE + numberName(this.#first++));
-    return judged;
+    return { ...judged, number: removalIn(entry)?.horizon ?? judged.number };
+  }
+
+  #subjectOf({ statement, result }: RecordEntry): string {
+    const subject = subjectOf(this.#options.crypto, statement);
+    return subject.startsWith(PARTY_SUBJECT) && result.type !== "executed" ? REFUSED_REVOCATIONS : subject;
   }
 
   #judged({ statement, result }: RecordEntry): Judged {
@@ -159,4 +194,11 @@ export class StatementRecord {
       result: result.type === "executed" ? EXECUTED : new Uint8Array(encodeAdministrationResult(result)),
     };
   }
+}
+
+function removalIn({ statement, result, timestampMs }: RecordEntry): Removal | null {
+  const revocation = result.type === "executed" ? partyRevocationIn(statement) : null;
+  if (revocation === null) return null;
+  const executed = Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
+  return { horizon: Math.max(statement.number, executed), except: revocation.except };
 }

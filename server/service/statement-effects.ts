@@ -1,5 +1,4 @@
 /** The effect of each type of statement, once it has passed the checks of administration.ts. */
-import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, InvariantViolation } from "../../protocol/base/errors.ts";
 import {
   type AdministrationResult,
@@ -10,22 +9,15 @@ import {
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Administration } from "./administration.ts";
+import { type AccessParts, executeGrant, executeName, executeRevoke } from "./client-access.ts";
 import type { BatchPlace } from "./client-records.ts";
-import type { Grants } from "./grants.ts";
-import type { Level } from "./level.ts";
 import type { Membership } from "./membership.ts";
 import { judgeMove } from "./move.ts";
-import type { Names } from "./names.ts";
-import type { StatementRecord } from "./record.ts";
 import type { Setting } from "./settings.ts";
 
 /** The parts of the replicated state that statements read or change. */
-export interface Administered {
+export interface Administered extends AccessParts {
   readonly administration: Administration;
-  readonly record: StatementRecord;
-  readonly grants: Grants;
-  readonly names: Names;
-  readonly level: Level;
   readonly membership: Membership;
   readonly settings: {
     readonly limit: Setting<number>;
@@ -33,23 +25,19 @@ export interface Administered {
     readonly encryption: Setting<boolean>;
   };
   readonly keepsHistory: boolean;
-  /** Releases what a revoked client holds. */
-  revoked(client: Digest, place: BatchPlace): void;
   moveLeader(leader: ReplicaId): void;
 }
 
-export function carryOut(parts: Administered, { type, body }: Statement, place: BatchPlace): AdministrationResult {
+export function carryOut(parts: Administered, statement: Statement, place: BatchPlace): AdministrationResult {
+  const { type, body } = statement;
   const { timestampMs: nowMs } = place;
   switch (type) {
     case "reconfigure":
       throw new InvariantViolation("a RECONFIGURE is executed by the membership");
     case "grant":
-      return parts.grants.grant(body, nowMs);
-    case "revoke": {
-      const { result, client } = parts.grants.revoke(body);
-      if (client !== null) parts.revoked(client, place);
-      return result;
-    }
+      return executeGrant(parts, statement, place);
+    case "revoke":
+      return executeRevoke(parts, statement, place);
     case "limit":
     case "history":
     case "encryption":
@@ -57,7 +45,7 @@ export function carryOut(parts: Administered, { type, body }: Statement, place: 
         return administrationRefused("REFUSED", "this service keeps no history");
       return parts.settings[type].change(body, parts.level.inForce);
     case "name":
-      return parts.names.change(body);
+      return executeName(parts, statement, place);
     case "move": {
       const { result, leader } = judgeMove(parts.membership.view, body);
       if (leader !== null) parts.moveLeader(leader);

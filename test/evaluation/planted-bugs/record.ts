@@ -7,6 +7,8 @@ const SUBJECTS = "protocol/governance/record.ts";
 const HANDLERS = "server/governance/reads.ts";
 const POLL = "client/governance/equal-answers.ts";
 const EXECUTION = ["test/unit/service/record.test.ts"];
+const ACCESS = "server/service/client-access.ts";
+const REMOVAL = ["test/unit/service/party-removal.test.ts"];
 const READS = ["test/unit/client/governance/reads.test.ts"];
 
 function bug(name: string, rule: string, tests: string[], [file, find, replace]: [string, string, string]): Mutation {
@@ -14,6 +16,31 @@ function bug(name: string, rule: string, tests: string[], [file, find, replace]:
 }
 
 export const RECORD_BUGS: readonly Mutation[] = [
+  bug("party-revoked-at-level-6", "below level 7 the REVOKE of a party is malformed", REMOVAL, [
+    ACCESS,
+    "parts.level.inForce >= ISOLATION_LEVEL ? partyRevocationIn",
+    "true ? partyRevocationIn",
+  ]),
+  bug("grant-outlives-a-removal", "a removal stops the grants made before its execution", REMOVAL, [
+    RECORD,
+    "Math.max(statement.number, executed)",
+    "statement.number",
+  ]),
+  bug("late-name-keeps-rights", "a NAME that comes after the removal revokes its client", REMOVAL, [
+    ACCESS,
+    "revokeClient(parts, key, place);",
+    ";",
+  ]),
+  bug("grant-without-its-name", "a GRANT gives its name with its rights", REMOVAL, [
+    ACCESS,
+    "const renames = name !== null &&",
+    "const renames = false &&",
+  ]),
+  bug("removal-forgotten-when-cut", "the floor rises to the horizon of a removal that is cut", REMOVAL, [
+    RECORD,
+    "removalIn(entry)?.horizon ?? ",
+    "",
+  ]),
   bug("no-floor-at-level-6", "a number must be above the floor at level 6, too", EXECUTION, [
     ADMINISTRATION,
     "floor === null || number > floor.number;",

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { describeStatement, descriptionLines } from "../../../../client/governance/describe.ts";
 import { type Finding, requireApprovable, reviewLines } from "../../../../client/governance/review.ts";
 import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import type { Proposal, Step } from "../../../../protocol/governance/proposal.ts";
 import { changedView, nextView } from "../../../../protocol/membership/next-view.ts";
@@ -144,7 +145,7 @@ describe("an approver refuses", () => {
   it.each<[string, Step]>([
     ["an unreadable step", { type: "grant", body: utf8("x") }],
     ["a step that is no change", { type: "list", body: new Uint8Array(0) }],
-    ["a level of a later release", { type: "upgrade", body: encodeUpgrade(7) }],
+    ["a level of a later release", { type: "upgrade", body: encodeUpgrade(LEVEL_NEWEST + 1) }],
     ["too little history", { type: "history", body: encodeRetention({ seconds: 0, changes: 0, bytes: 0 }) }],
     [
       "keys that anybody has",

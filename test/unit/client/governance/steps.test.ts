@@ -31,7 +31,7 @@ describe("a change of parties", () => {
     const given = ["dave", "dave/app", "daveson", undefined, "dave/old"];
     const all = new Map([...names, ...clients.flatMap(({ id }, at) => (given[at] ? [[id, given[at]] as const] : []))]);
     const change = { type: "replaceParty", name: "dave", party: joiningParty("erin") } as const;
-    const review = reviewed(steps(change, { names: all, clients: { open: false, clients } }), { names: all });
+    const review = reviewed(steps(change, { level: 6, names: all, clients: { open: false, clients } }), { names: all });
     expect(typesOf(review.steps)).toBe("invite reconfigure revoke revoke grant name name name reconfigure");
     expect(review.steps.slice(2, 4).map(({ fields }) => fields[0]?.value)).toEqual(["1".repeat(64), "2".repeat(64)]);
     expect(review).toMatchObject({ refusals: [], risks: [] });
@@ -55,6 +55,7 @@ describe("a change of parties", () => {
     expect(review.steps.map(({ title }) => title)).toEqual([
       "set f from 1 to 0: view 0 -> 1",
       expect.stringMatching(/^remove replica 3 of dave \(\w{8}\): view 1 -> 2$/),
+      "revoke all clients of party dave",
       "set the administrators' keys: 2 of 3 must sign: view 2 -> 3",
     ]);
     expect(review).toMatchObject({
@@ -82,6 +83,6 @@ it("a replica's new keys keep its name", () => {
 
 it("an upgrade has one step for each level", () => {
   const levels = (to?: number) => steps({ type: "upgrade", to }, { level: 3 }).map(({ body }) => decodeUpgrade(body));
-  expect([levels(), levels(4)]).toEqual([[4, 5, 6], [4]]);
+  expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7], [4]]);
   expect(() => levels(3)).toThrow("level 3 is in force");
 });

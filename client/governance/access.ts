@@ -1,0 +1,107 @@
+/** What steps do to the access of clients, and how a removed party could keep some (protocol section 11, "Removing a party"). */
+import { hex } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
+import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
+import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { decodeGrant, decodeRevocation, type Grant } from "../../protocol/ordering/grants.ts";
+import { type NamedView, partyOfKey, sharesOf } from "./parties.ts";
+import { type PendingProposal, SHORT_ID_DIGITS } from "./rivals.ts";
+
+/** Keys and client ids are in hexadecimal digits. */
+export type AccessChange =
+  | { readonly type: "grant"; readonly key: string; readonly name: string | null; readonly grant: Grant }
+  | { readonly type: "name"; readonly key: string; readonly name: string }
+  | { readonly type: "revoke"; readonly key: string }
+  | { readonly type: "revokeParty"; readonly party: string; readonly except: string | null };
+
+/** Null for other steps, and for malformed ones. */
+export function accessChangeOf(crypto: Crypto, { type, body }: Step): AccessChange | null {
+  const revocation = partyRevocationIn({ type, body });
+  if (revocation)
+    return { type: "revokeParty", party: revocation.party, except: revocation.except && hex(revocation.except) };
+  if (type !== "grant" && type !== "revoke" && type !== "name") return null;
+  const change = decoded((): AccessChange => {
+    if (type === "revoke") return { type, key: hex(decodeRevocation(body)) };
+    if (type === "name") {
+      const { key, name } = decodeNaming(body);
+      return { type, key: hex(key), name };
+    }
+    const { grant: rights, name } = splitGrant(body);
+    const grant = decodeGrant(rights);
+    return { type, key: hex(clientIdOf(crypto, publicKeysFrom(grant.keys))), name, grant };
+  });
+  return isRejection(change) ? null : change;
+}
+
+interface Reviewed {
+  readonly steps: readonly Step[];
+  readonly before: NamedView;
+  readonly after: NamedView;
+  readonly level: number | null;
+  readonly others: readonly PendingProposal[];
+}
+
+export function accessWarnings(crypto: Crypto, { steps, before, after, level, others }: Reviewed): string[] {
+  const changesIn = (list: readonly Step[]): AccessChange[] =>
+    list.flatMap((step) => accessChangeOf(crypto, step) ?? []);
+  const changes = changesIn(steps);
+  const isolates = (level ?? ISOLATION_LEVEL) >= ISOLATION_LEVEL;
+  const [revoked, granted] = [revokedParties(changes), grantedParties(changes, before)];
+  const staying = partiesIn(after);
+  const unrevoked = partiesIn(before).filter((party) => !staying.includes(party) && !revoked.includes(party));
+  const advice = isolates ? "" : "; from level 7 on, a removal revokes them all (kv view upgrade)";
+  return [
+    ...unrevoked.map(
+      (party) =>
+        `${party} leaves, but its clients keep their rights unless a step lists them, so check kv client list afterwards${advice}`,
+    ),
+    ...(isolates ? separableNames(changes, before, after) : []),
+    ...others.flatMap(({ id, proposal }) => {
+      const theirs = changesIn(proposal.steps);
+      const which = `the pending proposal ${id.slice(0, SHORT_ID_DIGITS)}`;
+      return [
+        ...grantedParties(theirs, before)
+          .filter((party) => revoked.includes(party) || unrevoked.includes(party))
+          .map((party) => `${which} grants rights to a client of ${party}; do not approve that one`),
+        ...revokedParties(theirs)
+          .filter((party) => granted.includes(party))
+          .map((party) => `this grants rights to a client of ${party}, and ${which} removes that party`),
+      ];
+    }),
+  ];
+}
+
+function partiesIn(named: NamedView): string[] {
+  return sharesOf(named).flatMap(({ party }) => party ?? []);
+}
+
+function revokedParties(changes: readonly AccessChange[]): string[] {
+  return changes.flatMap((change) => (change.type === "revokeParty" ? [change.party] : []));
+}
+
+/** By the present names of the clients, and by those that the changes give. */
+function grantedParties(changes: readonly AccessChange[], { names }: NamedView): string[] {
+  const clients = changes.flatMap((change) => (change.type === "grant" ? [change.key] : []));
+  const all = changes.flatMap((change) =>
+    "name" in change && clients.includes(change.key) ? [change.name, names.get(change.key)] : [],
+  );
+  return [...new Set(all.flatMap((name) => (name ? [partyOf(name)] : [])))];
+}
+
+/** Whoever sends the steps can leave out a NAME, so the GRANT alone must give the client its party. */
+function separableNames(changes: readonly AccessChange[], before: NamedView, after: NamedView): string[] {
+  return changes.flatMap((change) => {
+    if (change.type !== "grant") return [];
+    const party = partyOfKey(after.names, change.key);
+    const certain = change.name === null ? partyOfKey(before.names, change.key) : partyOf(change.name);
+    if (party === null || party === certain) return [];
+    const client = shownName(null, change.key);
+    return [
+      `client ${client} can get its rights without its name, and would then keep them if ${party} is removed; propose it again with this release at level 7`,
+    ];
+  });
+}

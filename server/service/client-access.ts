@@ -1,0 +1,81 @@
+/**
+ * Executes GRANT, REVOKE and NAME (protocol section 11, "Removing a party").
+ *
+ * Invariants, from level 7 on:
+ * 1. After the REVOKE of a party, no client with its name has rights, except the one that the statement exempts.
+ * 2. No statement that was made before that REVOKE was executed changes this, in whatever order they are sent.
+ * 3. A GRANT with a name gives the rights and the name, or neither. Only a later NAME takes precedence.
+ */
+import { bytesOf, type Digest, latin1 } from "../../protocol/base/bytes.ts";
+import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { decodeNaming, encodeNaming, partyOf } from "../../protocol/governance/names.ts";
+import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
+import { nameSubject } from "../../protocol/governance/record.ts";
+import {
+  type AdministrationResult,
+  administrationRefused,
+  type Statement,
+} from "../../protocol/ordering/administration.ts";
+import type { BatchPlace } from "./client-records.ts";
+import { type Grants, OPEN_CLUSTER } from "./grants.ts";
+import type { Level } from "./level.ts";
+import { NAMES_FULL, type Names } from "./names.ts";
+import type { StatementRecord } from "./record.ts";
+
+export interface AccessParts {
+  readonly record: StatementRecord;
+  readonly grants: Grants;
+  readonly names: Names;
+  readonly level: Level;
+  /** Releases what a revoked client holds. */
+  revoked(client: Digest, place: BatchPlace): void;
+}
+
+export function executeGrant(parts: AccessParts, { body, number }: Statement, place: BatchPlace): AdministrationResult {
+  const { grants, names, record, level } = parts;
+  const { grant, name } = splitGrant(body);
+  const client = level.inForce >= ISOLATION_LEVEL ? grants.clientOf(grant) : null;
+  if (client === null) return grants.grant(body, place.timestampMs);
+  if ([name, names.get(client)].some((each) => isBarred(parts, { client, name: each, number }))) {
+    return administrationRefused("REFUSED", "the client's party was removed after this grant was made");
+  }
+  const renames = name !== null && number > (record.numberOf(nameSubject(client)) ?? -1);
+  if (renames && !names.hasRoomFor(client)) return NAMES_FULL;
+  const result = grants.grant(grant, place.timestampMs);
+  return renames && result.type === "executed" ? names.change(encodeNaming({ key: bytesOf(client), name })) : result;
+}
+
+/** That of a party succeeds even if the party has no clients, because it also stops the grants that are pending. */
+export function executeRevoke(parts: AccessParts, statement: Statement, place: BatchPlace): AdministrationResult {
+  const revocation = parts.level.inForce >= ISOLATION_LEVEL ? partyRevocationIn(statement) : null;
+  if (revocation === null) return revokeClient(parts, statement.body, place);
+  if (parts.grants.isOpen) return administrationRefused("INVALID_ARGUMENT", OPEN_CLUSTER);
+  for (const key of parts.names.keysOf(revocation.party)) {
+    if (key !== revocation.except) revokeClient(parts, bytesOf(key), place);
+  }
+  return { type: "executed" };
+}
+
+/** A NAME that arrives after its party's removal has the effect that it would have had before. */
+export function executeName(parts: AccessParts, { body, number }: Statement, place: BatchPlace): AdministrationResult {
+  const result = parts.names.change(body);
+  if (result.type !== "executed") return result;
+  const { key, name } = decodeNaming(body);
+  if (isBarred(parts, { client: latin1(key), name, number })) revokeClient(parts, key, place);
+  return result;
+}
+
+function revokeClient(parts: AccessParts, id: Uint8Array, place: BatchPlace): AdministrationResult {
+  const { result, client } = parts.grants.revoke(id);
+  if (client !== null) parts.revoked(client, place);
+  return result;
+}
+
+/** Whether the party of `name` was removed after the statement with this number was made. */
+function isBarred(
+  { record }: AccessParts,
+  { client, name, number }: { client: Digest; name: string | null; number: number },
+): boolean {
+  const removal = name === null ? undefined : record.removalOf(partyOf(name));
+  return removal !== undefined && number <= removal.horizon && client !== removal.except;
+}

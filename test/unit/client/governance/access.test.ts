@@ -1,0 +1,46 @@
+/** How the removal of a party is proposed and reviewed (protocol section 11, "Removing a party"). */
+import { expect, it } from "vitest";
+import type { Review } from "../../../../client/governance/review.ts";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import type { Step } from "../../../../protocol/governance/proposal.ts";
+import { crypto } from "../../protocol/view-fixture.ts";
+import { joiningParty, proposalOf, reviewed, steps } from "./named-parties.ts";
+
+const replace = { type: "replaceParty", name: "dave", party: joiningParty("erin") } as const;
+const grant = { type: "grant", keys: publicKeysBytes(newIdentity(crypto)), read: [""], name: "dave/app" } as const;
+const warned = ({ warnings }: Review): string =>
+  warnings.flatMap(({ code, text }) => (code === "PARTY_ACCESS" ? [text] : [])).join("\n");
+const pending = (list: Step[]) => [{ id: "a".repeat(64), proposal: proposalOf(list), approvers: [] }];
+
+it("one step revokes the party, except its new client if it replaces itself", () => {
+  expect(reviewed(steps(replace)).steps[2]?.title).toBe("revoke all clients of party dave");
+  const party = joiningParty("dave");
+  expect(reviewed(steps({ ...replace, party })).steps[2]?.fields).toEqual([
+    { label: "party", value: "dave" },
+    { label: "except", value: hex(clientIdOf(crypto, party.identities.client)) },
+  ]);
+});
+
+it.each([replace, grant])("the steps of $type need level 7, and have no warning there", (change) => {
+  expect(reviewed(steps(change), { level: 6 }).refusals[0]?.code).toBe("LEVEL");
+  expect(warned(reviewed(steps(change)))).toBe("");
+});
+
+it("warns of a removal that does not revoke the party", () => {
+  const listed = steps(replace, { level: 6 });
+  expect(warned(reviewed(listed, { level: 6 }))).toMatch(/^dave leaves, but .*kv view upgrade/);
+  expect(warned(reviewed(listed))).toMatch(/^dave leaves, but .*afterwards$/m);
+});
+
+it("warns of a grant whose name can be withheld", () => {
+  expect(warned(reviewed(steps(grant, { level: 6 })))).toContain("can get its rights without its name");
+});
+
+it("warns if a removal and a grant for that party are pending together", () => {
+  for (const level of [6, 7]) {
+    const review = reviewed(steps(replace, { level }), { level, pending: pending(steps(grant, { level })) });
+    expect(warned(review)).toContain("aaaaaaaaaaaa grants rights to a client of dave");
+  }
+  expect(warned(reviewed(steps(grant), { pending: pending(steps(replace)) }))).toContain("removes that party");
+});

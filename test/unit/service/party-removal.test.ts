@@ -1,0 +1,98 @@
+/** The REVOKE of a party and the GRANT with a name (protocol section 11, "Removing a party"). */
+import { describe, expect, test } from "vitest";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import {
+  encodeNamedGrant,
+  encodePartyRevocation,
+  partyRevocationIn,
+} from "../../../protocol/governance/party-access.ts";
+import { RECORD_LIMITS } from "../../../protocol/governance/record.ts";
+import type { Statement } from "../../../protocol/ordering/administration.ts";
+import { ALICE } from "./fixtures.ts";
+import { Governed, granting, idOf, limiting, naming, step, upgrading } from "./record-fixture.ts";
+import { NOW } from "./upgrade-fixture.ts";
+
+const [APP, OTHER] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
+
+const removing = (number: number, party = "dave", except: string | null = null): Statement =>
+  step("revoke", number, encodePartyRevocation({ party, except }));
+const grantingAs = (number: number, client: Identity, name: string): Statement =>
+  step("grant", number, encodeNamedGrant(granting(number, client).body, name));
+
+function orders(statements: readonly Statement[]): Statement[][] {
+  if (statements.length === 0) return [[]];
+  return statements.flatMap((first, at) => orders(statements.toSpliced(at, 1)).map((rest) => [first, ...rest]));
+}
+
+function restartedAfter(statements: readonly Statement[]): Governed {
+  const replica = new Governed({ level: 7 });
+  for (const statement of statements) {
+    replica.order(statement);
+    replica.restart();
+  }
+  return replica;
+}
+
+describe("the REVOKE of a party", () => {
+  test("ends all its clients, also a founding one, and no other", () => {
+    const replica = restartedAfter([naming(1, ALICE, "dave"), grantingAs(1, OTHER, "daveson"), granting(1, APP)]);
+    const clients = Array.from({ length: 33 }, () => newIdentity(nodeCrypto));
+    replica.order(...clients.map((client, at) => grantingAs(1, client, `dave/${at}`)), removing(2));
+    expect([...clients, APP, OTHER].filter((client) => replica.reads(client))).toEqual([APP, OTHER]);
+    expect(replica.executor.grants.rightsOf(ALICE, NOW)).toBeNull();
+  });
+
+  test.each([
+    ["a grant without its NAME", [grantingAs(20, APP, "dave/app")]],
+    ["a grant with its NAME", [grantingAs(20, APP, "dave/app"), naming(21, idOf(APP), "dave/app")]],
+    ["the steps of an older release", [granting(20, APP), naming(21, idOf(APP), "dave/app")]],
+  ])("leaves nothing of %s, whichever is proposed or sent first", (_, pending) => {
+    for (const statements of [10, 30].flatMap((number) => orders([...pending, removing(number)]))) {
+      expect(restartedAfter(statements).reads(APP)).toBeNull();
+    }
+  });
+
+  test("spares only the new client of a party that replaces itself", () => {
+    const all = [removing(10, "dave", idOf(APP)), grantingAs(11, APP, "dave"), grantingAs(11, OTHER, "dave")];
+    for (const replica of orders(all).map(restartedAfter)) {
+      expect([replica.reads(APP), replica.reads(OTHER)]).toEqual([["a/"], null]);
+    }
+  });
+
+  test("lets the party return, and is not executed again", () => {
+    const replica = restartedAfter([removing(10), grantingAs((NOW + 500) * 1_000, APP, "dave")]);
+    expect(replica.order(removing(10), removing(9), removing(9, "bob"))).toEqual(["executed", "overtaken", "executed"]);
+    expect(replica.reads(APP)).toEqual(["a/"]);
+  });
+
+  test("stops pending grants even after it was cut from the record", () => {
+    const replica = new Governed({ level: 7 }, { limits: { record: { ...RECORD_LIMITS, entriesMax: 1 } } });
+    expect(replica.order(removing(10), limiting(11, 50), grantingAs(20, APP, "dave")).at(-1)).toBe("overtaken");
+  });
+
+  test("has one encoding", () => {
+    expect(partyRevocationIn(removing(1, "d".repeat(32)))).toEqual({ party: "d".repeat(32), except: null });
+    for (const party of ["", "d".repeat(33), "dave/app", "da\0ve", "dave\n"]) {
+      expect(partyRevocationIn(removing(1, party))).toBeNull();
+    }
+  });
+});
+
+test("a GRANT does not undo a later NAME", () => {
+  for (const replica of orders([grantingAs(10, APP, "bob"), naming(20, idOf(APP), "carol")]).map(restartedAfter)) {
+    expect([replica.reads(APP), replica.executor.names.get(idOf(APP))]).toEqual([["a/"], "carol"]);
+  }
+});
+
+test("at level 6 both forms are malformed, and a refusal stays final at level 7", () => {
+  const replica = new Governed({ level: 6 });
+  expect(replica.order(grantingAs(1, APP, "dave"), removing(10))).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
+  expect(replica.order(removing(9, "bob"), step("revoke", 9, utf8("x")))).toEqual(["overtaken", "overtaken"]);
+  expect(replica.order(upgrading(1, 7), removing(10), removing(11))).toEqual([
+    "executed",
+    "INVALID_ARGUMENT",
+    "executed",
+  ]);
+});
