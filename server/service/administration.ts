@@ -21,7 +21,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { HARDENING_LEVEL, ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
 import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Verdict } from "../../protocol/governance/reads.ts";
@@ -146,11 +146,13 @@ export class Administration {
 
   /**
    * The answer to a statement that is not new; null if it must be ordered. The answer changes only to `overtaken`, when
-   * the statement is forgotten. Changes nothing.
+   * the statement is forgotten. From level 7 on, one that has expired at the agreed time `nowMs` is answered too.
    */
-  lookup(request: Request): Uint8Array | null {
+  lookup(request: Request, nowMs = 0): Uint8Array | null {
     const signed = this.statementIn(request);
-    return signed && this.#settled(signed);
+    if (signed === null) return null;
+    const expired = this.#options.level() >= ISOLATION_LEVEL && signed.notAfterMs < nowMs;
+    return this.#settled(signed) ?? (expired ? answer(EXPIRED) : null);
   }
 
   /** @throws Malformed */
@@ -183,9 +185,7 @@ export class Administration {
   }
 
   #untimely({ type, number, notAfterMs }: Statement, nowMs: number): AdministrationResult | null {
-    if (notAfterMs < nowMs) {
-      return administrationRefused("DEADLINE", "it was ordered after the time it was to be valid until; sign it again");
-    }
+    if (notAfterMs < nowMs) return EXPIRED;
     if (type !== "list" && number > (nowMs + STATEMENT_AHEAD_MS_MAX) * 1000) {
       const message =
         "its number is more than an hour ahead of the cluster's time; is the administrator's clock right?";
@@ -206,6 +206,10 @@ function usesUpNumber({ type }: Statement, result: AdministrationResult, level: 
 
 const answer = (result: AdministrationResult): Uint8Array => new Uint8Array(encodeAdministrationResult(result));
 
+const EXPIRED = administrationRefused(
+  "DEADLINE",
+  "it was ordered after the time it was to be valid until; sign it again",
+);
 const OVERTAKEN = answer({ type: "overtaken" });
 
 export function statementOf(request: Request): SignedStatement | null {
