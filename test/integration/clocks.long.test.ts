@@ -4,25 +4,12 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { TestCluster, until } from "./cluster.ts";
 import { compiled, run } from "./programs.ts";
+import { CLOCK } from "./shifted-clock.ts";
 
 const MINUTE_S = 60;
 const HOUR_S = 3_600;
 const DAY_S = 86_400;
 const YEAR_S = 365 * DAY_S;
-
-/** Loaded before the program: its `Date` is ahead by as many seconds as the file CLOCK_FILE says, now. */
-const CLOCK = `
-const { readFileSync } = require("node:fs");
-const Real = Date;
-let aheadMs = 0;
-const look = () => { try { aheadMs = 1000 * Number(readFileSync(process.env.CLOCK_FILE, "utf8")) || 0; } catch {} };
-look();
-setInterval(look, 100).unref();
-globalThis.Date = class extends Real {
-  constructor(...given) { given.length > 0 ? super(...given) : super(Real.now() + aheadMs); }
-  static now() { return Real.now() + aheadMs; }
-};
-`;
 
 class Clocks {
   readonly #cluster: TestCluster;

@@ -1,4 +1,4 @@
-/** A cluster of `kv init` with a threshold gets to level 6 and to named parties, through `kv` alone. */
+/** A cluster of `kv init` with a threshold gets to the newest level and to named parties, through `kv` alone. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,4 +1,4 @@
-/** Level 6 protects the leases of the last released SDK (docs/internals/store.md, "Ids of leases"). */
+/** Level 6 protects the leases of the SDK of ec15e44a (docs/internals/store.md, "Ids of leases"). */
 import { expect, onTestFinished, test } from "vitest";
 import type { connect } from "../../client/index.ts";
 import { fromHex } from "../../protocol/base/bytes.ts";

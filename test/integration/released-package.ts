@@ -11,10 +11,12 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 export const RELEASED = join(ROOT, "../shared/data/released");
 
 /** The commits that were released, oldest first. */
-export const RELEASES = ["3b6550c", "ec15e44a"] as const;
+export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e"] as const;
 export type Release = (typeof RELEASES)[number];
 
-const packageOf = (release: Release): string => join(RELEASED, `quorate-0.1.0-${release}.tgz`);
+const VERSIONS: Readonly<Record<Release, string>> = { "3b6550c": "0.1.0", ec15e44a: "0.1.0", b39d6f0e: "0.2.0" };
+
+const packageOf = (release: Release): string => join(RELEASED, `quorate-${VERSIONS[release]}-${release}.tgz`);
 const absent = RELEASES.map(packageOf).find((path) => !existsSync(path));
 
 export const MISSING: string | null = absent === undefined ? null : `${absent} is not there`;

@@ -14,6 +14,7 @@ export function releasedPrograms(release?: Release): ReleasedPrograms {
 const LOCK_PORT: Readonly<Record<Release, Record<Mode, number>>> = {
   "3b6550c": { bft: 31_899, cft: 31_999 },
   ec15e44a: { bft: 31_699, cft: 31_799 },
+  b39d6f0e: { bft: 31_499, cft: 31_599 },
 };
 
 /** The stored cluster of a mode, on the ports that it was founded with; nothing runs yet. */

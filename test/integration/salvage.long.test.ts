@@ -78,11 +78,15 @@ test.skipIf(MISSING !== null).each(STORED)(
     expect(current).toMatchObject({ code: 0, err: "" });
 
     await salvaged(file("replica-2/node.yaml"), file("unproven.qsnap"));
-    expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(linesOf(readFileSync(file("entries.jsonl"), "utf8")));
-    const refusal = { code: 2, stderr: expect.stringContaining("unknown kind 9") };
-    expect(await run(released, ["snapshot", "verify", file("unproven.qsnap"), ...named])).toMatchObject(refusal);
-    const init = ["init", "--dir", file("new"), "--from-snapshot", file("unproven.qsnap")];
-    expect(await run(released, init)).toMatchObject(refusal);
+    const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(({ writerName: _, ...entry }) => entry);
+    expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(entries);
+    // Later releases know unproven files.
+    if (release === "3b6550c" || release === "ec15e44a") {
+      const refusal = { code: 2, stderr: expect.stringContaining("unknown kind 9") };
+      expect(await run(released, ["snapshot", "verify", file("unproven.qsnap"), ...named])).toMatchObject(refusal);
+      const init = ["init", "--dir", file("new"), "--from-snapshot", file("unproven.qsnap")];
+      expect(await run(released, init)).toMatchObject(refusal);
+    }
 
     if (mode === "cft") return;
     const proven = await salvaged(file("replica-2/node.yaml"), file("proven.qsnap"), "--base", file("backup.qsnap"));

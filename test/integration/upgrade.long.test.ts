@@ -7,7 +7,7 @@ import { isBack } from "./leadership.ts";
 import { Load } from "./load.ts";
 import { compiled } from "./programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "./released.ts";
-import { MISSING, SKIPPED } from "./released-package.ts";
+import { MISSING, RELEASES, SKIPPED } from "./released-package.ts";
 
 const TIMEOUT_MS = 900_000;
 
@@ -84,6 +84,7 @@ const SIZES = [
 const CASES = [
   ...SIZES.map((size) => ({ ...size, release: "3b6550c", level: 0 }) as const),
   ...SIZES.map((size) => ({ ...size, release: "ec15e44a", level: 5 }) as const),
+  { ...SIZES[0], release: "b39d6f0e", level: 6 } as const,
 ];
 
 test.skipIf(MISSING !== null).for(CASES)(
@@ -92,6 +93,7 @@ test.skipIf(MISSING !== null).for(CASES)(
   async ({ mode, replicas, release, level }, { annotate }) => {
     const released = releasedPrograms(release);
     const encrypts = release !== "3b6550c";
+    const needsBusyLeader = release === "ec15e44a";
     const basePort = await freeBasePort(replicas);
     const cluster = await clusterMadeBy(released, { mode, replicas, basePort, checkpointPeriod: 128 });
     const today = compiled("server/main");
@@ -105,16 +107,17 @@ test.skipIf(MISSING !== null).for(CASES)(
     const early = await cluster.kv([...PATIENCE, "view", "upgrade", "--yes"]);
     expect(early).toMatchObject({ code: 2, stderr: expect.stringContaining("LEVEL_UNKNOWN") });
 
-    const old = new ReleasedClient(released, cluster);
-    const load = new Load({ connections: [kv], writers: 8, readers: 1, pauseMs: encrypts ? 0 : 10 });
-    if (encrypts && mode === "bft") {
+    const sdks = release === RELEASES.at(-1) ? RELEASES : [release];
+    const oldClients = sdks.map((sdk) => new ReleasedClient(releasedPrograms(sdk), cluster, sdk));
+    const load = new Load({ connections: [kv], writers: 8, readers: 1, pauseMs: needsBusyLeader ? 0 : 10 });
+    if (needsBusyLeader && mode === "bft") {
       await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
     }
-    // The leader of ec15e44a is replaced last, so that it leads members of both kinds. A passive member must vote again then.
+    // From ec15e44a on, the leader is replaced last, so that it leads members of both kinds. A passive member must vote again then.
     const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
     for (const id of order) {
       for (const program of [today, released.server, today]) {
-        await load.progress(encrypts ? 300 : 10);
+        await load.progress(needsBusyLeader ? 300 : 10);
         expect(await cluster.kill(id, "SIGTERM")).toEqual({ code: 0, signal: null });
         await cluster.startOne(id, { program });
         await isBack(cluster, id);
@@ -138,9 +141,10 @@ test.skipIf(MISSING !== null).for(CASES)(
     await cluster.startOne(0);
     await isBack(cluster, 0);
     await load.stop();
-    const { acknowledged, errors, lost } = await old.stop();
-    expect({ errors, lost }).toEqual({ errors: [], lost: [] });
-    expect(acknowledged).toBeGreaterThan(0);
+    for (const { acknowledged, errors, lost } of await Promise.all(oldClients.map((old) => old.stop()))) {
+      expect({ errors, lost }).toEqual({ errors: [], lost: [] });
+      expect(acknowledged).toBeGreaterThan(0);
+    }
     await load.verify(await cluster.connect());
 
     // A replica whose data the released kv set aside fetches everything from the others.

@@ -29,7 +29,7 @@ if (process.env.QUORATE_RECORD === "1") {
   });
 }
 
-test("exports, flags, JSON fields, routes and metrics of both releases are still there", {
+test("exports, flags, JSON fields, routes and metrics of all releases are still there", {
   timeout: TIMEOUT_MS,
 }, async () => {
   const programs = { kv: compiled("cli/main"), server: compiled("server/main"), sdk: compiled("client/index") };
