@@ -43,6 +43,7 @@ import {
 } from "../../../protocol/gateway/client-frames.ts";
 import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
 import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
+import { Strangers } from "../base/strangers.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
 import { FloodGuard } from "./flood-guard.ts";
 import { GatewayEncryption } from "./gateway-encryption.ts";
@@ -320,8 +321,7 @@ export class ClientSessions implements Receivers<ClientSession> {
   readonly floods = new FloodGuard((client) => this.#cutOff(client));
   readonly #options: ClientSessionsOptions;
   readonly #open = new Set<ClientSession>();
-  /** Connections that are not authenticated yet, oldest first. */
-  readonly #strangers = new Set<ClientSession>();
+  readonly #strangers = new Strangers<ClientSession>();
   readonly #bySession = new Map<Digest, Map<number, ClientSession>>();
   /** The connections with unread bytes, as of their last check. `#queuedBytes` is the sum. */
   readonly #slow = new Map<ClientSession, number>();
@@ -350,7 +350,7 @@ export class ClientSessions implements Receivers<ClientSession> {
   }
 
   /**
-   * Sends HELLO. If too many connections are open, evicts the oldest unauthenticated one, or else closes the new one.
+   * Sends HELLO. If too many connections are open, evicts an unauthenticated one, or else closes the new one.
    */
   open(carrier: Carrier): ClientSession {
     const { crypto, cluster, replica, view, identity } = this.#options;
@@ -360,12 +360,11 @@ export class ClientSessions implements Receivers<ClientSession> {
     const openedMs = this.#time.nowMs();
     const session = new ClientSession({ id: ++this.#lastId, owner: this, carrier, nonce, openedMs });
     if (this.#open.size >= this.limits.connectionsMax || this.#strangers.size >= this.limits.strangersMax) {
-      const [oldest] = this.#strangers;
-      (oldest ?? session).fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
+      (this.#strangers.nextToEvict() ?? session).fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
       if (session.closed) return session;
     }
     this.#open.add(session);
-    this.#strangers.add(session);
+    this.#strangers.add(session, carrier.remote);
     const hello = encodeHello({ cluster, replica, view, nonce });
     if (identity) session.encryption = new GatewayEncryption({ crypto, cluster, own: identity, hello });
     session.send(hello);

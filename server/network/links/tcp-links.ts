@@ -14,6 +14,7 @@ import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { LinkEvents, Links } from "../base/contract.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
+import { Strangers } from "../base/strangers.ts";
 import { type LinkFaultCode, MESSAGE_BYTES_MAX } from "./frames.ts";
 import { type HandshakeContext, type PeerSecret, peerSecret, roleTowards } from "./handshake.ts";
 import { type ChainPort, present } from "./presentation.ts";
@@ -98,8 +99,7 @@ class TcpLinks implements Links {
   readonly #slots = new Map<ReplicaId, Slot>();
   readonly #context: HandshakeContext;
   readonly #server: Server;
-  /** Accepted and not authenticated, oldest first. */
-  readonly #strangers = new Set<TcpLink>();
+  readonly #strangers = new Strangers<TcpLink>();
   #dirty: Slot[] = [];
   #mustEncrypt = false;
   #watch: NodeJS.Timeout | null = null;
@@ -247,9 +247,8 @@ class TcpLinks implements Links {
   }
 
   #accept(socket: Socket): void {
-    const [oldest] = this.#strangers;
-    if (oldest && this.#strangers.size >= this.#limits.unauthenticatedMax) oldest.close("LINK_FLOOD");
-    this.#strangers.add(this.#link(socket, null));
+    if (this.#strangers.size >= this.#limits.unauthenticatedMax) this.#strangers.nextToEvict()?.close("LINK_FLOOD");
+    this.#strangers.add(this.#link(socket, null), socket.remoteAddress ?? "unknown");
   }
 
   #dial(slot: Slot): void {
