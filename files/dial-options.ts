@@ -3,7 +3,7 @@ import dns, { type LookupAddress, type LookupOptions } from "node:dns";
 import { isIP, type LookupFunction } from "node:net";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
 import { inChildProcess } from "./lookup-process.ts";
-import { oneAtATime, type Resolve, sharedLookup } from "./name-lookup.ts";
+import { oneAtATime, type Resolve, sharedLookup, slowNames } from "./name-lookup.ts";
 
 function resolving(lookup: LookupFunction): Resolve {
   return ({ host, family, hints }) =>
@@ -24,6 +24,13 @@ export const DIAL_OPTIONS: typeof DIAL_EACH_ADDRESS & { readonly lookup: LookupF
 };
 
 export const addressesOf = (host: string): Promise<LookupAddress[]> => resolving(lookup)({ host, family: 0, hints: 0 });
+
+const isSlowName = slowNames(addressesOf);
+
+export async function hasSlowName(url: string): Promise<boolean> {
+  const { hostname } = new URL(url);
+  return !hostname.startsWith("[") && !isIP(hostname) && isSlowName(hostname);
+}
 
 /**
  * Moves all lookups of this process to the child, because even `process.exit` waits for one that runs here. It replaces

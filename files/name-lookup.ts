@@ -64,3 +64,29 @@ export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
     });
   };
 }
+
+/** Includes `TURN_WAIT_MS` and the start of the child process. */
+export const SLOW_LOOKUP_MS = 1_000;
+
+/**
+ * Tells whether the lookup of a name is slow, for callers of `fetch`, which cannot use `sharedLookup`. A verdict lasts until
+ * `SLOW_LOOKUP_MS` after its lookup has ended. A quick error is not slow: a proxy may know the name.
+ */
+export function slowNames(lookUp: (host: string) => Promise<unknown>): (host: string) => Promise<boolean> {
+  const verdicts = new Map<string, Promise<boolean>>();
+  const judge = (host: string): Promise<boolean> =>
+    new Promise((settle) => {
+      const timer = setTimeout(settle, SLOW_LOOKUP_MS, true);
+      const ended = (): void => {
+        clearTimeout(timer);
+        settle(false);
+        setTimeout(() => verdicts.delete(host), SLOW_LOOKUP_MS).unref();
+      };
+      lookUp(host).then(ended, ended);
+    });
+  return (host) => {
+    const verdict = verdicts.get(host) ?? judge(host);
+    verdicts.set(host, verdict);
+    return verdict;
+  };
+}

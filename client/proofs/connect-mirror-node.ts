@@ -1,4 +1,5 @@
 /** `connectMirror` for Node, whose own cryptography is much faster than the portable one. */
+import { hasSlowName } from "../../files/dial-options.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { Mirror } from "./mirror.ts";
 import type { MirrorOptions } from "./mirror-types.ts";
@@ -16,5 +17,5 @@ import { trustOf } from "./trust.ts";
  */
 export async function connectMirror<T = string>(options: MirrorOptions<T>): Promise<Mirror<T>> {
   const { cluster, views, ...rest } = options;
-  return new Mirror(trustOf(nodeCrypto, { cluster, views }), rest);
+  return new Mirror(trustOf(nodeCrypto, { cluster, views }), rest, hasSlowName);
 }

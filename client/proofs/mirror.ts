@@ -41,11 +41,16 @@ export class Mirror<T = string> {
   readonly #timeoutMs: number;
   readonly #codec: Exclude<MirrorOptions<T>["codec"], undefined>;
   readonly #onFault: MirrorOptions<T>["onFault"];
+  readonly #hasSlowName: ((url: string) => Promise<boolean>) | undefined;
   /** The one that answered last is the first. */
   #urls: readonly string[];
 
   /** @internal Use `connectMirror()`. */
-  constructor(trust: Trust, options: Omit<MirrorOptions<T>, "cluster" | "views">) {
+  constructor(
+    trust: Trust,
+    options: Omit<MirrorOptions<T>, "cluster" | "views">,
+    hasSlowName?: (url: string) => Promise<boolean>,
+  ) {
     const { urls, maxAgeMs = 60_000, minRevision = 0n, timeoutMs = 10_000, codec, onFault, ...others } = options;
     refuseOthers(others);
     refuseCrashMode(trust.chain.genesis);
@@ -58,6 +63,7 @@ export class Mirror<T = string> {
     this.#timeoutMs = timeoutMs;
     this.#codec = codec ?? { decode: text as (bytes: Uint8Array) => T };
     this.#onFault = onFault;
+    this.#hasSlowName = hasSlowName;
   }
 
   /** No later answer is older than this revision. Give it as `minRevision` to a later reader. */
@@ -125,7 +131,7 @@ export class Mirror<T = string> {
     const faults = new Map<string, QuorateError>();
     let waitsUntil: number | undefined;
     for (let urls = this.#urls; ; await pause(clock, AGAIN_MS, signal)) {
-      for (const url of urls) {
+      for await (const url of this.#slowNamesLast(urls)) {
         const accepted = await this.#ask(url, { request, minRevision, patience, faults });
         if (accepted === null) continue;
         this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
@@ -137,6 +143,16 @@ export class Mirror<T = string> {
       waitsUntil ??= clock.monotonicMs() + this.#timeoutMs;
       if (urls.length === 0 || clock.monotonicMs() >= waitsUntil) throw failure(faults);
     }
+  }
+
+  /** Each request to a dead name would leave a lookup in the queue that the other mirrors need too (decision 100). */
+  async *#slowNamesLast(urls: readonly string[]): AsyncGenerator<string> {
+    const slow: string[] = [];
+    for (const url of urls) {
+      if (urls.length > 1 && (await this.#hasSlowName?.(url))) slow.push(url);
+      else yield url;
+    }
+    yield* slow;
   }
 
   /**

@@ -5,7 +5,15 @@ import { once } from "node:events";
 import type { LookupFunction } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { inChildProcess, startLookupProcess } from "../../../files/lookup-process.ts";
-import { type NameQuery, oneAtATime, type Resolve, sharedLookup, TURN_WAIT_MS } from "../../../files/name-lookup.ts";
+import {
+  type NameQuery,
+  oneAtATime,
+  type Resolve,
+  SLOW_LOOKUP_MS,
+  sharedLookup,
+  slowNames,
+  TURN_WAIT_MS,
+} from "../../../files/name-lookup.ts";
 
 const FOUND: LookupAddress[] = [{ address: "127.0.0.1", family: 4 }];
 
@@ -108,4 +116,18 @@ describe("the child process", () => {
   test("if it cannot start, the fallback answers", async () => {
     expect(await inChildProcess(resolver().resolve, () => null)(query)).toEqual(FOUND);
   });
+});
+
+test("a name is slow while its lookup hangs, and not after a quick answer or error", async () => {
+  vi.useFakeTimers();
+  const { resolve, asked, fail } = resolver();
+  const isSlow = slowNames((host) => resolve({ host, family: 0, hints: 0 }));
+  const verdicts = Promise.all(["dead", "dead", "a"].map(isSlow));
+  await vi.advanceTimersByTimeAsync(5 * SLOW_LOOKUP_MS);
+  expect([await verdicts, await isSlow("dead"), asked]).toEqual([[true, true, false], true, ["dead", "a"]]);
+  fail(new Error("EAI_AGAIN"));
+  await vi.advanceTimersByTimeAsync(SLOW_LOOKUP_MS);
+  const again = isSlow("dead");
+  fail(new Error("ENOTFOUND"));
+  expect(await again).toBe(false);
 });

@@ -127,6 +127,16 @@ describe("an honest mirror", () => {
 });
 
 describe("mirror, cache", () => {
+  test("is asked last if the lookup of its name is slow", async () => {
+    const store = new SignedStore(FOUR);
+    const [slow, other] = [await site(store.mirror()), await site(store.mirror())];
+    const readWith = (hasSlowName: (url: string) => Promise<boolean>) =>
+      new Mirror(store.notary.trust(), { urls: [slow.url, other.url], ...PATIENT }, hasSlowName).page({ key: "pub/a" });
+    expect(await readWith(async (url) => url === slow.url)).toMatchObject({ url: other.url });
+    expect(slow.asked).toEqual([]);
+    expect(await readWith(async () => true)).toMatchObject({ url: slow.url });
+  });
+
   test("can refuse: the reader goes to the next one, and stays there", async () => {
     const store = new SignedStore(FOUR);
     const honest = await site(store.mirror());
