@@ -3,6 +3,7 @@ import { ADDRESS_BUGS } from "./addresses.ts";
 import { ADMINISTRATOR_BUGS } from "./administrators.ts";
 import { ATTACHED_READY_BUGS } from "./attached-ready.ts";
 import { AUDIT_BUGS } from "./audit.ts";
+import { AVAILABILITY_BUGS } from "./availability.ts";
 import { BALLOT_BUGS } from "./ballots.ts";
 import { CONSOLE_BUGS } from "./console.ts";
 import { CRASH_MODE_BUGS } from "./crash-mode.ts";
@@ -99,6 +100,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...STAMP_BUGS,
   ...SAVED_INDEX_BUGS,
   ...AUDIT_BUGS,
+  ...AVAILABILITY_BUGS,
   ...FOUNDING_BUGS,
   ...LEVEL_BUGS,
   ...TRANSACTION_BUGS,

@@ -3,34 +3,58 @@
  * after a crash or a state transfer. Nothing may throw, both must agree, and the client's decoder must accept every result.
  */
 import { deepStrictEqual } from "node:assert";
-import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
-import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
-import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
-import { encodeBatch } from "../../../../protocol/ordering/batch.ts";
-import type { Request } from "../../../../protocol/ordering/request.ts";
-import { seeded } from "../../../simulation/random.ts";
-import { firstView, Machine, textsOf } from "../recorded/execution.ts";
-import { ADMINISTRATOR, identityOf } from "../recorded/identities.ts";
-import { resultsIn } from "../recorded/script.ts";
-import { FOUNDERS, Inputs } from "./inputs.ts";
+import { runInNewContext } from "node:vm";
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { encodeUpgrade } from "../../protocol/ordering/administration.ts";
+import { decodeBatch, encodeBatch } from "../../protocol/ordering/batch.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { Executor } from "../../server/service/executor.ts";
+import { seeded } from "../simulation/random.ts";
+import { CLUSTER, kv } from "../unit/service/fixtures.ts";
+import { firstView, Machine, textsOf } from "../unit/service/recorded/execution.ts";
+import { ADMINISTRATOR, identityOf } from "../unit/service/recorded/identities.ts";
+import { resultsIn } from "../unit/service/recorded/script.ts";
+import { GRANTED, idOf } from "../unit/service/recorded/statements.ts";
+import { forgeEntries } from "./forged-image.ts";
+import { Inputs, type Senders } from "./inputs.ts";
 
 const BATCHES = 60;
+/** Only turns an endless loop into a failure with a seed. */
+const HANG_MS = 100_000;
 const DAY_MS = 86_400_000;
 const PASSED_MS = [0, 1, 1000, 1000, 1000, 1000, 6000, 6000, 31_000, 3_600_000, 31 * DAY_MS];
 const VIEW = firstView({
   administrator: hex(ADMINISTRATOR.signKey),
   members: [0, 1, 2, 3].map((id) => identityOf(`member ${id}`)).map((keys) => hex(keys.signKey) + hex(keys.boxKey)),
 });
+const SENDERS: Senders = {
+  crypto: nodeCrypto,
+  cluster: CLUSTER,
+  administrator: ADMINISTRATOR,
+  founders: GRANTED.slice(3, 6),
+  granted: GRANTED.slice(0, 3),
+};
 /** Small, so that clients and sessions are evicted all the time. */
-const OPTIONS = { clients: new Set(FOUNDERS), maxClients: 2, limits: { sessionsMax: 3, formerClientsMax: 3 } };
+const OPTIONS = {
+  clients: new Set(SENDERS.founders.map(idOf)),
+  maxClients: 2,
+  limits: { sessionsMax: 3, formerClientsMax: 3 },
+};
 
 /** Returns how many requests were executed. Half of the seeds run at the newest level. */
-export function fuzz(seed: number): number {
+export function fuzzExecutors(seed: number): number {
+  return runInNewContext("run(seed)", { run, seed }, { timeout: HANG_MS }) as number;
+}
+
+function run(seed: number): number {
   const random = seeded(seed);
   const level = random.chance(0.5) ? LEVEL_NEWEST : random.below(LEVEL_NEWEST);
   const [steady, restarted] = [new Machine(VIEW, OPTIONS), new Machine(VIEW, OPTIONS)];
   const known = { revision: 0, modRevision: () => 0, leases: [] as Uint8Array[] };
-  const inputs = new Inputs(random, known);
+  const inputs = new Inputs(random, known, SENDERS);
   let nowMs = 1_700_000_000_000;
   let executed = 0;
 
@@ -47,6 +71,7 @@ export function fuzz(seed: number): number {
     const byKey = new Map(next(instance).flatMap((each) => (each ? [[each.key, each] as const] : [])));
     const requests = [...byKey.values()].map(({ bytes }) => bytes);
     const bytes = encodeBatch({ instance, timestampMs: nowMs, requests, upgrades: instance <= level });
+    if (random.chance(0.2)) tryForgedState(forgeEntries(random, steady.entries), steady.executor.applied, bytes);
     const { replies } = steady.execute(bytes);
     deepStrictEqual(textsOf(restarted.execute(bytes).replies), textsOf(replies), `replies of batch ${instance}`);
     for (const { request, status, result } of replies) {
@@ -64,6 +89,23 @@ export function fuzz(seed: number): number {
   deepStrictEqual(steady.executor.level, level, "the level");
   deepStrictEqual(entriesOf(restarted), entriesOf(steady), "stored entries");
   return executed;
+}
+
+/** A state transfer executes the log on a donor's state before it is confirmed. That may throw, but must terminate. */
+function tryForgedState(stored: Map<string, Uint8Array>, applied: Position, batch: Uint8Array): void {
+  try {
+    const executor = new Executor({
+      crypto: nodeCrypto,
+      cluster: CLUSTER,
+      view: VIEW,
+      service: kv,
+      stored,
+      applied,
+      ...OPTIONS,
+    });
+    for (const name of [...stored.keys()].sort()) executor.load(name, Buffer.from(stored.get(name) as Uint8Array));
+    executor.execute(decodeBatch(nodeCrypto, batch), nodeCrypto.sha256(batch));
+  } catch {}
 }
 
 function entriesOf({ entries }: Machine): Map<string, string> {
