@@ -5,10 +5,11 @@
  * turns, because others would blame it (leader-record.ts). Over distance it waits only for a closed loop (closed-loop.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, HARDENING_LEVEL, ISOLATION_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
+import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
@@ -97,13 +98,22 @@ export class Batching {
   }
 
   /** When to propose: 0 means now, null that there is nothing. */
-  due(nowUs: number, sinceUs: number): number | null {
+  due(nowUs: number, sinceUs: number, level = FOUNDING_LEVEL): number | null {
     if (this.#founding.waits) return 0;
-    const readyUs = this.#queue.readyUs(nowUs);
+    const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level));
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
     const waitedUs = nowUs - sinceUs;
     const untilUs = sinceUs + (this.distance.far ? this.#waitForLoopUs(waitedUs) : this.#waitForMostUs(waitedUs));
     return nowUs < untilUs ? untilUs : 0;
+  }
+
+  /**
+   * Over distance, a batch for a debtor alone would make the others wait for a whole instance. So it waits for one of
+   * theirs. Followers of older releases would count that against the leader.
+   */
+  #debtorWaitUs(level: number): number {
+    if (!this.distance.far || level < ISOLATION_LEVEL) return 0;
+    return Math.min(this.#instanceUs, this.#options.requestTimeoutMs * 1_000 * DOUBT_SHARE);
   }
 
   #waitForLoopUs(waitedUs: number): number {

@@ -298,10 +298,10 @@ export class Chain {
   }
 
   /** True if the instance was an UPGRADE. */
-  executed({ instance, tookUs, timestampMs, costs }: InputOf<"executed">): boolean {
+  executed({ instance, tookUs, ...batch }: InputOf<"executed">): boolean {
     this.#executionUs = tookUs;
     const requests = this.#milestones.executed(instance);
-    this.#queue.executed({ requests, costs, timestampMs }, this.#context.nowUs);
+    this.#queue.executed({ requests, ...batch }, this.#context.nowUs);
     this.#port.progress();
     return instance === this.#upgradedAt;
   }

@@ -17,6 +17,7 @@ import type { Link } from "../../../protocol/membership/view-chain.ts";
 import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
+import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
@@ -53,8 +54,6 @@ import { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 import { Voting } from "./voting.ts";
 
-/** So much of T counts against a leader although it may have lacked the request. It is half of what makes a leader slow. */
-const DOUBT_SHARE = 1 / 8;
 /** A proposal that is not decided after this time may lack the vote of a member that still waits for an ACCEPT of the instance before. */
 const STUCK_US = 10_000;
 
@@ -245,7 +244,8 @@ export class Ordering implements Listener {
 
   receive(from: ReplicaId, message: OrderingMessage): Rejection | null {
     if (this.#viewEnd.ended && message.instance >= this.#running.instance) return null;
-    if (message.type === "SIGNED_ACCEPT" && this.#viewEnd.ended) {
+    // Those of later regencies wait below. Otherwise one member could evict the others' ACCEPTs with them.
+    if (message.type === "SIGNED_ACCEPT" && this.#viewEnd.ended && message.regency <= this.#regency.number) {
       this.#viewEnd.receive(from, message);
       return null;
     }
@@ -348,7 +348,7 @@ export class Ordering implements Listener {
       return reject("ignore", invalid?.code ?? "PROPOSE_INVALID");
     }
     this.#running.candidates.set(candidate.digest, candidate);
-    const waitingSinceUs = this.#waitingSinceUs(candidate.batch.requests, this.#context.nowUs);
+    const waitingSinceUs = this.#waitingSinceUs(candidate.batch.requests, this.#context.nowUs, this.#running.sinceUs);
     ballot.executionUs = this.chain.executionUs;
     if (waitingSinceUs !== null) {
       const sinceUs = Math.max(waitingSinceUs, this.#running.sinceUs) + ballot.executionUs;
@@ -464,15 +464,15 @@ export class Ordering implements Listener {
     this.#replay();
   }
 
-  #waitingSinceUs(requests: Batch["requests"], proposedUs: number): number | null {
+  #waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
     const doubtUs = this.#context.options.requestTimeoutMs * 1_000 * DOUBT_SHARE;
-    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs });
+    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs }, idleSinceUs);
   }
 
   #ledInstance({ ballot, sinceUs, instance }: RunningInstance, { requests }: Batch): LedInstance | null {
     const { proposal, regency, executionUs } = ballot;
     if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
-    const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs);
+    const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs, sinceUs);
     return {
       leader: leaderOf(this.#context.view, regency, instance),
       startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,
@@ -499,7 +499,7 @@ export class Ordering implements Listener {
       return;
     }
     const { nowUs, view } = this.#context;
-    const dueUs = this.#batching.due(nowUs, sinceUs);
+    const dueUs = this.#batching.due(nowUs, sinceUs, this.#context.level());
     if (dueUs === null) return;
     if (dueUs > 0) {
       this.#context.emit({ type: "wake", atUs: dueUs });

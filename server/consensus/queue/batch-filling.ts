@@ -72,6 +72,10 @@ export class Shares {
     this.#last = costs;
   }
 
+  servedOthersThan(client: Digest): boolean {
+    return this.#last.size > (this.#last.has(client) ? 1 : 0);
+  }
+
   /**
    * The median of what the clients want, or null (no bound) for a single client. Clients of the last two batches count
    * too, because they will probably be back soon.

@@ -26,6 +26,7 @@ export function sourceOf(kind: RequestKind): Source {
 
 export interface PendingRequest {
   readonly request: Request;
+  readonly queue: ClientQueue;
   readonly envelope: Uint8Array;
   readonly replier: number;
   readonly source: Source;

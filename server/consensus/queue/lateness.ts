@@ -9,6 +9,8 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX } from "../../../protocol/base/limits.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 
+/** So much of T counts against a leader although it may have lacked the request. It is half of what makes a leader slow. */
+export const DOUBT_SHARE = 1 / 8;
 /** The most time that a leader gets for the requests that wait before a new one. */
 const DRAIN_US_MAX = 10_000_000;
 const OLDEST_SCAN_MAX = 1_024;

@@ -91,13 +91,17 @@ export class RequestQueue {
     return this.#waiting;
   }
 
-  /** When a batch can take the first waiting request, which debts may delay. Null if none waits. */
-  readyUs(nowUs: number): number | null {
+  /**
+   * When a batch can take the first waiting request, which debts may delay. After a batch with other clients, a debtor
+   * also waits until `debtorsFromUs`. Null if none waits.
+   */
+  readyUs(nowUs: number, debtorsFromUs = 0): number | null {
     if (this.#waiting === 0) return null;
-    if (this.#debts.none) return nowUs;
+    if (this.#debts.none && debtorsFromUs <= nowUs) return nowUs;
     let readyUs = Number.POSITIVE_INFINITY;
-    for (const queue of this.#clients.values()) {
-      const paidUs = Math.max(nowUs, queue.paidUs);
+    for (const [client, queue] of this.#clients) {
+      const held = queue.debtor && this.#shares.servedOthersThan(client);
+      const paidUs = Math.max(nowUs, queue.paidUs, held ? debtorsFromUs : 0);
       if (paidUs >= readyUs || !queue.waits) continue;
       if (paidUs === nowUs) return nowUs;
       readyUs = paidUs;
@@ -197,6 +201,7 @@ export class RequestQueue {
     const cost = costOf(request);
     const entry: PendingRequest = {
       request,
+      queue,
       envelope,
       replier,
       source,
@@ -497,14 +502,17 @@ export class RequestQueue {
 
   /**
    * Since when this batch's requests have waited for the leader; null if none is pending here. Time with debts, or in
-   * which the leader may have lacked a request (`blamedSinceUs`), does not count.
+   * which the leader may have lacked a request (`blamedSinceUs`), does not count. Nor does the time for which it may
+   * hold a debtor back after the last decision (batching.ts).
    */
-  waitingSinceUs(requests: readonly Request[], judging: Judging): number | null {
+  waitingSinceUs(requests: readonly Request[], judging: Judging, idleSinceUs = 0): number | null {
     let earliest: number | null = null;
     for (const { digest } of requests) {
       const entry = this.#byDigest.get(digest);
       if (!entry) continue;
-      const sinceUs = Math.max(blamedSinceUs(entry, judging), this.#clients.get(entry.request.client)?.paidUs ?? 0);
+      const { paidUs, debtor } = entry.queue;
+      const heldUs = debtor ? Math.min(judging.nowUs, idleSinceUs + judging.doubtUs) : 0;
+      const sinceUs = Math.max(blamedSinceUs(entry, judging), paidUs, heldUs);
       if (earliest === null || sinceUs < earliest) earliest = sinceUs;
     }
     return earliest;

@@ -60,6 +60,8 @@ export type Input =
       readonly tookUs: number;
       readonly timestampMs: number;
       readonly costs: ResultCosts;
+      /** Debts for which even a lone client waits. */
+      readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
     }
   /** Administrators chose this leader in the instance that was just executed. */
   | { readonly type: "move"; readonly instance: number; readonly leader: ReplicaId }

@@ -342,6 +342,16 @@ describe("pins", () => {
     expect(world.journal.base.instance).toBe(59);
   });
 
+  it("of one receiver do not evict that of another", async () => {
+    const world = new World();
+    for (const instance of [19, 59, 99]) {
+      await world.to(instance);
+      use(world, instance, instance === 19 ? 3 : 2, 0);
+    }
+    await world.to(139);
+    expect(indexes(world)).toContain(19);
+  });
+
   it("do not hold a log that grows without bound", async () => {
     const world = new World();
     await world.to(59);

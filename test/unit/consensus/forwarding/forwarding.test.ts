@@ -1,0 +1,97 @@
+/** What FORWARDs do to the leader's queue (protocol section 5, "Timer", and section 8, "Urgent requests"). */
+import { expect, it } from "vitest";
+import { FORWARDED_BYTES_PER_CLIENT_MAX, SESSION_WINDOW } from "../../../../protocol/base/limits.ts";
+import {
+  decodeRequest,
+  encodeEnvelope,
+  encodeRequest,
+  encodeResolve,
+  type Request,
+} from "../../../../protocol/ordering/request.ts";
+import { CoreCluster } from "../../../simulation/core-cluster.ts";
+import { CLIENT, CLUSTER, type SimulatedReplica } from "../../../simulation/core-replica.ts";
+import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+
+type Fields = Partial<Parameters<typeof encodeRequest>[0]>;
+
+const T_US = 1_000_000;
+const ONE = { requestsMax: 1, bytesMax: 1_000_000, overheadBytes: 4, timestampMs: 0, nowUs: 0 };
+const PLAIN = { view: 0, replier: 0, keys: null };
+const WITH_MACS = encodeEnvelope({ ...PLAIN, authenticator: { type: "vector", macs: "\0".repeat(64) } });
+const SIGNED = encodeEnvelope({
+  ...PLAIN,
+  authenticator: { type: "signature", signature: new Uint8Array(64), mac: "\0".repeat(16) },
+});
+
+function requestOf(sequence: number, fields: Fields = {}): Request {
+  const usual = { cluster: CLUSTER, client: CLIENT, session: 1, sequence, ackedBelow: 1, deadlineMs: 0 };
+  return decodeRequest(
+    fastCrypto,
+    encodeRequest({ ...usual, kind: "ordered", commands: [Uint8Array.of(1)], ...fields }),
+  );
+}
+
+function replicaOf(id: number) {
+  const cluster = new CoreCluster({ n: 4, seed: 1, requestTimeoutMs: T_US / 1_000 });
+  cluster.settle();
+  const replica = cluster.replicas[id] as SimulatedReplica;
+  const send = (request: Request): void =>
+    cluster.input(replica, { type: "request", request, envelope: WITH_MACS, replier: 0 });
+  const forward = ({ bytes: request }: Request, members: readonly number[], envelope = WITH_MACS): void => {
+    const message = { type: "FORWARD", view: 0, regency: 0, request, envelope } as const;
+    for (const from of members) cluster.input(replica, { type: "message", from, message });
+  };
+  return { cluster, core: replica.core, queue: replica.core.queue, send, forward };
+}
+
+it.each<[string, Fields]>([
+  ["a RESOLVE", { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] }],
+  ["a statement", { kind: "administer" }],
+  ["a request outside its window", { sequence: 1 + SESSION_WINDOW }],
+  ["a request of a session far ahead", { session: Number.MAX_SAFE_INTEGER }],
+])("%s is taken only from W members", (_, fields) => {
+  const { queue, forward } = replicaOf(0);
+  forward(requestOf(1, fields), [3, 3]);
+  expect(queue.pending).toBe(0);
+  forward(requestOf(1, fields), [2]);
+  expect(queue.pending).toBe(1);
+});
+
+it.each<[string, Fields]>([
+  ["a request", {}],
+  ["another payload with its sequence", { commands: [Uint8Array.of(2)] }],
+])("the backlog is passed when W members forward %s", (_, fields) => {
+  const { queue, send, forward } = replicaOf(0);
+  for (const sequence of [1, 2, 3]) send(requestOf(sequence));
+  forward(requestOf(2, fields), [3]);
+  forward(requestOf(3, fields), [2, 3]);
+  expect(queue.take({ ...ONE, requestsMax: 10 }).map(({ request }) => request.sequence)).toEqual([3, 1, 2]);
+});
+
+it("one member's forwards leave room for an urgent request", () => {
+  const { queue, forward } = replicaOf(0);
+  const large = { commands: [new Uint8Array(FORWARDED_BYTES_PER_CLIENT_MAX / 8)] };
+  for (let sequence = 1; sequence <= 8; sequence++) forward(requestOf(sequence, large), [3]);
+  expect(queue.pending).toBe(7);
+  forward(requestOf(9, large), [1, 2]);
+  expect(queue.take(ONE)[0]?.request.sequence).toBe(9);
+});
+
+it("a signed request that W members forward replaces a barred copy", () => {
+  const { queue, send, forward } = replicaOf(0);
+  send(requestOf(1));
+  queue.mustSign(CLIENT);
+  forward(requestOf(1), [1, 2], SIGNED);
+  expect(queue.waiting).toBe(1);
+});
+
+it("the leader has T for an old request that others have only just forwarded", () => {
+  const { cluster, core, send, forward } = replicaOf(1);
+  send(requestOf(1));
+  cluster.tick(3 * T_US);
+  forward(requestOf(1), [2, 3]);
+  cluster.tick(0.9 * T_US);
+  expect(core.state.wantedRegency).toBe(0);
+  cluster.tick(0.1 * T_US);
+  expect(core.state.wantedRegency).toBe(1);
+});
