@@ -49,6 +49,8 @@ export interface Plan {
   readonly seed: number;
   /** Made by `kv init` of this release: its settings, and the newest level before any fault or lie. */
   readonly released: boolean;
+  /** A released cluster that is founded at the level before the newest. It is raised at `upgradeUs`, if ever. */
+  readonly previousLevel?: boolean;
   readonly n: number;
   readonly f: number;
   readonly mode: Mode;
@@ -128,6 +130,7 @@ const CROWDED_SALT = 0xc218;
 const CLOCKS_SALT = 0xdef0;
 
 const RELEASE_SALT = 0x7e1ea5e;
+const PREVIOUS_LEVEL_SALT = 0x6707;
 const STEPS_SALT = 0x3c217;
 const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
@@ -141,14 +144,24 @@ export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
   const plan = withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
-  const drawn = withMoves(withProofs(withSteps(withLeaseTrouble(plan, seed), seed), seed), seed);
+  const drawn = withMoves(
+    withProofs(withSteps(withLeaseTrouble(withPreviousLevel(plan, seed), seed), seed), seed),
+    seed,
+  );
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
     ? drawn
     : { ...drawn, eventsMax: EVENTS_MAX };
 }
 
-/** An odd world then reaches level 6 under faults. */
+/** The upgrade comes early, because most runs end after `EVENTS_MAX` events. */
+function withPreviousLevel(plan: Plan, seed: number): Plan {
+  const random = seeded(seed ^ PREVIOUS_LEVEL_SALT);
+  if (!plan.released || !random.chance(0.2)) return plan;
+  return { ...plan, previousLevel: true, upgradeUs: random.chance(0.6) ? random.next() * 2 * SECOND_US : null };
+}
+
+/** An odd world then reaches the newest level under faults. */
 function withSteps(plan: Plan, seed: number): Plan {
   const random = seeded(seed ^ STEPS_SALT);
   if (!random.chance(0.3) || plan.leases?.calm) return plan;

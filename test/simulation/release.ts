@@ -21,8 +21,8 @@ export const RELEASE_PERIODS: readonly number[] = [128, 128, 128, undefined].map
 );
 
 /** The UPGRADEs that `kv init` puts into each data directory. */
-export function foundingUpgradesOf(crypto: Crypto, cluster: Cluster): Request[] {
+export function foundingUpgradesOf(crypto: Crypto, cluster: Cluster, to: number = LEVEL_NEWEST): Request[] {
   const administrator = identityOf("administrator");
-  const text = foundingUpgradesText(crypto, { cluster, administrator, from: FOUNDING_LEVEL, to: LEVEL_NEWEST });
+  const text = foundingUpgradesText(crypto, { cluster, administrator, from: FOUNDING_LEVEL, to });
   return (JSON.parse(text) as { upgrades: string[] }).upgrades.map((each) => decodeRequest(crypto, fromHex(each)));
 }

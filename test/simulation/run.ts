@@ -113,6 +113,7 @@ export async function runSeed(options: RunOptions): Promise<Report> {
     rotation,
     joining: plan.joining,
     released: plan.released,
+    foundedLevel: foundedLevelOf(plan),
     store: plan.storeUs !== null,
     ...(plan.proofs ? { mirrored: MIRRORED } : {}),
     clientLimits: limitsOf(plan),
@@ -128,7 +129,7 @@ export async function runSeed(options: RunOptions): Promise<Report> {
   const { attackers = [liars({ aboutClients: plan.liesAboutClients, drawn })] } = options;
   // A first leader that lies could keep the cluster at level 0.
   let founded = !plan.released;
-  const begun = (): boolean => (founded ||= world.level === LEVEL_NEWEST);
+  const begun = (): boolean => (founded ||= world.level >= foundedLevelOf(plan));
   for (let liar = 0; liar < plan.byzantine; liar++) {
     const { random } = world.scheduler;
     const honest = world.machines.filter((machine) => machine.trusted && memberOf(world.cluster.view, machine.self));
@@ -188,9 +189,9 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
   const settings = plan.released ? `of a release${plan.sessionsMax === null ? "" : " but for few sessions"}` : "odd";
   const liars = plan.mode === "cft" ? "crash mode" : plan.byzantine > 0 ? "with a liar" : "without a liar";
   return [
-    `level: ${level} ${plan.released ? "from the start" : "at the end"}`,
+    `level: ${level} ${!plan.released ? "at the end" : level > foundedLevelOf(plan) ? "after one upgrade" : "from the start"}`,
     `settings: ${settings}, ${liars}`,
-    ...(plan.steps ? [`approved steps: ${plan.released ? "at level 6" : "across the upgrades"}`] : []),
+    ...(plan.steps ? [`approved steps: ${plan.released ? "from the start" : "across the upgrades"}`] : []),
     ...(plan.distances ? ["delays: long and uneven"] : []),
     ...(plan.moves ? ["leader: moved by administrators"] : []),
     ...(plan.workload.largeShare ? ["values: large"] : []),
@@ -233,7 +234,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   const steps = plan.steps && new ApprovedSteps(world, { seed: plan.steps.seed, limits: !plan.crowded });
   const moves = plan.moves && new Moves(world, plan.moves);
   world.start();
-  if (plan.released) await founding(world);
+  if (plan.released) await founding(world, plan);
   mallory?.start();
   strangers?.start();
   registrar?.start();
@@ -247,7 +248,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
   // So the clients use level 2 during all faults. In the other worlds with level 2 there are faults while the level rises.
-  if (upgrader && plan.storeUs === 0) {
+  if (upgrader && !plan.released && plan.storeUs === 0) {
     await world.run({ untilUs: world.nowUs + UPGRADE_US_MAX, done: () => upgrader.reached });
   }
   faults.start();
@@ -266,7 +267,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   steps?.stop();
   moves?.stop();
   // Those who use level 2 wait for it.
-  if (plan.storeUs === null) upgrader?.stop();
+  if (plan.released || plan.storeUs === null) upgrader?.stop();
   world.tell((observer) => observer.healed?.({ nowUs: world.nowUs }));
   world.trace.event(
     "note",
@@ -300,15 +301,20 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   return recoveryUs;
 }
 
-async function founding(world: World): Promise<void> {
-  const done = (): boolean => world.level === LEVEL_NEWEST;
+function foundedLevelOf({ previousLevel }: Plan): number {
+  return previousLevel ? LEVEL_NEWEST - 1 : LEVEL_NEWEST;
+}
+
+async function founding(world: World, plan: Plan): Promise<void> {
+  const done = (): boolean => world.level === foundedLevelOf(plan);
   await world.run({ untilUs: world.nowUs + UPGRADE_US_MAX, done });
   if (!done()) throw new Stall(`a new cluster without faults stays at level ${world.level}`);
 }
 
 function upgraderOf(world: World, { released, upgradeUs, storeUs, distances }: Plan): Upgrader | null {
-  if (released) return null;
   const delayUs = Math.max(0, ...(distances?.delaysUs.flat() ?? []));
+  if (released)
+    return upgradeUs === null ? null : new Upgrader(world, { fromUs: upgradeUs, level: LEVEL_NEWEST, delayUs });
   if (storeUs !== null) return new Upgrader(world, { fromUs: storeUs, level: LEVEL_NEWEST, delayUs });
   return upgradeUs === null ? null : new Upgrader(world, { fromUs: upgradeUs, level: 1 });
 }

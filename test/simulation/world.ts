@@ -65,6 +65,8 @@ export interface WorldOptions {
   readonly extraEndpoints?: number;
   /** As `kv init` makes it: the cluster orders the UPGRADEs to the newest level first, and clients encrypt. */
   readonly released?: boolean;
+  /** Instead of the newest level, as an earlier release founds it. */
+  readonly foundedLevel?: number;
   /** For a cluster that is founded from a snapshot (`Machine.found`). */
   readonly file?: Pick<ClusterFile, "clusterId" | "origin">;
   readonly clientLimits?: MachineParts["clientLimits"];
@@ -188,7 +190,7 @@ export class World {
   }
 
   #found(): void {
-    const upgrades = foundingUpgradesOf(this.crypto, this.cluster);
+    const upgrades = foundingUpgradesOf(this.crypto, this.cluster, this.options.foundedLevel);
     for (const upgrade of upgrades) this.issue(upgrade);
     for (const machine of this.machines) if (machine.self < this.options.n) machine.foundingUpgrades = upgrades;
   }

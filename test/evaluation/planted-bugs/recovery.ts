@@ -352,6 +352,29 @@ const TRANSFER_BUGS: readonly Mutation[] = [
     suite: "unit",
     tests: TRANSFER_TESTS,
   },
+  {
+    name: "slow-member-keeps-the-log",
+    rule: "6: a far slower member is not asked for the log",
+    changes: [{ file: "server/recovery/log-requests.ts", find: " && rateOf(member) >= least", replace: "" }],
+    suite: "unit",
+    tests: ["test/unit/recovery/trickling.test.ts"],
+  },
+  {
+    name: "trickled-log-keeps-the-donor",
+    rule: "6: batches do not reset the wait for the log",
+    changes: [
+      { file: "server/recovery/attempt.ts", find: "waits && donors.outwaited(", replace: "false && donors.outwaited(" },
+    ],
+    suite: "unit",
+    tests: ["test/unit/recovery/trickling.test.ts"],
+  },
+  {
+    name: "receiver-evicts-other-pins",
+    rule: "6: each receiver keeps the checkpoint that it has used last",
+    changes: [{ file: "server/archive/checkpoint-images.ts", find: " || fetched.has(held.instance)", replace: "" }],
+    suite: "unit",
+    tests: ["test/unit/archive/checkpoints.test.ts"],
+  },
 ];
 
 const TRIAL_BUGS: readonly Mutation[] = [

@@ -91,12 +91,65 @@ export const SHARE_BUGS: readonly Mutation[] = [
     rule: "5: at most T/8 counts from before enough members have a request",
     changes: [
       {
-        file: "server/consensus/ordering/ordering.ts",
+        file: "server/consensus/queue/lateness.ts",
         find: "const DOUBT_SHARE = 1 / 8;",
         replace: "const DOUBT_SHARE = 8;",
       },
     ],
     suite: "unit",
     tests: ["test/unit/consensus/suspicion/slow-leader.test.ts"],
+  },
+  {
+    name: "one-member-replays-requests",
+    rule: "5: a request that may leave no trace needs W forwarders",
+    changes: [
+      {
+        file: "server/consensus/forwarding/forwarding.ts",
+        find: "!confirmed && mayRepeat(",
+        replace: "false && mayRepeat(",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/simulation/service.test.ts"],
+  },
+  {
+    name: "forwarded-request-waits-for-backlog",
+    rule: "8: an urgent request goes before its client's backlog",
+    changes: [
+      {
+        file: "server/consensus/queue/request-queue.ts",
+        find: "if (!queue || entry.urgentUs !== null",
+        replace: "if (!queue || entry.urgentUs === null",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/consensus/forwarding/forwarding.test.ts"],
+  },
+  {
+    name: "urgent-request-stays-within-share",
+    rule: "8: an urgent request may exceed its client's bound in a batch",
+    changes: [{ file: "server/consensus/queue/client-queue.ts", find: " || this.#isExempt(entry)", replace: "" }],
+    suite: "unit",
+    tests: ["test/unit/simulation/service.test.ts"],
+  },
+  {
+    name: "leader-is-blamed-before-witnesses",
+    rule: "5: the leader has T after 2f+1 members have forwarded a request",
+    changes: [{ file: "server/consensus/queue/lateness.ts", find: "(entry.witnessedUs ?? 0) - doubtUs", replace: "0" }],
+    suite: "unit",
+    tests: ["test/unit/consensus/forwarding/forwarding.test.ts"],
+  },
+  {
+    name: "debtor-starts-batches-over-distance",
+    rule: "8: a far leader lets a debtor wait for a batch of others",
+    changes: [
+      {
+        file: "server/consensus/ordering/batching.ts",
+        find: "readyUs(nowUs, sinceUs + this.#debtorWaitUs(level))",
+        replace: "readyUs(nowUs)",
+      },
+    ],
+    suite: "unit",
+    tests: ["test/unit/simulation/service.test.ts"],
   },
 ];

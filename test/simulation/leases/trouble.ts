@@ -1,6 +1,6 @@
 /** Carries out the `LeasePlan` of a world. */
 import { QuorateError } from "../../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world.ts";
 import type { LeasePlan } from "./plan.ts";
@@ -49,7 +49,9 @@ export class LeaseTrouble {
   /** There is none if a fault strikes the chosen replica, or if the cluster has not reached its level yet. */
   #takeSnapshot(): void {
     const { machines, scheduler } = this.#world;
-    const machine = machines.find((each) => each.trusted && each.replica && each.executor?.level === LEVEL_NEWEST);
+    const machine = machines.find(
+      (each) => each.trusted && each.replica && (each.executor?.level ?? 0) >= HARDENING_LEVEL,
+    );
     machine?.replica?.cut((snapshot) => {
       entriesOf(snapshot).then(
         (entries) => {

@@ -1,9 +1,24 @@
 /** Ways in which a member can try to take service away without breaking a rule that anybody could prove. */
+import { decodeBatch } from "../../../protocol/ordering/batch.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Attacker, Outgoing } from "../contract.ts";
 import type { Machine } from "../machine.ts";
 import { type CalmWorld, SECOND_US } from "./calm-world.ts";
 
 type Fault = (machine: Machine, world: CalmWorld) => void;
+
+/** The first proposals that each faulty member has received. */
+const proposals = new WeakMap<Machine, MessageOf<"PROPOSE">[]>();
+const PROPOSALS_KEPT = 64;
+const REPLAY_US = SECOND_US / 2;
+
+/** Has RESOLVEs of this client ordered: questions about outcomes, and the end of a session. */
+export async function leaveOldRequests(world: CalmWorld, client: string): Promise<void> {
+  const kv = await world.connect(client, 0);
+  await kv.put("old", "v");
+  await Promise.all(Array.from({ length: 200 }, (_, at) => kv.outcome({ session: 1, sequence: 5_000 + at, index: 0 })));
+  await kv.close();
+}
 
 function lie(machine: Machine, ways: Partial<Attacker>): void {
   Object.assign(machine.attacker ?? {}, ways);
@@ -52,6 +67,25 @@ export const LIES = {
     const passes = (outgoing: Outgoing): boolean => (outgoing.message.type === "ACCEPT") === (outgoing.to === chosen);
     lie(machine, { rewrite: (outgoing) => (!isVote(outgoing) || passes(outgoing) ? [outgoing] : []) });
   },
+  /** Forwards requests that were ordered long ago to all members, again and again. */
+  replays(machine, { crypto, machines }) {
+    const forwards = (proposals.get(machine) ?? []).flatMap(({ view, regency, batch, envelopes }) =>
+      decodeBatch(crypto, batch)
+        .requests.map(({ bytes: request }, at): MessageOf<"FORWARD"> => {
+          return { type: "FORWARD", view, regency, request, envelope: envelopes[at] as Uint8Array };
+        })
+        .filter(({ envelope }) => envelope.length > 0),
+    );
+    const others = machines.filter((other) => other !== machine);
+    let nextUs = 0;
+    lie(machine, {
+      idle(nowUs) {
+        if (nowUs < nextUs) return [];
+        nextUs = nowUs + REPLAY_US;
+        return others.flatMap(({ self: to }) => forwards.map((message) => ({ to, message })));
+      },
+    });
+  },
   "some votes": (machine, { scheduler }) =>
     lie(machine, { rewrite: (outgoing) => (isVote(outgoing) && scheduler.random.chance(0.4) ? [] : [outgoing]) }),
 } satisfies Record<string, Fault>;
@@ -61,8 +95,13 @@ export type MemberFault = keyof typeof FAILURES | keyof typeof LIES;
 
 /** A member that may become faulty later. Until then it is the quickest one, so the others have every reason to rely on it. */
 export function prepareFaulty(world: CalmWorld, id: number): Machine {
-  world.corrupt(id, () => ({ rewrite: (outgoing) => [outgoing], observe: () => undefined, idle: () => [] }));
+  const seen: MessageOf<"PROPOSE">[] = [];
+  const observe: Attacker["observe"] = (_, message) => {
+    if (message.type === "PROPOSE" && seen.length < PROPOSALS_KEPT) seen.push(structuredClone(message));
+  };
+  world.corrupt(id, () => ({ rewrite: (outgoing) => [outgoing], observe, idle: () => [] }));
   const machine = world.machines[id] as Machine;
+  proposals.set(machine, seen);
   machine.diskUs = { min: 10, max: 50 };
   return machine;
 }

@@ -14,6 +14,7 @@ import type { CalmWorld } from "./calm-world.ts";
 type OddClient = (world: CalmWorld) => Promise<() => Promise<unknown>>;
 
 export const ODD_ENDPOINT = 0;
+const BACKLOG_EVERY_US = 2_000_000;
 const KEYS = 1_500;
 const RANGE = { from: utf8("a/"), to: utf8("a0"), revision: 0 };
 
@@ -45,7 +46,36 @@ const PAGE = Uint8Array.from(
   encodeStoreCommand({ type: "rangeAt", ...RANGE, limit: 0, keysOnly: true, reverse: false }),
 );
 
+/** Only the members in `shown` get the backlog. Then all get a small request, which queues behind it. */
+const backlog =
+  (shown: (member: number) => boolean, send: (kv: Kv<string>) => Promise<unknown>[]): OddClient =>
+  async (world) => {
+    const open = await world.connect("odd", ODD_ENDPOINT);
+    const transport = altered(world.transport(ODD_ENDPOINT), (frame, { id }) => {
+      const decoded = decodeClientFrame(frame);
+      return shown(id) || isRejection(decoded) || decoded.type !== "REQUEST" ? [frame] : [];
+    });
+    return async () => {
+      const hidden = await world.connect("odd", ODD_ENDPOINT, transport);
+      const sent = Promise.allSettled(send(hidden));
+      await world.scheduler.sleep(10_000);
+      await hidden.close();
+      await Promise.all([sent, open.get("odd", { ordered: true }), world.scheduler.sleep(BACKLOG_EVERY_US)]);
+    };
+  };
+
+const resolves = (kv: Kv<string>): Promise<unknown>[] =>
+  Array.from({ length: 1_000 }, (_, at) => kv.outcome({ session: 1, sequence: 5_000 + at, index: 0 }));
+
 export const ODD_CLIENTS = {
+  "shows a backlog to the leader": backlog((member) => member === 0, resolves),
+  "shows a backlog to the leader and a follower": backlog((member) => member <= 1, resolves),
+  "hides a backlog from the leader": backlog((member) => member > 0, resolves),
+  "shows a backlog to all": backlog(() => true, resolves),
+  "shows a large request to the leader": backlog(
+    (member) => member === 0,
+    (kv) => Array.from({ length: 1_000 }, () => kv.put("odd", "v")),
+  ),
   "counts, ordered": reader((kv) => kv.service.invokeOrderedHashed(counts(24))),
   "counts, unordered": reader((kv) => kv.service.invokeUnorderedHashed(counts(24))),
   "lists, ordered": reader((kv) => kv.service.invokeOrderedHashed(PAGE)),

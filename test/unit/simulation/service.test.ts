@@ -26,6 +26,19 @@ it("beside a client that cannot reach the leader, where leaders take turns", asy
   expect(await share({ client: "cannot reach the leader", rotation: 1_000 })).toBeGreaterThan(SHARES.one);
 });
 
+const DISTANT = { delayUs: 25_000, slowness: [2, 1, 0.5, 2] };
+
+it.each<Partial<ServicePlan>>([
+  { client: "shows a backlog to the leader" },
+  { client: "shows a backlog to all" },
+  { client: "shows a large request to the leader" },
+  { client: "shows a backlog to the leader and a follower", delayUs: 10_000 },
+  { client: "lists, ordered", rotation: 1_000, delayUs: 10_000 },
+  { followers: ["replays"], delayUs: 10_000 },
+])("over distance, with unequal replicas: %j", async (faults) => {
+  expect(await share({ ...DISTANT, ...faults })).toBeGreaterThan(SHARES.one);
+});
+
 it("after a silent leader was replaced", async () => {
   expect(await share({ leader: "silent" })).toBeGreaterThan(SHARES.one);
 });
