@@ -1,9 +1,10 @@
 /** Requests of permitted clients, and statements that the administrator has signed, with fields at their boundaries. */
-import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { encodeNaming } from "../../protocol/governance/names.ts";
+import { encodeNamedGrant, encodePartyRevocation } from "../../protocol/governance/party-access.ts";
 import { changedView } from "../../protocol/membership/next-view.ts";
 import { encodeInvitation, encodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import {
@@ -87,15 +88,20 @@ export class Inputs {
     const client = random.pick(this.#senders.granted);
     const id = clientIdOf(this.#senders.crypto, client);
     const { signKey, boxKey } = client;
+    const name = random.pick(["alice", "alice/a", "alice/b", "bob/a"]);
     const odd = <T>(value: T) => atBoundaries(random, value, 2 * SHARE);
     const rights = { expiresMs: random.pick([0, nowMs + 20_000]), read: [""], write: [random.pick(["", "a"])] };
     const bodies: Record<Exclude<StatementType, "reconfigure">, () => Uint8Array> = {
-      grant: () => encodeGrant({ keys: publicKeysBytes(client), ...odd(rights) }),
-      revoke: () => encodeRevocation(id),
+      grant: () =>
+        encodeNamedGrant(encodeGrant({ keys: publicKeysBytes(client), ...odd(rights) }), random.pick(["", odd(name)])),
+      revoke: () =>
+        random.chance(0.5)
+          ? encodeRevocation(id)
+          : encodePartyRevocation(odd({ party: "alice", except: random.pick([null, id]) })),
       list: () => encodeListing(random.pick([null, id])),
       limit: () => encodeClientLimit(odd(2 + random.below(3))),
       history: () => encodeRetention(odd({ seconds: 60, changes: 10_000, bytes: 2 ** 24 })),
-      name: () => encodeNaming({ key: signKey, name: odd("alice/app") }),
+      name: () => encodeNaming({ key: random.pick([signKey, bytesOf(id)]), name: odd(name) }),
       encryption: () => encodeClientEncryption(random.chance(0.5)),
       move: () => encodeMove(odd(random.below(4))),
       invite: () =>
