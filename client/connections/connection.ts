@@ -21,6 +21,7 @@ import {
   type CollectedReply,
   decodeGatewayFrame,
   type Hello,
+  REVOKED_REASON,
   type Reply,
 } from "../../protocol/gateway/client-frames.ts";
 import { timeIn } from "../../protocol/gateway/client-handshake.ts";
@@ -109,6 +110,8 @@ export class Connection {
   /** The newest view that the replica has named, without proof. */
   #namedView = 0;
   collectorHint: CollectorHint | null = null;
+  /** A revocation has ended a channel, and the replica has not accepted the client since. */
+  revoked = false;
   #linksAwaited = false;
   #linksAgainAt = 0;
   #addressesAwaited = false;
@@ -170,6 +173,15 @@ export class Connection {
     this.#attempts = 0;
     this.#drop();
     this.#connect();
+  }
+
+  /** A revoked client may have been granted again: forgets the last refusal, and dials soon. */
+  recheckRevocation(): void {
+    if (!this.revoked || this.#closed || !this.#fault?.definite) return;
+    this.#fault = null;
+    if (this.#channel !== null) return;
+    this.#timer?.cancel();
+    this.#timer = this.#options.clock.after(BACKOFF_MS_MIN, () => this.#connect());
   }
 
   /** False if the connection is not ready, or too many bytes are queued. The request is then sent again later. */
@@ -299,9 +311,10 @@ export class Connection {
     this.#drop();
     this.#fault = fault;
     const { clock, events } = this.#options;
-    const delay = fault.definite
-      ? DEFINITE_BACKOFF_MS
-      : Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(this.#attempts, 16));
+    const delay =
+      fault.definite && !this.revoked
+        ? DEFINITE_BACKOFF_MS
+        : Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(this.#attempts, 16));
     this.#attempts++;
     this.#timer = clock.after(delay * (0.5 + clock.random() / 2), () => this.#connect());
     events.onFault(this.#place.position, fault);
@@ -309,6 +322,7 @@ export class Connection {
 
   #onClosed(closed: ChannelClosed): void {
     this.#channel = null;
+    if (closed.code === CLOSE_CODES.NOT_A_CLIENT && closed.reason === REVOKED_REASON) this.revoked = true;
     if (this.#closed) this.#whenDown?.();
     else this.#fail(faultOf(closed));
   }
@@ -374,6 +388,7 @@ export class Connection {
 
   #welcomed(channel: Channel): void {
     this.#ready = true;
+    this.revoked = false;
     this.handshakeMs = this.#options.clock.monotonicMs() - this.#greetedAt;
     this.#timer?.cancel();
     this.#timer = null;

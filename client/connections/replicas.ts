@@ -336,7 +336,13 @@ export class Replicas {
    */
   refusal(need: number = this.#view.quorum): QuorateError | null {
     const left = this.connections.filter((connection) => !refuses(connection)).length;
-    return left < need ? this.#unavailable("REFUSED", need) : this.#replaced(need);
+    if (left >= need) return this.#replaced(need);
+    if (this.connections.filter(({ revoked }) => revoked).length < this.#view.weakQuorum)
+      return this.#unavailable("REFUSED", need);
+    return new QuorateError(
+      "NOT_PERMITTED",
+      "this client was revoked; ask an administrator for rights: kv client grant",
+    );
   }
 
   /**

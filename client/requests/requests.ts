@@ -91,6 +91,9 @@ export class Requests {
   }
 
   enqueue(call: Call): void {
+    // Only the first call of a queue, or a stream of calls would keep the refusals from adding up.
+    if (this.queues[call.lane].empty)
+      for (const connection of this.#replicas.connections) connection.recheckRevocation();
     this.queues[call.lane].push(call);
     this.#scheduleFlush();
   }

@@ -54,6 +54,9 @@ export const CLOSE_CODES = {
   GOING_AWAY: 1001,
 } as const;
 
+/** The reason of NOT_A_CLIENT when a revocation ends an open connection. */
+export const REVOKED_REASON = "REVOKED";
+
 /**
  * The encoding is the position in this list, so add only at the end. From `BUSY` on, a status is one replica's
  * *advice*, which ends no ordered request, except REFUSED with the same reason from a quorum.

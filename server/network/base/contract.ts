@@ -53,6 +53,8 @@ export interface ClientConnection {
   readonly client: Digest;
   readonly session: number;
   readonly encrypted: boolean;
+  /** It has proved the signing key of an administrator or a member. */
+  readonly administers?: boolean;
   /** The client has sent CAN_LARGE_ANSWERS. */
   readonly acceptsLargeAnswers?: boolean;
   /** The client has sent CAN_LARGE_VALUES. */

@@ -169,7 +169,6 @@ export class ClientSession implements ClientConnection, Receiver {
   readonly openedMs: number;
   readonly nonce: Uint8Array;
   authenticated = false;
-  /** It has proved the signing key of an administrator or a member. */
   administers = false;
   /**
    * The client came back while it is cut off for flooding. It gets no answer until the handshake times out, because

@@ -408,9 +408,9 @@ export class FakeCluster implements Transport {
   }
 
   /** Drops this replica's connections, as a crash would. */
-  disconnect(replica: FakeReplica): void {
+  disconnect(replica: FakeReplica, closed = { code: 1006, reason: "" }): void {
     for (const connection of [...this.#connections]) {
-      if (connection.replica === replica) this.#close(connection, { code: 1006, reason: "" });
+      if (connection.replica === replica) this.#close(connection, closed);
     }
   }
 

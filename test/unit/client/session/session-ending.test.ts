@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
-import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
+import { CLOSE_CODES, REVOKED_REASON } from "../../../../protocol/gateway/client-frames.ts";
 import { EVERYBODY } from "../../../../protocol/ordering/request.ts";
 import { behaviours } from "../fake-replicas.ts";
 import { answerOf, connected, errorOf } from "../fixture.ts";
@@ -75,6 +75,29 @@ describe("what ends an ordered request", () => {
     await clock.advance(10_000);
     await answerOf(clock, kv.put("a", "2"), 1_000);
     expect(cluster.executed).toHaveLength(1);
+  });
+
+  test("a revoked client gets NOT_PERMITTED, and its first call after a new grant succeeds", async () => {
+    const { clock, cluster, kv } = await connected();
+    const refuse = (revoking: readonly number[]): void => {
+      for (const replica of cluster.replicas) {
+        replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
+        cluster.disconnect(replica, {
+          code: replica.closeCode,
+          reason: revoking.includes(replica.id) ? REVOKED_REASON : "",
+        });
+      }
+    };
+    refuse([0, 1, 2, 3]);
+    for (const pauseMs of [10, 0, 20_000]) {
+      await clock.advance(pauseMs);
+      expect(await errorOf(clock, kv.put("a", "1"), 200)).toMatchObject({ code: "NOT_PERMITTED" });
+    }
+    for (const replica of cluster.replicas) replica.closeCode = null;
+    await answerOf(clock, kv.put("a", "2"), 200);
+    // One replica alone may lie about the reason.
+    refuse([0]);
+    expect(await errorOf(clock, kv.get("a"), 200)).toMatchObject({ code: "REFUSED" });
   });
 
   test("one replica repeating itself is one vote", async () => {
