@@ -174,9 +174,9 @@ class Run {
     };
     this.#user.write();
     // The faulty member may abstain because of its own forged votes. With a lost journal, that makes more than f faults.
-const lacksQuorum = (): boolean => world.machines.filter(({ replica }) => replica?.core.state.forgotten).length > 1;
+    const lacksQuorum = (): boolean => world.machines.filter(({ replica }) => replica?.core.state.forgotten).length > 1;
     await this.#until("a write", () => this.#user.finished || lacksQuorum());
-if (!this.#user.finished) return;
+    if (!this.#user.finished) return;
     await this.#until("convergence", () => world.converged(this.#correct));
     this.#audit.catchUp();
     const { applied, revision } = this.#audit.replay.executor;
