@@ -12,7 +12,7 @@ import { surfaceOf } from "./surface.ts";
 const TIMEOUT_MS = 600_000;
 /** Lines that are there only if something happens by chance, such as an alarm on a busy machine. */
 const BY_CHANCE =
-  /alarms\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\./;
+  /alarms\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\.|scrub\.lastCompletedMs: /;
 /** A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only POST. */
 const ONLY_REFUSED = new Set(["route etcd GET /v3/maintenance/transfer-leadership"]);
 
