@@ -36,6 +36,7 @@ export class Monitor {
   readonly #voting: VotingWatch;
   readonly #catchingUp: CatchingUpReport;
   #looks = 0;
+  #lookingAtDisk = false;
   #lookingAtStores = false;
   #timer: NodeJS.Timeout | null = null;
 
@@ -74,7 +75,7 @@ export class Monitor {
     this.#founding.check(this.#host);
     this.#voters.look(this.#host, performance.now());
     if (this.#looks % 2 === 0) this.#lookEverySecond();
-    if (this.#looks % 4 === 0) void this.#lookAtDisk();
+    void this.#lookAtDisk();
   }
 
   #lookEverySecond(): void {
@@ -89,8 +90,12 @@ export class Monitor {
     if (this.#evidence.alarm) void this.#evidence.look();
   }
 
+  /** Checks never overlap, so a hanging disk blocks only one thread. */
   async #lookAtDisk(): Promise<void> {
+    if (this.#lookingAtDisk) return;
+    this.#lookingAtDisk = true;
     this.#host.diskLow = await this.#reserve.isTouched();
+    this.#lookingAtDisk = false;
   }
 
   /** A check can outlast its period; checks never overlap. */

@@ -244,7 +244,7 @@ export class Health implements AdminRoutes {
     }
     metrics.peers = this.#peers();
     metrics.ready = this.readyz().ok;
-    metrics.refusesPuts = host.diskLow || running?.replica.space.refusesSome === true;
+    metrics.refusesPuts = running?.replica.space.refusesSome ?? host.diskLow;
     metrics.quorum = this.#view.quorum;
     metrics.weakQuorum = this.#view.weakQuorum;
     metrics.isLeader = false;

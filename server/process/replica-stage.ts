@@ -165,6 +165,7 @@ function driverOf(
   const replica: Driver = new Driver({
     hooks: parts.hooks ?? new RequestHooks({ logger }),
     garbage: parts.garbage,
+    heap: parts.heap,
     cluster,
     views,
     self,

@@ -22,9 +22,11 @@ import type { OpenIntakeStage } from "../requests/intake-stage/contract.ts";
 import type { RequestHooks } from "../requests/request-hooks.ts";
 import type { Executor } from "../service/executor.ts";
 import type { Garbage } from "./garbage.ts";
+import type { Heap } from "./heap.ts";
 
 export interface ReplicaParts {
   readonly garbage?: Pick<Garbage, "read"> | undefined;
+  readonly heap?: Pick<Heap, "executed"> | undefined;
   /** With the view that the replica is in. */
   readonly cluster: Cluster;
   readonly views: Views;

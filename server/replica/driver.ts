@@ -34,6 +34,7 @@ import { possibleOnFullDisk } from "./full-disk.ts";
 import { StepRecorder } from "./instance-steps.ts";
 import { RecentInputs } from "./recent-inputs.ts";
 import { Shutdown } from "./shutdown.ts";
+import { SpaceReporter } from "./space-reporter.ts";
 import { WakeUp } from "./wake-up.ts";
 
 /** The greatest age, in instances, of the root in a READY. For an older one a new root is computed first. */
@@ -53,6 +54,7 @@ export class Driver {
   readonly #parts: ReplicaParts;
   readonly #execution: Execution;
   readonly #viewChange: ViewChange;
+  readonly #spaceReporter: SpaceReporter;
   readonly #shutdown: Shutdown;
   /** Reads wait for this instance: the newest in the journal at the start, or the one that settles a fetched state. */
   readonly #readsFrom: number;
@@ -77,7 +79,7 @@ export class Driver {
     const { crypto, cluster, self, identity, views, start, executor, hooks } = parts;
     this.#readsFrom = Math.max(start.newest?.instance ?? 0, parts.settledFrom);
     this.#foundedAt = executor.applied.instance + parts.foundingUpgrades.length;
-    this.space = new Space(executor, parts.logger);
+    this.space = new Space(parts);
     this.wakeUp = new WakeUp(parts.clock, () => this.schedule());
     this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.grants });
     // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with false
@@ -123,6 +125,7 @@ export class Driver {
     this.archive = new Archive({ ...parts, signer }, this);
     this.#viewChange = new ViewChange(parts, this);
     this.notary = new Notary({ ...parts, signer, heads: parts.trees }, this);
+    this.#spaceReporter = new SpaceReporter({ ...parts, signer }, this);
     this.intake = new Intake(parts, this);
   }
 
@@ -322,6 +325,7 @@ export class Driver {
       this.#links?.flush();
       this.#execute();
       this.#links?.flush();
+      this.#spaceReporter.turn();
       this.intake.turn();
       this.#tellClients();
       this.#execution.write();
@@ -505,9 +509,11 @@ export class Driver {
     if (!this.#execution.aheadOfLinks && !this.space.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });
     this.intake.pauses.ordered(requests);
-    const costs = resultCosts(replies, instance, this.#parts.executor.work);
-    this.#step({ type: "executed", instance, tookUs, timestampMs, costs });
-    const { move } = this.#parts.executor;
+    const { work, pausesMs, revoked, move } = this.#parts.executor;
+    this.intake.revocations.executed(revoked);
+    this.#parts.heap?.executed(this, this.heldBytes);
+    const costs = resultCosts(replies, instance, work);
+    this.#step({ type: "executed", instance, tookUs, timestampMs, costs, pausesMs: pausesMs ?? undefined });
     if (move !== null) this.#step({ type: "move", instance, leader: move });
     this.#viewChange.leaveIfOver();
   }

@@ -50,7 +50,7 @@ export interface HeapFigures {
 }
 
 const ALARM =
-  "little is left of the heap, where all keys are: commands that add keys are refused with MEMORY_FULL; delete keys and then the history (kv compact), or give this replica more memory (QUORATE_HEAP_MIB)";
+  "little is left of the heap, where all keys are: commands that add keys are refused with MEMORY_FULL once more than f replicas are low; delete keys and then the history (kv compact), or give this replica more memory (QUORATE_HEAP_MIB)";
 
 /** As `/status` shows it. */
 export interface HeapUse {
@@ -74,6 +74,7 @@ export class Heap {
   #live = 0;
   /** Bytes that the service held then; null until the next look. */
   #heldThen: number | null = 0;
+  #heldWhenGuarded = 0;
   /** Consecutive full collections that left too much in use. */
   #fullTimes = 0;
   /** When the last full collection ended, and how long one of our own takes. */
@@ -123,8 +124,14 @@ export class Heap {
     return { heapBytes, heapBytesMax, low: this.#low };
   }
 
+  /** Called after each batch, because fast writes could use up the reserve between two periodic checks. */
+  executed(replica: Guarded, heldBytes: number): void {
+    if (heldBytes - this.#heldWhenGuarded >= MIB) this.guard(replica, heldBytes);
+  }
+
   /** Makes the replica refuse new keys while the heap is almost full, and halts it when the state does not fit. */
   guard(replica: Guarded, heldBytes: number): void {
+    this.#heldWhenGuarded = heldBytes;
     const { low } = this.look(heldBytes);
     if (low) this.#collect();
     if (!low) this.#alarm = null;

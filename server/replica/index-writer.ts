@@ -12,7 +12,7 @@ const WRITE_BYTES = 8 * 1024 * 1024;
 
 export interface SavingReplica {
   readonly halted: boolean;
-  readonly space: { readonly refusesSome: boolean; readonly diskFull: boolean };
+  readonly space: { readonly shortage: number; readonly diskFull: boolean };
   schedule(): void;
   failed(error: unknown): void;
 }
@@ -50,7 +50,7 @@ export class IndexWriter {
       this.#written = null;
     } else if (instance !== this.#lookedAt) {
       this.#lookedAt = instance;
-      const update = executor.savedIndex?.update({ instance, mayGrow: !space.refusesSome });
+      const update = executor.savedIndex?.update({ instance, mayGrow: space.shortage === 0 });
       if (update) this.#await(this.#write(update, instance));
     }
   }
@@ -84,7 +84,7 @@ export class IndexWriter {
         changes = [];
         bytes = 0;
       } else if (slices.due) await slices.turn();
-      if (replica.halted || replica.space.refusesSome) return;
+      if (replica.halted || replica.space.shortage !== 0) return;
     }
     if (changes.length > 0) await storage.state.writeIndex(changes);
     this.#written = { update, instance };

@@ -16,6 +16,8 @@ import type { ClientConnection } from "../network/base/contract.ts";
 
 const CLIENTS_KEPT_MAX = 20_000;
 
+type Connected = Pick<ClientConnection, "client" | "id" | "administers" | "close">;
+
 export interface ClientKeys {
   readonly publicKeys: PublicKeys;
   /** As they are sent: 64 bytes. */
@@ -34,7 +36,7 @@ export class ClientKeyring {
   #clients = new Map<Digest, ClientKeys>();
   #before = new Map<Digest, ClientKeys>();
   /** Never evicted: a watch gets reports without sending anything. */
-  readonly #connected = new Map<Digest, { readonly keys: ClientKeys; readonly connections: Set<number> }>();
+  readonly #connected = new Map<Digest, { readonly keys: ClientKeys; readonly connections: Map<number, Connected> }>();
 
   constructor(options: { crypto: Crypto; cluster: Digest; mine: Pick<Identity, "boxSecret"> }) {
     this.#crypto = options.crypto;
@@ -65,16 +67,21 @@ export class ClientKeyring {
     }
   }
 
-  connected({ client, id }: Pick<ClientConnection, "client" | "id">, given: Uint8Array): void {
+  connected(connection: Connected, given: Uint8Array): void {
+    const { client, id } = connection;
     const keys = this.keysOf(client, given);
     if (!keys) return;
-    const connections = this.#connected.get(client)?.connections ?? new Set();
-    this.#connected.set(client, { keys, connections: connections.add(id) });
+    const connections = this.#connected.get(client)?.connections ?? new Map();
+    this.#connected.set(client, { keys, connections: connections.set(id, connection) });
   }
 
   closed({ client, id }: Pick<ClientConnection, "client" | "id">): void {
     const connections = this.#connected.get(client)?.connections;
     if (connections?.delete(id) && connections.size === 0) this.#connected.delete(client);
+  }
+
+  connectionsOf(client: Digest): Connected[] {
+    return [...(this.#connected.get(client)?.connections.values() ?? [])];
   }
 
   #kept(client: Digest): ClientKeys | undefined {

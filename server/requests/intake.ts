@@ -9,7 +9,7 @@
 
 import { type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, type Rejection, reject } from "../../protocol/base/errors.ts";
-import { READS_TURN_COST } from "../../protocol/base/limits.ts";
+import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_TURN_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { CLOSE_CODES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -37,8 +37,10 @@ import { BusyAllowance } from "./busy-allowance.ts";
 import { FairTasks } from "./fair-tasks.ts";
 import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-stage/contract.ts";
 import { ReadPauses } from "./read-pauses.ts";
+import { Repetitions } from "./repetitions.ts";
 import { Replies } from "./replies.ts";
 import type { RequestHooks } from "./request-hooks.ts";
+import { Revocations } from "./revocations.ts";
 import type { Space } from "./space.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
@@ -51,7 +53,16 @@ export interface IntakeParts {
   readonly self: ReplicaId;
   readonly executor: Pick<
     Executor,
-    "applied" | "lookup" | "query" | "queryCost" | "takes" | "history" | "rightsOf" | "level"
+    | "applied"
+    | "lookup"
+    | "query"
+    | "queryCost"
+    | "takes"
+    | "history"
+    | "rightsOf"
+    | "level"
+    | "refusal"
+    | "isRepetition"
   >;
   /** Until this instance is executed the state may be wrong, and no answer is taken from it. */
   readonly settledFrom: number;
@@ -114,6 +125,12 @@ interface Received {
   readonly envelopeBytes: Uint8Array;
 }
 
+/** A request that this replica answers without ordering it. */
+interface Task extends Received {
+  /** Sends the answer and returns its cost. Absent for an unordered request. */
+  readonly answer?: () => number;
+}
+
 interface Size {
   readonly bytes: number;
   readonly cost: number;
@@ -123,19 +140,23 @@ interface Size {
  * When room is scarce, a lottery picks the requests to refuse. It is redrawn this often, so a retry has a new chance.
  */
 const LOTS_MS = 1_000;
+/** Decoding and looking up an old statement is charged like a result of this size. */
+const STATEMENT_LOOKUP_BYTES = 32 * 1024;
 
 export class Intake {
   readonly counts: IntakeCounts = { admitted: 0, unordered: 0, repeated: 0, busy: 0, shed: 0, refused: 0 };
   readonly replies: Replies;
   readonly watches: Watches;
   readonly pauses: ReadPauses;
+  readonly revocations: Revocations;
   readonly #parts: IntakeParts;
   readonly #replica: ServingReplica;
   readonly #stage: IntakeStage;
   readonly #emptyDigest: Digest;
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
-  readonly #reads = new FairTasks<Received>((client) => this.pauses.endUs(client));
+  readonly #repetitions = new Repetitions();
+  readonly #reads = new FairTasks<Task>((client) => this.pauses.endUs(client));
   /** The cost of reads that may still be answered in this turn of the event loop. */
   #readsLeft = READS_TURN_COST;
 
@@ -144,6 +165,7 @@ export class Intake {
     this.#replica = replica;
     this.replies = new Replies(parts, replica);
     this.pauses = new ReadPauses(parts.clock);
+    this.revocations = new Revocations(parts.clock, replica);
     this.watches = new Watches(parts, replica, this.replies, this.pauses);
     const { crypto, cluster, verifier } = parts;
     const { authenticity } = replica;
@@ -217,14 +239,14 @@ export class Intake {
     return request.cluster === this.#parts.cluster.id ? null : reject("punish", "REQUEST_CLUSTER");
   }
 
-  #hasRights(request: Request): boolean {
-    return request.kind === "administer" || this.#replica.admits(request.client);
+  #hasRights(connection: ClientConnection, request: Request): boolean {
+    return (request.kind === "administer" && connection.administers === true) || this.#replica.admits(request.client);
   }
 
   #take(connection: ClientConnection, { request, envelope, envelopeBytes, proof }: Judged): Rejection | null {
     const foreign = this.#foreign(connection, request);
     if (foreign) return foreign;
-    if (!this.#hasRights(request)) return this.#turnAway(connection, request);
+    if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
     if (this.#replica.draining) return this.#busy(connection, request);
     if (envelope.view !== this.#parts.cluster.view.id) return this.#advise(connection, request, "NEWER_VIEW");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
@@ -257,13 +279,12 @@ export class Intake {
     }
     const known = this.#lookup(request);
     if (known) {
-      this.counts.repeated++;
-      this.replies.repeat(connection, known, envelope.replier);
+      this.#repeat(received, known);
       return;
     }
-    const refusal = this.#parts.hooks.refusal(request);
+    const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.refusal(request);
     if (refusal !== null) {
-      this.#refuse(connection, request, refusal);
+      this.#metered(received, request.bytes.length, () => this.#refuse(connection, request, refusal));
       return;
     }
     if (this.#replica.space.diskFull) {
@@ -282,10 +303,7 @@ export class Intake {
       this.#refuse(connection, request, full);
       return;
     }
-    if (request.kind === "administer" && !this.#parts.executor.takes(request)) {
-      this.#refuse(connection, request, "NOT_ADMINISTRATOR");
-      return;
-    }
+    if (request.kind !== "ordered" && !this.#takesRepeatable(received)) return;
     const seen = glance(request.bytes);
     if (seen && !this.#room(request.client, seen, sizeOf(request))) {
       this.#busy(connection, request);
@@ -293,6 +311,47 @@ export class Intake {
     }
     this.counts.admitted++;
     this.#submit(received);
+  }
+
+  /** For a statement or a RESOLVE. If the result is false, the request has been answered. */
+  #takesRepeatable({ connection, request }: Received): boolean {
+    const { executor, clock } = this.#parts;
+    const isStatement = request.kind === "administer";
+    const repeated = executor.isRepetition(request);
+    if ((isStatement || repeated) && !this.#repetitions.allows(request.client, clock.nowUs())) {
+      connection.turnedAway(request.bytes.length);
+      this.#busy(connection, request);
+      return false;
+    }
+    const forged = isStatement && !executor.takes(request);
+    if (repeated || forged) this.#repetitions.spend(request.client, clock.nowUs());
+    if (forged) this.#refuse(connection, request, "NOT_ADMINISTRATOR");
+    return !forged;
+  }
+
+  #repeat(received: Received, known: OrderedReply): void {
+    const { connection, request, envelope } = received;
+    this.counts.repeated++;
+    const bytes =
+      request.kind === "administer" ? STATEMENT_LOOKUP_BYTES + request.bytes.length : (known.result?.length ?? 0);
+    this.#metered(received, bytes, () => this.replies.repeat(connection, known, envelope.replier));
+  }
+
+  /** An answer that involves many bytes waits for its client's turn, and is charged like a read. */
+  #metered(received: Received, bytes: number, send: () => void): void {
+    if (bytes <= LARGE_RESULT_BYTES) {
+      send();
+      return;
+    }
+    const answer = (): number => {
+      const cost = requestCost(bytes, 0);
+      // Receiving, hashing and encrypting happen elsewhere, so their time is estimated.
+      const sinceUs = this.#parts.clock.nowUs() - (1_000 * bytes) / READ_BYTES_PER_COST / RESULTS_PACE;
+      send();
+      this.pauses.read(received.request.client, { cost, sinceUs });
+      return cost;
+    };
+    this.#read({ answer, ...received });
   }
 
   #submit({ request, envelope, envelopeBytes }: Received): void {
@@ -305,11 +364,11 @@ export class Intake {
     return executor.applied.instance < settledFrom ? null : executor.lookup(request);
   }
 
-  /** An executed request gets its answer again, one that is queued already gets none, and any other gets BUSY. */
+  /** An executed request gets a small answer again, one that is queued already gets none, and any other gets BUSY. */
   #withoutRoom(connection: ClientConnection, request: Request): null {
-    if (!this.#hasRights(request)) return this.#turnAway(connection, request);
+    if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
     const known = request.kind === "unordered" ? null : this.#lookup(request);
-    if (known) {
+    if (known && (known.result?.length ?? 0) <= LARGE_RESULT_BYTES) {
       this.counts.repeated++;
       this.replies.repeat(connection, known, EVERYBODY);
       return null;
@@ -318,14 +377,15 @@ export class Intake {
   }
 
   /** Answers at once while this turn's budget lasts. Otherwise the read waits for its client's turn. */
-  #read(received: Received): void {
+  #read(received: Task): void {
     const { request } = received;
     if (this.#reads.size === 0 && this.#readsLeft > 0 && this.pauses.endUs(request.client) === null) {
-      this.#readsLeft -= costOf(request) + this.#answerUnordered(received);
+      this.#readsLeft -= costOf(request) + this.#serve(received);
       return;
     }
     // Reads in the intake stage do not count in this queue, which may have filled meanwhile.
     if (!this.#reads.room(request.client, request.bytes.length)) {
+      received.connection.turnedAway(request.bytes.length);
       this.#busy(received.connection, request);
       return;
     }
@@ -336,11 +396,12 @@ export class Intake {
   /** Serves watches and waiting reads, once per turn of the event loop. */
   turn(): void {
     this.watches.turn();
+    this.revocations.turn();
     this.#readsLeft = READS_TURN_COST;
     this.#reads.run(
       () => this.#readsLeft > 0,
       (received) => {
-        const more = this.#answerUnordered(received);
+        const more = this.#serve(received);
         this.#readsLeft -= costOf(received.request) + more;
         return more;
       },
@@ -352,6 +413,10 @@ export class Intake {
   }
 
   /** Returns the cost of the answer, without that of the request. */
+  #serve(task: Task): number {
+    return task.answer ? task.answer() : this.#answerUnordered(task);
+  }
+
   #answerUnordered({ connection, request, envelope }: Received): number {
     this.counts.unordered++;
     const watch = this.watches.receive(connection, request, envelope);

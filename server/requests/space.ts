@@ -1,19 +1,30 @@
 /**
- * Whether disk or heap is scarce, and which requests are refused for that (protocol section 8, "Memory", "Full disks").
+ * Whether disk or heap is scarce, and which requests are refused for that (protocol section 8, "Space", "Full disks").
  */
 import type { Request } from "../../protocol/ordering/request.ts";
+import { LOW_DISK, LOW_MEMORY, type Shortage } from "../../protocol/ordering/space-report.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Executor } from "../service/executor.ts";
+import type { SpaceRefusal } from "../service/space-reports.ts";
+
+interface Parts {
+  readonly executor: Pick<Executor, "grows" | "spaceReports">;
+  readonly self: ReplicaId;
+  readonly logger: DriverLogger;
+}
 
 export class Space {
-  readonly #executor: Pick<Executor, "grows">;
+  readonly #executor: Parts["executor"];
+  readonly #self: ReplicaId;
   readonly #logger: DriverLogger;
   #diskLow = false;
   #memoryLow = false;
   /** Nothing can be written (replica/full-disk.ts). */
   diskFull = false;
 
-  constructor(executor: Pick<Executor, "grows">, logger: DriverLogger) {
+  constructor({ executor, self, logger }: Parts) {
+    this.#self = self;
     this.#executor = executor;
     this.#logger = logger;
   }
@@ -35,13 +46,24 @@ export class Space {
     this.#memoryLow = low;
   }
 
-  get refusesSome(): boolean {
-    return this.#diskLow || this.diskFull || this.#memoryLow;
+  /** What this replica measures. */
+  get shortage(): Shortage {
+    return (this.#diskLow || this.diskFull ? LOW_DISK : 0) | (this.#memoryLow ? LOW_MEMORY : 0);
   }
 
-  /** The reason if the request would use more of a scarce resource. */
-  refusesGrowth(request: Request): "STORAGE_FULL" | "MEMORY_FULL" | null {
-    if ((this.#diskLow || this.diskFull) && this.#executor.grows(request, "disk")) return "STORAGE_FULL";
-    return this.#memoryLow && this.#executor.grows(request, "memory") ? "MEMORY_FULL" : null;
+  get refusesSome(): boolean {
+    return this.#unreported !== 0 || this.#executor.spaceReports.isShort();
+  }
+
+  /** The reason if this replica refuses the request on its own. Once its shortage is reported, `Executor.refusal` decides. */
+  refusesGrowth(request: Request): SpaceRefusal | null {
+    const shortage = this.#unreported;
+    if (shortage & LOW_DISK && this.#executor.grows(request, "disk")) return "STORAGE_FULL";
+    return shortage & LOW_MEMORY && this.#executor.grows(request, "memory") ? "MEMORY_FULL" : null;
+  }
+
+  get #unreported(): Shortage {
+    const { shortage } = this;
+    return shortage === 0 || this.diskFull ? shortage : shortage & ~this.#executor.spaceReports.of(this.#self).shortage;
   }
 }

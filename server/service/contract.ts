@@ -149,11 +149,13 @@ export interface Service {
   execute(command: Uint8Array, context: ExecutionContext): Uint8Array;
   /** Called after the last command of the batch. Changes that are only in memory must be written into the state now. */
   endBatch?(): void;
+  /** Called within a batch, from level 7 on, when administrators have revoked these clients. It may change the state. */
+  revoked?(clients: ReadonlySet<Digest>): void;
   /** Answers a command from the last executed state, or returns null if it is no query. Changes nothing. */
   query(command: Uint8Array): Uint8Array | null;
   /**
-   * The cost of the last `query`, in the unit of `REQUEST_COST` (protocol/base/limits.ts). Needed only if a small query
-   * with a small result can cause much work; by default only the size of the result counts.
+   * The cost of the last `query`, in the unit of `REQUEST_COST` (protocol/base/limits.ts). The library meters accesses
+   * to the state and the size of the result, so this is needed only for much work on data in memory.
    */
   readonly queryCost?: number | undefined;
   /**
@@ -164,7 +166,7 @@ export interface Service {
   /**
    * Whether the command would need more disk (for the state) or memory (for the service's own data); false for a
    * malformed one. Called only while the resource is nearly exhausted. Without this function, every ordered command
-   * counts as growing.
+   * counts as growing. From level 7 on it decides whether a request is executed, so it must be deterministic.
    */
   grows?(command: Uint8Array, resource?: Resource): boolean;
   /**

@@ -4,33 +4,47 @@
  * after every restart, however the instances were divided into groups.
  */
 
-import { type Digest, latin1Part } from "../../protocol/base/bytes.ts";
+import { type Digest, latin1Part, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, decoded, Malformed, QuorateError } from "../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, STORE_LEVEL } from "../../protocol/base/levels.ts";
-import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import {
+  FOUNDING_LEVEL,
+  HARDENING_LEVEL,
+  ISOLATION_LEVEL,
+  LEVEL_ENTRY,
+  LEVEL_NEWEST,
+  STORE_LEVEL,
+} from "../../protocol/base/levels.ts";
+import { BYTES_PER_COST, LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { RECORD_LIMITS, type RecordLimits } from "../../protocol/governance/record.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
-import { administratorsOf, reconfigures } from "../../protocol/ordering/administration.ts";
+import {
+  administratorsOf,
+  encodeAdministrationResult,
+  reconfigures,
+  statementDigest,
+} from "../../protocol/ordering/administration.ts";
 import type { Batch } from "../../protocol/ordering/batch.ts";
-import { uncountedCommands } from "../../protocol/ordering/command-count.ts";
-import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
+import type { Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../protocol/ordering/settings.ts";
+import { LOW_DISK } from "../../protocol/ordering/space-report.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
-import { encodeResults } from "../../protocol/store/commands.ts";
-import { ADMINISTRATION_KEY, Administration } from "./administration.ts";
+import { ADMINISTRATION_KEY, Administration, statementOf } from "./administration.ts";
+import { Charges } from "./charges.ts";
 import type { Answer, BatchPlace } from "./client-records.ts";
 import { CLIENT_TABLE_LIMITS, ClientTable, type ClientTableLimits } from "./client-table.ts";
+import { CommandRunner, type Context } from "./command-runner.ts";
 import type { Resource, Service, ServiceFactory, ServiceSpaceUse, StoredState } from "./contract.ts";
-import { Grants, mayDoAll, mayReadAll, permits } from "./grants.ts";
+import { Grants, mayDoAll, mayReadAll } from "./grants.ts";
 import { Level } from "./level.ts";
 import { Membership, VIEW_KEY } from "./membership.ts";
 import { Names } from "./names.ts";
 import { StatementRecord } from "./record.ts";
 import { SETTINGS, Setting } from "./settings.ts";
+import { SPACE_KEY, type SpaceRefusal, SpaceReports } from "./space-reports.ts";
 import {
   type Changes,
   GRANT_SPACE,
@@ -45,23 +59,16 @@ import { type Administered, carryOut } from "./statement-effects.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
 const MIB = 1024 * 1024;
-/**
- * From this size on, the service refuses large results. So a reply exceeds it by at most one result, and fits into one
- * frame.
- */
-const REQUEST_RESULTS_BYTES_MAX = 4 * MIB;
-/** The same for a batch, because all its results are computed and hashed in one turn of the event loop. */
+/** From this size on, the service refuses large results: a batch computes and hashes all of its results in one turn of the event loop. */
 export const BATCH_RESULTS_BYTES_MAX = 32 * MIB;
-/** An unordered request that has commands left at this cost must be ordered, so that it cannot block the event loop. */
-const QUERY_COST_MAX = REQUEST_RESULTS_BYTES_MAX / BYTES_PER_COST;
+/** Limits a faulty member to ten space reports a second. */
+const REPORT_PAUSE_MS = 100;
+/** While the cluster is low on disk, a client's requests may lengthen the log by 1 MB/s. */
+const LOW_DISK_BYTES_PER_MS = 1_000;
 
-/** The size of a result that is given although the reply is full, and of the fields of a reply around its results. */
-const SMALL_RESULT_BYTES = 192;
-const REPLY_FIELDS_BYTES = 128 * 1024;
+const REPORTED = new Uint8Array(encodeAdministrationResult({ type: "executed" }));
 
-function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
-  return FRAME_BYTES_MAX - REPLY_FIELDS_BYTES - usedBytes - SMALL_RESULT_BYTES * commandsLeft;
-}
+export type Refusal = SpaceRefusal | "NOT_PERMITTED";
 
 export interface OrderedReply extends Answer {
   readonly request: Request;
@@ -105,17 +112,6 @@ interface MutablePlace extends BatchPlace {
   index: number;
 }
 
-/** All commands of a batch share one object, so a service must not keep it. */
-interface Context {
-  readonly instance: number;
-  readonly timestampMs: number;
-  client: Digest;
-  allRights: boolean;
-  readPrefixes?: readonly string[];
-  replyFull: boolean;
-  replyBytesLeft: number;
-}
-
 /** A part of the state that is stored in a single entry, which can exist from `level` on. */
 interface Single {
   readonly level: number;
@@ -123,6 +119,7 @@ interface Single {
 }
 
 export class Executor {
+  readonly #crypto: Crypto;
   readonly #cluster: Digest;
   readonly #state: ReplicatedState;
   readonly #level: Level;
@@ -132,18 +129,21 @@ export class Executor {
   readonly #names: Names;
   readonly #record: StatementRecord;
   readonly #membership: Membership;
+  readonly #space: SpaceReports;
   readonly #service: Service;
+  readonly #commands: CommandRunner;
+  readonly #charges = new Charges();
   readonly #settings: Administered["settings"];
   readonly #singles: ReadonlyMap<string, Single>;
   #applied: Position;
   /** The last instance whose changes `takeGroup` has returned. */
   #takenInstance: number;
-  #work: Map<Digest, number> | null = null;
-  #queryCost = 0;
+  #revoked: Digest[] = [];
   #move: ReplicaId | null = null;
 
   /** @throws QuorateError LEVEL_UNKNOWN if the state has a level of a later release */
   constructor(options: ExecutorOptions) {
+    this.#crypto = options.crypto;
     this.#cluster = options.cluster;
     this.#state = new ReplicatedState(options.stored, options.cacheBytesMax);
     this.#level = new Level(options.stored, options.levelNewest ?? LEVEL_NEWEST);
@@ -171,6 +171,8 @@ export class Executor {
     this.#grants = new Grants({ crypto, clients: options.clients, maxClients });
     this.#service = options.service(new ServiceSpace(this.#state), level);
     this.#service.followLevel?.(level);
+    this.#commands = new CommandRunner({ service: this.#service, state: this.#state, charges: this.#charges, level });
+    this.#space = new SpaceReports({ crypto, level, view: () => this.view, grows: this.grows.bind(this) });
     const administered: Administered = {
       administration: this.#administration,
       record: this.#record,
@@ -180,7 +182,10 @@ export class Executor {
       membership: this.#membership,
       settings: this.#settings,
       keepsHistory: this.#service.retain !== undefined,
-      revoked: (client, place) => this.#clients.forget(client, place),
+      revoked: (client, place) => {
+        this.#clients.forget(client, place);
+        if (level() >= ISOLATION_LEVEL) this.#revoked.push(client);
+      },
       moveLeader: (leader) => {
         this.#move = leader;
       },
@@ -191,6 +196,7 @@ export class Executor {
         (part) => [part.definition.entry, { level: part.definition.level, part }] as const,
       ),
       [VIEW_KEY, { level: FOUNDING_LEVEL, part: this.#membership }],
+      [SPACE_KEY, { level: ISOLATION_LEVEL, part: this.#space }],
       [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.#level }],
     ]);
     this.#applied = options.applied;
@@ -256,7 +262,20 @@ export class Executor {
 
   /** By client, what its commands in the last batch cost beyond the cost of its requests. Null if nothing. */
   get work(): ReadonlyMap<Digest, number> | null {
-    return this.#work;
+    return this.#charges.work;
+  }
+
+  get pausesMs(): ReadonlyMap<Digest, number> | null {
+    return this.#charges.pausesMs;
+  }
+
+  /** The clients that the last batch revoked, from level 7 on. */
+  get revoked(): readonly Digest[] {
+    return this.#revoked;
+  }
+
+  get spaceReports(): Pick<SpaceReports, "of" | "isShort"> {
+    return this.#space;
   }
 
   /** The leader that administrators chose in the last batch, if any. It is no part of the state. */
@@ -333,7 +352,8 @@ export class Executor {
     if (upgrade !== undefined) this.#level.requireKnown(upgrade);
     assert(instance === this.#applied.instance + 1, "batches are executed in order, each once");
     assert(timestampMs >= this.#applied.timestampMs, "agreed time never goes back: the voters have checked it");
-    this.#work = null;
+    this.#charges.beginBatch();
+    this.#revoked = [];
     this.#move = null;
     this.#clients.beginBatch(timestampMs);
     const place: MutablePlace = { instance, timestampMs, index: 0, upgrades: upgrade !== undefined };
@@ -359,6 +379,7 @@ export class Executor {
       replies.push({ request, status, instance: at, resultDigest, result });
       place.index += 1;
     }
+    for (const reply of replies) if (reply.request.kind !== "ordered") this.#chargeRepeatable(reply);
     this.#service.endBatch?.();
     this.#level.endBatch();
     this.#applied = { instance, digest, timestampMs };
@@ -379,14 +400,35 @@ export class Executor {
 
   /** A settled request need not be ordered, so a leader that leaves it out is not suspected. */
   settled(request: Request): boolean {
-    return this.lookup(request) !== null || (request.kind !== "administer" && !this.permits(request.client));
+    if (this.lookup(request) !== null) return true;
+    if (request.kind === "administer") return this.#space.senderOf(request) !== null && !this.#space.isNext(request);
+    return !this.permits(request.client) || this.refusal(request) !== null;
+  }
+
+  /** Why execution would now refuse the whole request. Always null below level 7. */
+  refusal(request: Request): Refusal | null {
+    if (this.level < ISOLATION_LEVEL || request.kind === "administer") return null;
+    const rights = this.rightsOf(request.client);
+    return rights === null ? "NOT_PERMITTED" : this.#refusalWith(rights, request);
+  }
+
+  #refusalWith(rights: Rights, request: Request): Refusal | null {
+    if (this.level < ISOLATION_LEVEL || request.kind !== "ordered") return null;
+    return this.#commands.isForbidden(request, rights) ? "NOT_PERMITTED" : this.#space.refusal(request);
+  }
+
+  /** Whether this statement, or this RESOLVE with a large result, was executed recently. */
+  isRepetition(request: Request): boolean {
+    return request.kind !== "ordered" && this.#charges.wasCharged(this.#repeatableId(request));
   }
 
   #known(request: Request): Answer | null {
-    const { instance } = this.#applied;
+    const { instance, timestampMs } = this.#applied;
     if (request.kind === "ordered") return this.#clients.lookup(request, instance);
-    const keeper = reconfigures(request) ? this.#membership : this.#administration;
-    const result = keeper.lookup(request);
+    const result = reconfigures(request)
+      ? (this.#membership.lookup(request) ??
+        (this.level >= ISOLATION_LEVEL ? this.#membership.obsolete(request, timestampMs) : null))
+      : this.#administration.lookup(request, timestampMs);
     return result && this.#clients.answerOf(result, instance);
   }
 
@@ -405,37 +447,18 @@ export class Executor {
    * request must be ordered: a command is no query, the results do not fit into one reply, or the work is too much.
    */
   query(request: Request): { readonly result: Uint8Array; readonly revision: number } | null {
-    this.#queryCost = COMMAND_COST * uncountedCommands(request.commands);
-    const rights = this.rightsOf(request.client);
-    if (rights === null) return null;
-    const results: Uint8Array[] = [];
-    let bytes = 0;
-    for (const command of request.commands) {
-      if (bytes >= REQUEST_RESULTS_BYTES_MAX || this.#queryCost >= QUERY_COST_MAX) {
-        this.#queryCost += bytes / BYTES_PER_COST;
-        return null;
-      }
-      const refusal = this.#refusalFor(rights, command);
-      const result = refusal ?? this.#state.reading(() => this.#service.query(command));
-      if (refusal === null) this.#queryCost += this.#service.queryCost ?? 0;
-      if (result === null) return null;
-      if (results.length > 0 && result.length > replyBytesLeft(bytes, 1)) {
-        this.#queryCost += (bytes + result.length) / BYTES_PER_COST;
-        return null;
-      }
-      bytes += result.length;
-      results.push(result);
-    }
-    return { result: encodeResults(results), revision: this.revision };
+    const result = this.#commands.query(request, this.rightsOf(request.client));
+    return result && { result, revision: this.revision };
   }
 
   /** Of the last `query`, also if it gave no answer, in the unit of `REQUEST_COST`. */
   get queryCost(): number {
-    return this.#queryCost;
+    return this.#commands.queryCost;
   }
 
-  /** Whether the administrators in force have signed the statement in this request. */
+  /** Whether the administrators in force have signed the statement in this request, or it is a member's space report. */
   proven(request: Request): boolean {
+    if (this.#space.senderOf(request) !== null) return true;
     const signed = this.#administration.statementIn(request);
     return signed !== null && this.#administration.proven(signed);
   }
@@ -445,7 +468,8 @@ export class Executor {
    * some versions of Node.js accept (protocol/crypto/ed25519.ts).
    */
   takes(request: Request): boolean {
-    const signatures = this.#administration.statementIn(request)?.signatures ?? [];
+    const signatures = this.#administration.statementIn(request)?.signatures;
+    if (!signatures) return false;
     return signatures.every(({ key, signature }) => isAcceptable(key, signature)) && this.proven(request);
   }
 
@@ -494,58 +518,52 @@ export class Executor {
     // never fail an assertion.
     if (request.cluster !== this.#cluster) return this.#clients.refusal("CLUSTER_MISMATCH", place.instance);
     if (request.kind === "unordered") return this.#clients.refusal("INVALID_ARGUMENT", place.instance);
-    if (request.kind === "administer") {
-      return this.#clients.answerOf(this.#administration.execute(request, place), place.instance);
-    }
+    if (request.kind === "administer") return this.#clients.answerOf(this.#administer(request, place), place.instance);
     const rights = this.#grants.rightsOf(request.client, place.timestampMs);
-    if (rights === null || !this.#maySpeak(rights)) return this.#strangersAnswer(request, place.instance);
+    if (rights === null || !this.#maySpeak(rights)) return this.#refuse(request, "NOT_PERMITTED", place.instance);
     if (request.kind === "resolve") return this.#clients.resolve(request, place);
+    const refusal = this.#refusalWith(rights, request);
+    if (refusal !== null) return this.#refuse(request, refusal, place.instance);
     const judgement = this.#clients.judge(request, place);
     if (!judgement.execute) return judgement.answer;
-    context.client = request.client;
-    context.allRights = rights === ALL_RIGHTS || mayDoAll(rights);
-    context.readPrefixes = rights.read;
-    const result = this.#executeCommands(request, rights, context, Math.min(roomBytes, REQUEST_RESULTS_BYTES_MAX));
+    if (this.#space.isShort(LOW_DISK))
+      this.#charges.pause(request.client, request.bytes.length / LOW_DISK_BYTES_PER_MS);
+    const result = this.#commands.execute(request, rights, context, roomBytes);
     return this.#clients.record(judgement.session, request, place, result);
   }
 
-  /**
-   * A sender without rights opens no session and uses no sequence. It still gets the result of a request that was
-   * executed before.
-   */
-  #strangersAnswer(request: Request, instance: number): Answer {
+  #administer(request: Request, place: BatchPlace): Uint8Array {
+    if (this.#space.isNext(request)) {
+      this.#space.execute(request);
+      this.#charges.pause(request.client, REPORT_PAUSE_MS);
+      return REPORTED;
+    }
+    const revokedBefore = this.#revoked.length;
+    const result = this.#administration.execute(request, place);
+    if (this.#revoked.length > revokedBefore) this.#service.revoked?.(new Set(this.#revoked.slice(revokedBefore)));
+    return result;
+  }
+
+  /** Opens no session and uses no sequence. A request that was executed before still gets its result. */
+  #refuse(request: Request, reason: Refusal, instance: number): Answer {
     const known = request.kind === "ordered" ? this.#clients.lookup(request, instance) : null;
-    return known ?? this.#clients.refusal("NOT_PERMITTED", instance);
+    return known ?? { ...this.#clients.answerOf(utf8(reason), instance), status: "REFUSED" };
+  }
+
+  #chargeRepeatable({ request, result }: OrderedReply): void {
+    const bytes = result?.length ?? 0;
+    if (request.kind === "resolve" && bytes <= LARGE_RESULT_BYTES) return;
+    const cost = this.level >= ISOLATION_LEVEL ? bytes / BYTES_PER_COST : 0;
+    this.#charges.chargeOnce(this.#repeatableId(request), request.client, cost);
+  }
+
+  /** Any client can wrap a statement in a new request. */
+  #repeatableId(request: Request): Digest {
+    const statement = statementOf(request);
+    return statement ? statementDigest(this.#crypto, this.#cluster, statement) : request.digest;
   }
 
   #maySpeak(rights: Rights): boolean {
     return this.#service.accessRules !== undefined || mayDoAll(rights);
-  }
-
-  #refusalFor(rights: Rights, command: Uint8Array): Uint8Array | null {
-    const rules = this.#service.accessRules;
-    if (rights === ALL_RIGHTS || rules === undefined) return null;
-    const access = rules.access(command);
-    return access === null || permits(rights, access) ? null : rules.notPermitted;
-  }
-
-  #executeCommands(request: Request, rights: Rights, context: Context, roomBytes: number): Uint8Array {
-    const results: Uint8Array[] = [];
-    let left = roomBytes;
-    let cost = COMMAND_COST * uncountedCommands(request.commands);
-    for (const command of request.commands) {
-      context.replyFull = left <= 0;
-      context.replyBytesLeft = replyBytesLeft(roomBytes - left, request.commands.length - results.length);
-      const forbidden = this.#refusalFor(rights, command);
-      const result = forbidden ?? this.#service.execute(command, context);
-      if (forbidden === null) cost += this.#service.executionCost ?? 0;
-      left -= result.length;
-      results.push(result);
-    }
-    if (cost > 0) {
-      this.#work ??= new Map();
-      this.#work.set(request.client, (this.#work.get(request.client) ?? 0) + cost);
-    }
-    return encodeResults(results);
   }
 }

@@ -1,6 +1,8 @@
 /** The key-value service: joins the parts in store/, and passes each command to its row in store/commands.ts. */
+
+import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { HARDENING_LEVEL, ISOLATION_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
 import { STORE_WRITER } from "../../protocol/store/stamp.ts";
@@ -188,6 +190,11 @@ export class KvService implements Service {
     if (command === null) return MALFORMED;
     this.#store.stampWith(context.timestampMs, context.client);
     return encoded(rowOf(command).execute(this.#parts, command, context));
+  }
+
+  /** Ends the leases of these clients that hold no keys. */
+  revoked(clients: ReadonlySet<Digest>): void {
+    if (this.#level() >= ISOLATION_LEVEL) this.#leases.endEmpty(clients);
   }
 
   query(bytes: Uint8Array): Uint8Array | null {

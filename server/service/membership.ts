@@ -7,10 +7,12 @@
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { nextView, reconfigurationResult } from "../../protocol/membership/next-view.ts";
+import { completeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import {
   type AdministrationResult,
   encodeAdministrationResult,
@@ -66,6 +68,16 @@ export class Membership {
 
   lookup(request: Request): Uint8Array | null {
     return this.#made && this.#digestOf(request) === this.#made.statement ? this.#made.result : null;
+  }
+
+  /** The refusal of a RECONFIGURE that was made for another view or has expired; otherwise null. */
+  obsolete(request: Request, nowMs: number): Uint8Array | null {
+    const signed = statementOf(request);
+    if (signed?.type !== "reconfigure") return null;
+    const body = decoded(() => completeReconfiguration(signed));
+    if (isRejection(body)) return null;
+    if (body.expected !== this.#view.digest) return answer(reconfigurationResult({ refused: "OTHER_VIEW" }));
+    return nowMs > signed.notAfterMs ? answer(reconfigurationResult({ refused: "EXPIRED" })) : null;
   }
 
   writeChanges(state: ReplicatedState): void {

@@ -5,6 +5,7 @@
  * Keys are latin1 strings whose first character is the name space.
  */
 import { assert } from "../../protocol/base/errors.ts";
+import { BYTES_PER_COST, CHANGE_COST, ENTRY_COST, READ_BYTES_PER_COST } from "../../protocol/base/limits.ts";
 import type { NamedEntries, ServiceState, StoredState } from "./contract.ts";
 import { Arena, ValueCache } from "./value-cache.ts";
 
@@ -39,6 +40,8 @@ export class ReplicatedState {
   readonly #arena = new Arena();
   #cachedLeft = Number.POSITIVE_INFINITY;
 
+  /** Each access adds its cost, in the unit of `REQUEST_COST`, wherever the entry is found. The reader resets it. */
+  accessCost = 0;
   /** The service may have a second cache of this size. */
   readonly cacheBytesMax: number;
 
@@ -49,6 +52,12 @@ export class ReplicatedState {
   }
 
   get(key: string): Uint8Array | undefined {
+    const value = this.#read(key);
+    this.accessCost += ENTRY_COST + (value?.length ?? 0) / READ_BYTES_PER_COST;
+    return value;
+  }
+
+  #read(key: string): Uint8Array | undefined {
     const changed = this.#current.get(key);
     if (changed !== undefined) return changed ?? undefined;
     for (let index = this.#inFlight.length - 1; index >= 0; index--) {
@@ -76,10 +85,12 @@ export class ReplicatedState {
   }
 
   set(key: string, value: Uint8Array): void {
+    this.accessCost += CHANGE_COST + value.length / BYTES_PER_COST;
     this.#current.set(key, this.#arena.copy(value));
   }
 
   delete(key: string): void {
+    this.accessCost += CHANGE_COST;
     this.#current.set(key, null);
   }
 

@@ -98,6 +98,7 @@ export interface Status {
 }
 
 export interface NewCluster {
+  readonly level?: number;
   readonly replicas?: number;
   readonly mode?: Mode;
   readonly clients?: "open" | "listed";
@@ -168,6 +169,7 @@ export class TestCluster {
       mode,
       hosts: [HOST],
       basePort: await freeBasePort(replicas),
+      level: options.level,
       clients,
       signedRequests: signedRequests || rotation !== undefined,
       ...(rotation === undefined ? {} : { faultModel: "malicious", rotation }),

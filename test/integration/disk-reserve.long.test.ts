@@ -38,9 +38,9 @@ test("a disk below its reserve refuses puts, and takes deletes and reads", async
   );
 });
 
-test("all disks but the leader's are below their reserve: a put is refused and executed, and whoever asks learns that", async () => {
+test("at level 6, all disks but the leader's are below their reserve: a put is refused and executed, and whoever asks learns that", async () => {
   // On a busy machine, too, the leader stays the one that has room.
-  const cluster = await TestCluster.create(PATIENT);
+  const cluster = await TestCluster.create({ ...PATIENT, level: 6 });
   for (const replica of [1, 2, 3]) fillDisk(cluster, replica);
   await cluster.startAll();
   const kv = await cluster.connect();

@@ -16,6 +16,7 @@ import { SESSION_AHEAD_FULL_MS_MAX, SESSION_WINDOW } from "../../../protocol/bas
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/ordering/request.ts";
+import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest, Source } from "../queue/client-queue.ts";
@@ -41,8 +42,9 @@ const HOPELESS_TIMEOUTS = 8;
 const SETTLED_CHECKS_MAX = 256;
 
 /** Whether the request may still be unsettled after it was ordered, because it uses no sequence or may be refused one. */
-function mayRepeat({ kind, session, sequence, ackedBelow }: Request, nowMs: number): boolean {
-  if (kind !== "ordered") return true;
+function mayRepeat(request: Request, nowMs: number): boolean {
+  const { kind, session, sequence, ackedBelow } = request;
+  if (kind !== "ordered") return spaceReportIn(request) === null;
   return sequence - ackedBelow >= SESSION_WINDOW || session > (nowMs + SESSION_AHEAD_FULL_MS_MAX) * 1_000;
 }
 

@@ -4,7 +4,7 @@
  * every client, and at least `DEBT_TIMES_MIN` times as much.
  *
  * Invariants
- * 1. A single client never waits, and none waits longer than `DEBT_MS_MAX`.
+ * 1. A single client waits only for its `pausesMs`, and none waits longer than `DEBT_MS_MAX`.
  * 2. Up to `RESULTS_FREE_COST` in a batch causes no debts.
  * 3. The wait depends on executed requests and their timestamps, so all replicas compute nearly the same one. Otherwise
  *    a replica could blame the leader for a longer wait there.
@@ -31,6 +31,8 @@ const SMALL_RESULT_BYTES = 4 * 1024;
 export interface ExecutedBatch {
   readonly requests: readonly Request[];
   readonly costs: ResultCosts;
+  /** Waits that do not depend on other clients. Each of these clients is also in `costs`. */
+  readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
   readonly timestampMs: number;
 }
 
@@ -79,7 +81,7 @@ export class Debts {
     return this.#debtors.size === 0;
   }
 
-  executed({ requests, costs, timestampMs }: ExecutedBatch, nowUs: number): void {
+  executed({ requests, costs, pausesMs, timestampMs }: ExecutedBatch, nowUs: number): void {
     this.#late.push({ timestampMs, clients: new Set(requests.map(({ client }) => client)) });
     if (this.#late.length > LATE_BATCHES) this.#late.shift();
     for (const [client, { paidMs, paidUs }] of this.#debtors) {
@@ -89,19 +91,20 @@ export class Debts {
     for (const [client, cost] of costs) {
       if (cost <= RESULTS_FREE_COST) continue;
       presence ??= this.#presence(timestampMs);
-      this.#charge(client, cost, { timestampMs, nowUs, others: presence.all - (presence.of.get(client) ?? 0) });
+      const others = presence.all - (presence.of.get(client) ?? 0);
+      // If the others send only rarely, their weight is below 1 and the wait short.
+      const shares = Math.max(others + Math.min(1, others), DEBT_TIMES_MIN * Math.min(1, others));
+      this.#delay(client, (cost * shares) / RESULTS_PACE, { timestampMs, nowUs });
     }
+    for (const [client, ms] of pausesMs ?? []) this.#delay(client, ms, { timestampMs, nowUs });
   }
 
-  #charge(client: Digest, cost: number, at: { timestampMs: number; nowUs: number; others: number }): void {
-    const { timestampMs, nowUs, others } = at;
-    // If the others send only rarely, their weight is below 1 and the wait short.
-    const shares = Math.max(others + Math.min(1, others), DEBT_TIMES_MIN * Math.min(1, others));
+  #delay(client: Digest, ms: number, { timestampMs, nowUs }: { timestampMs: number; nowUs: number }): void {
     const before = this.#debtors.get(client);
     // Timestamps rise faster than the clock while catching up, and slower while agreed time is ahead. So the shorter
     // rest of the earlier wait counts.
     const left = before ? Math.min(before.paidMs - timestampMs, (before.paidUs - nowUs) / 1_000) : 0;
-    const waitMs = Math.min(DEBT_MS_MAX, Math.max(0, left) + (cost * shares) / RESULTS_PACE);
+    const waitMs = Math.min(DEBT_MS_MAX, Math.max(0, left) + ms);
     // A wait of zero is recorded too, so that no leader is blamed for earlier delays (lateness.ts).
     this.#debtors.set(client, { waitMs, paidMs: timestampMs + waitMs, paidUs: nowUs + 1_000 * waitMs });
   }

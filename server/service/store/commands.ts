@@ -3,6 +3,7 @@
  * in protocol/store/store-commands.ts, because clients need them too.
  */
 import { EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
+import { ISOLATION_LEVEL } from "../../../protocol/base/levels.ts";
 import { RAISED_REVISION_MAX, REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
 import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
@@ -13,7 +14,7 @@ import { type KeyCommand, type KeyCommands, unlessEarly } from "./key-commands.t
 import type { KvStore } from "./kv-store.ts";
 import type { Leases } from "./leases.ts";
 import type { PlainCommands } from "./plain-commands.ts";
-import { REPLY_FULL, Refusal, refusable, refused } from "./refusal.ts";
+import { answered, REPLY_FULL, Refusal, refusable, refused } from "./refusal.ts";
 import { comparisonsOf, decodeTransaction, operationsOf } from "./steps.ts";
 import type { WorkMeter } from "./work.ts";
 
@@ -118,7 +119,12 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   },
   delete: { access: writesKey, execute: ({ plain }, command) => plain.delete(command) },
   get: { access: readsKey, ...largeQuery(({ plain }, command) => plain.get(command)) },
-  range: { access: readsRange, ...largeQuery(({ plain, meter }, command) => plain.range(command, meter.alone())) },
+  range: {
+    access: readsRange,
+    execute: ({ plain, meter }, command, { replyFull, client }) =>
+      replyFull ? REPLY_FULL : answered(() => plain.range(command, meter.inBatch(client))),
+    query: ({ plain, meter }, command) => plain.range(command, meter.alone()),
+  },
 
   getAt: { access: readsKey, ...KEY_QUERY },
   rangeAt: { access: readsRange, ...KEY_QUERY },
@@ -136,7 +142,12 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   },
   keepLeases: {
     access: noKeys,
-    execute: ({ leases }, command, context) => (context.replyFull ? REPLY_FULL : leases.keep(command, context)),
+    execute: ({ leases, meter, level }, command, context) =>
+      answered(() => {
+        if (context.replyFull) return REPLY_FULL;
+        if (level() >= ISOLATION_LEVEL) meter.inBatch(context.client).renew(command.ids.length);
+        return leases.keep(command, context);
+      }),
   },
   revokeLease: {
     access: noKeys,

@@ -92,11 +92,14 @@ export class KeyCommands {
     });
   }
 
-  /** Only keys are in memory, so a new value for an existing key needs none. */
+  /** A new value for an existing key needs no memory, unless the key enters the index of leases. */
   grows(command: KeyCommand, resource: Resource): boolean {
-    const adds = (operation: Operation): boolean =>
-      (operation.type === "put" || operation.type === "set") &&
-      (resource === "disk" || this.#store.find(latin1(operation.key)) === null);
+    const adds = (operation: Operation): boolean => {
+      if (operation.type !== "put" && operation.type !== "set") return false;
+      if (resource === "disk") return true;
+      const present = this.#store.find(latin1(operation.key));
+      return present === null || (operation.type === "set" && present.lease === "" && Boolean(operation.lease?.length));
+    };
     if (command.type === "versions") return false;
     if (command.type !== "txn") return adds(command);
     const transaction = refusable(() => decodeTransaction(command, this.#level()));

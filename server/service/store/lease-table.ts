@@ -167,6 +167,12 @@ export class LeaseTable {
     for (const [at, lease] of this.#byId.entries(id)) if (at !== id) yield lease;
   }
 
+  /** Sorted by id. */
+  ownedBy(clients: ReadonlySet<Digest>): Lease[] {
+    if (![...clients].some((client) => this.#owners.has(client))) return [];
+    return this.#byId.valuesArray().filter(({ owner }) => clients.has(owner.client));
+  }
+
   countOf(client: Digest): number {
     return this.#owners.get(client)?.leases ?? 0;
   }
@@ -217,6 +223,16 @@ export class LeaseTable {
     this.#byId.delete(lease.id);
     this.#byEnd.delete(lease.name);
     this.#forget(lease);
+  }
+
+  /** `leases` are sorted by id. */
+  removeAll(leases: readonly Lease[]): void {
+    for (const lease of leases) this.#forget(lease);
+    deleteAll(
+      this.#byId,
+      leases.map(({ id }) => id),
+    );
+    deleteAll(this.#byEnd, sortedKeys(leases.map(({ name }) => name)));
   }
 
   /** Faster than `remove`, for the leases that end first. */

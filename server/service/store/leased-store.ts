@@ -93,6 +93,10 @@ export class LeasedStore implements Store {
     if (typeof keys === "string" || keys?.isEmpty) this.#keys.delete(lease);
   }
 
+  hasKeys(lease: string): boolean {
+    return this.#keys.has(lease);
+  }
+
   keysOf(lease: string, from = ""): Iterable<string> {
     const keys = this.#keys.get(lease) ?? "";
     if (typeof keys === "string") return keys === "" || keys < from ? [] : [keys];

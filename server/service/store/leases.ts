@@ -125,6 +125,11 @@ export class Leases {
     this.#table.endBatch();
   }
 
+  /** A lease with keys runs until its TTL ends, because its holder may still rely on a lock. */
+  endEmpty(clients: ReadonlySet<Digest>): void {
+    this.#table.removeAll(this.#table.ownedBy(clients).filter(({ id }) => !this.#store.hasKeys(id)));
+  }
+
   /** See `Service.wakeMs`. */
   get wakeMs(): number | null {
     const { first, batchMs, nowMs } = this.#table;

@@ -1,8 +1,9 @@
 /**
- * Executes put, cas, delete, get and range outside of transactions. They work directly on the store, without an overlay, and the limits
- * for the work of a batch (work.ts) do not apply to them.
+ * Executes put, cas, delete, get and range outside of transactions. They work directly on the store, without an overlay. Of the limits
+ * for the work of a batch (work.ts), only that for bytes read applies, to ranges from level 7 on.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
+import { ISOLATION_LEVEL } from "../../../protocol/base/levels.ts";
 import { RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
 import type { Result, WireEntry } from "../../../protocol/store/commands.ts";
 import { encodeStoreResult, type StoreCommandOf } from "../../../protocol/store/store-commands.ts";
@@ -68,11 +69,12 @@ export class PlainCommands {
     const limit = command.limit === 0 ? RANGE_ENTRIES_MAX : Math.min(command.limit, RANGE_ENTRIES_MAX);
     const entries: WireEntry[] = [];
     const page = (more: boolean): Result => ({ type: "page", revision: this.#store.revision, more, entries });
+    const limited = this.#level() >= ISOLATION_LEVEL;
     let bytes = 0;
     for (const [key, present] of this.#store.scan({ from, to, reverse: command.reverse })) {
       const { createRevision, modRevision, version } = present;
       if (entries.length === limit) return page(true);
-      const value = command.keysOnly ? null : present.value();
+      const value = command.keysOnly ? null : limited ? work.read(present) : present.value();
       bytes += key.length + (value?.length ?? 0);
       if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
       work.listed();

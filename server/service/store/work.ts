@@ -24,6 +24,8 @@ import { refuse } from "./refusal.ts";
 /** Deleting a key takes about as long as examining this many. Levels below 4 have fixed a higher number. */
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
+/** A renewal deletes one entry and writes another. */
+const RENEWAL_KEYS = 2 * DELETION_KEYS;
 
 interface Amounts {
   /** Keys that were examined in ranges. A deleted key counts as `DELETION_KEYS` more keys. */
@@ -85,7 +87,7 @@ export class WorkMeter {
   }
 }
 
-/** Counts the work of one command. `look`, `remove`, `read`, `open` and `keep` throw a `Refusal` at a limit. */
+/** Counts the work of one command. `look`, `renew`, `remove`, `read`, `open` and `keep` throw a `Refusal` at a limit. */
 export class Work {
   /** What the batch has left, what the client has used in it, and what this command has used. */
   readonly #left: Amounts;
@@ -116,9 +118,15 @@ export class Work {
     this.#cost += ENTRY_COST;
   }
 
-  /** One entry of a plain range, to which no limit applies. */
+  /** One entry of a plain range. */
   listed(): void {
     this.#cost += KEY_COST + ENTRY_COST;
+  }
+
+  /** Leases that are about to be renewed. */
+  renew(leases: number): void {
+    this.#use("keys", leases * RENEWAL_KEYS);
+    this.#cost += leases * ENTRY_COST;
   }
 
   /** The result of an inner transaction, which is encoded again at each depth. */

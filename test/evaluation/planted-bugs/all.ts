@@ -15,6 +15,7 @@ import { FOLLOWER_BUGS } from "./followers.ts";
 import { FOUNDING_BUGS } from "./founding.ts";
 import { GATEWAY_THREAD_BUGS } from "./gateway-thread.ts";
 import { HASH_TREE_BUGS } from "./hash-trees.ts";
+import { ISOLATION_BUGS } from "./isolation.ts";
 import { LEADER_MOVE_BUGS } from "./leader-moves.ts";
 import { LEASE_BUGS } from "./leases.ts";
 import { LESS_WORK_BUGS } from "./less-work.ts";
@@ -77,6 +78,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...MIRROR_BUGS,
   ...LOAD_BUGS,
   ...ROOM_BUGS,
+  ...ISOLATION_BUGS,
   ...RECORD_BUGS,
   ...VERIFIER_BUGS,
   ...VIEW_BUGS,

@@ -2,7 +2,6 @@
 import type { Mutation } from "./mutation.ts";
 
 const ADMINISTRATION = "server/service/administration.ts";
-const EXECUTOR = "server/service/executor.ts";
 const GRANTS = "server/service/grants.ts";
 const KEY_RANGES = "protocol/store/key-ranges.ts";
 
@@ -54,7 +53,7 @@ export const RIGHTS_BUGS: readonly Mutation[] = [
     rule: "2: unordered reads are judged like ordered ones",
     changes: [
       {
-        file: EXECUTOR,
+        file: "server/service/command-runner.ts",
         find: "const refusal = this.#refusalFor(rights, command);",
         replace: "const refusal = null;",
       },

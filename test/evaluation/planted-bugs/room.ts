@@ -38,7 +38,7 @@ export const ROOM_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/requests/space.ts",
-        find: 'return this.#memoryLow && this.#executor.grows(request, "memory") ? "MEMORY_FULL" : null;',
+        find: 'return shortage & LOW_MEMORY && this.#executor.grows(request, "memory") ? "MEMORY_FULL" : null;',
         replace: "return null;",
       },
     ],

@@ -229,8 +229,8 @@ export const SERVICE_BUGS: readonly Mutation[] = [
     changes: [
       {
         file: "server/requests/intake.ts",
-        find: "const refusal = this.#parts.hooks.refusal(request);",
-        replace: "const refusal: string | null = null;",
+        find: "this.#parts.hooks.refusal(request) ?? ",
+        replace: "",
       },
     ],
     suite: "unit",

@@ -163,6 +163,8 @@ class Feed {
           query: () => null,
           queryCost: 0,
           takes: () => true,
+          refusal: () => null,
+          isRepetition: () => false,
           history: null,
           level: 6,
           rightsOf: () => null,

@@ -40,16 +40,16 @@ function monitored() {
   };
 }
 
-it("looks at the disk at once and every two seconds, at the heap twice a second, and at nothing after its end", async () => {
+it("looks at the disk at once, at disk and heap twice a second, and at nothing after its end", async () => {
   const { seen, founding, monitor } = monitored();
   await monitor.start();
   await founding.started;
   expect([seen.disk, seen.heap]).toEqual([1, 0]);
   await vi.advanceTimersByTimeAsync(4_000);
-  expect([seen.disk, seen.heap]).toEqual([3, 8]);
+  expect([seen.disk, seen.heap]).toEqual([9, 8]);
   monitor.close();
   await vi.advanceTimersByTimeAsync(4_000);
-  expect([seen.disk, seen.heap]).toEqual([3, 8]);
+  expect([seen.disk, seen.heap]).toEqual([9, 8]);
 });
 
 it("looks at the stores every second, and waits for a look that takes long", async () => {

@@ -32,7 +32,7 @@ const LEASE = bytesOf("lease--1");
 class World {
   readonly disk = new SimulatedDisk();
   readonly steady: Bench;
-  readonly space = { refusesSome: false, diskFull: false };
+  readonly space = { shortage: 0, diskFull: false };
   /** The sizes of the parts that were written. */
   readonly written: number[] = [];
   /** After so many further writes of the index, the next ones are lost, as in a crash. */
@@ -383,7 +383,7 @@ describe("the index", () => {
     await world.batch(puts("k2", 5));
     expect((await world.parts()).length).toBeGreaterThan(length + 1);
     await world.start();
-    world.space.refusesSome = true;
+    world.space.shortage = 1;
     await world.save();
     expect(await world.parts()).toHaveLength(length + 1);
     await world.batch([compact(16)], MINUTE_MS);
@@ -392,11 +392,11 @@ describe("the index", () => {
 
   it("is not saved without old versions, while space is scarce, or below level 6", async () => {
     const [fresh, scarce, old] = [await World.at(), await World.at(), await World.at(5)];
-    scarce.space.refusesSome = true;
+    scarce.space.shortage = 1;
     await fresh.batch(Array.from({ length: 10 }, (_, at) => put(`k${at}`, "")));
     for (const world of [scarce, old]) await world.batch(puts("k", 10));
     expect([fresh.written, scarce.written, old.written]).toEqual([[], [], []]);
-    scarce.space.refusesSome = false;
+    scarce.space.shortage = 0;
     await scarce.batch([]);
     expect(await scarce.start()).toBe("used");
   });

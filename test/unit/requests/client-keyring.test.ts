@@ -15,7 +15,7 @@ test("the keys of a client stay while it is connected, however many others come"
   const connect = (id: number) => {
     const keys = new Uint8Array(64);
     new DataView(keys.buffer).setUint32(0, ++count);
-    const connection = { id, client: clientIdOf(crypto, publicKeysFrom(keys)) };
+    const connection = { id, client: clientIdOf(crypto, publicKeysFrom(keys)), close: () => undefined };
     keyring.connected(connection, keys);
     return { connection, keys };
   };

@@ -140,6 +140,8 @@ class Bench {
           },
           queryCost: 0,
           takes: () => true,
+          refusal: () => null,
+          isRepetition: () => false,
           history: null,
           level: 6,
           rightsOf: () => null,

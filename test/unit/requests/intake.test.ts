@@ -10,7 +10,7 @@ import { decodeEnvelope, decodeRequest, LOCAL_READ } from "../../../protocol/ord
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import { Intake } from "../../../server/requests/intake.ts";
+import { Intake, type IntakeParts } from "../../../server/requests/intake.ts";
 import type { Proof, StageOptions } from "../../../server/requests/intake-stage/contract.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { identityOf } from "../archive/fixture.ts";
@@ -27,6 +27,8 @@ let executed: boolean;
 let leaves: boolean;
 let submitted: string[];
 let misbehaved: string[];
+let nowUs: number;
+let overrides: Partial<IntakeParts["executor"]>;
 
 function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake; authenticity: Authenticity } {
   const authenticity = new Authenticity({
@@ -50,13 +52,16 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
         query: () => ({ result: EMPTY, revision: 1 }),
         queryCost: 0,
         takes: () => true,
+        refusal: () => null,
+        isRepetition: () => false,
         history: null,
         level: 6,
         rightsOf: () => null,
+        ...overrides,
       },
       settledFrom: 0,
       hooks: { leaves: () => leaves, refusal: () => null },
-      clock: { nowUs: () => 0, wallMs: () => 0 },
+      clock: { nowUs: () => nowUs, wallMs: () => 0 },
       verifier: threadPoolVerifier,
       openIntakeStage: (options) => {
         stage = options;
@@ -120,8 +125,64 @@ describe("the intake", () => {
     leaves = true;
     submitted = [];
     misbehaved = [];
+    nowUs = 0;
+    overrides = {};
     client = new TestClient("a client");
     connection = new TestConnection(client.id);
+  });
+
+  const administer = () => client.send({ fields: { kind: "administer" } });
+  const statuses = () => answers(client, connection).map((answer) => answer.split(" ")[1]);
+
+  test("takes a statement only from a client with rights or from an administrator", () => {
+    intakeOf().authenticity.keysOf(client.id, client.keys);
+    permitted = false;
+    judge(connection, administer(), "authentic");
+    judge(Object.assign(connection, { administers: true }), administer(), "authentic");
+    expect([statuses(), submitted]).toEqual([["REFUSED"], ["1.2"]]);
+  });
+
+  test.each([
+    ["repeated", { isRepetition: () => true }, 12],
+    ["forged", { takes: () => false }, 12],
+    ["new", {}, 0],
+  ])("limits the rate of statements that cause no debt: %s ones", (_, executor, busy) => {
+    overrides = executor;
+    intakeOf().authenticity.keysOf(client.id, client.keys);
+    for (let count = 0; count < 20; count++) judge(connection, administer(), "authentic");
+    nowUs += 250_000;
+    judge(connection, administer(), "authentic");
+    expect(statuses().filter((status) => status === "BUSY")).toHaveLength(busy);
+  });
+
+  test("repeats large results at the pace of large reads", () => {
+    const result = new Uint8Array(60_000);
+    overrides = { lookup: (request) => ({ request, status: "OK", instance: 1, resultDigest: cluster.id, result }) };
+    const { intake, authenticity } = intakeOf();
+    authenticity.keysOf(client.id, client.keys);
+    intake.pauses.ordered([{ client: cluster.id }]);
+    for (let count = 0; count < 3; count++) judge(connection, client.send(), "authentic");
+    intake.turn();
+    expect(statuses()).toHaveLength(1);
+    nowUs += 1_000_000;
+    intake.turn();
+    expect(statuses()).toEqual(["OK", "OK", "OK"]);
+  });
+
+  test.each([false, true])("disconnects a revoked client after a grace period; granted again: %s", (granted) => {
+    const { intake, authenticity } = intakeOf();
+    const closed: string[] = [];
+    authenticity.keyring.connected(
+      { id: 1, client: client.id, close: (_, reason) => closed.push(reason) },
+      client.keys,
+    );
+    permitted = granted;
+    intake.revocations.executed([client.id]);
+    intake.turn();
+    expect(closed).toEqual([]);
+    nowUs += 1_000_000;
+    intake.turn();
+    expect(closed).toEqual(granted ? [] : ["REVOKED"]);
   });
 
   test("hands over what is authentic, and ends the connection of whatever is not", () => {

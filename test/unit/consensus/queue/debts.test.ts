@@ -31,6 +31,12 @@ describe("debts for results", () => {
     expect([debts.owes(GREEDY), debts.paidUs(GREEDY)]).toEqual([false, 10_000]);
   });
 
+  it("a pause holds even for the only client", () => {
+    const debts = new Debts();
+    debts.executed({ ...batch([0], greedy(0), 10), pausesMs: greedy(50) }, 10_000);
+    expect(debts.paidUs(GREEDY)).toBe(60_000);
+  });
+
   it("a debtor waits until all that were served lately would have had as much, and longer for more", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1, 2, 3, 4], NO_COSTS, 0), 7_000_000);

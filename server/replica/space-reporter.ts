@@ -1,0 +1,85 @@
+/** Keeps this member's entry in the replicated space reports equal to what it measures (protocol section 8, "Space"). */
+import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import type { Signer } from "../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysBytes } from "../../protocol/crypto/identity.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
+import {
+  AUTHENTICATOR_BYTES,
+  decodeRequest,
+  EVERYBODY,
+  encodeEnvelope,
+  requestStatement,
+} from "../../protocol/ordering/request.ts";
+import { encodeSpaceReport } from "../../protocol/ordering/space-report.ts";
+import type { InputOf } from "../consensus/state/contract.ts";
+import type { Space } from "../requests/space.ts";
+import type { ReplicaParts } from "./contract.ts";
+
+const RESEND_US = 1_000_000;
+/** Only gateways check the MAC that accompanies a signature. */
+const NO_MAC = "\0".repeat(AUTHENTICATOR_BYTES);
+
+type Parts = Pick<ReplicaParts, "crypto" | "cluster" | "self" | "identity" | "executor" | "clock" | "logger"> & {
+  readonly signer: Signer;
+};
+
+interface ReportingReplica {
+  readonly space: Pick<Space, "shortage" | "diskFull">;
+  readonly core: { readonly regency: number };
+  readonly member: boolean;
+  readonly recovered: boolean;
+  input(input: InputOf<"request">): void;
+  broadcast(message: Message): void;
+}
+
+export class SpaceReporter {
+  readonly #parts: Parts;
+  readonly #replica: ReportingReplica;
+  #sent = { sequence: 0, atUs: 0 };
+  #clusterShort = false;
+
+  constructor(parts: Parts, replica: ReportingReplica) {
+    this.#parts = parts;
+    this.#replica = replica;
+  }
+
+  turn(): void {
+    const { executor, self, clock } = this.#parts;
+    const replica = this.#replica;
+    this.#logChange();
+    const reported = executor.spaceReports.of(self);
+    if (reported.shortage === replica.space.shortage || executor.level < ISOLATION_LEVEL) return;
+    if (!replica.member || !replica.recovered || replica.space.diskFull) return;
+    const sequence = reported.sequence + 1;
+    if (sequence === this.#sent.sequence && clock.nowUs() < this.#sent.atUs + RESEND_US) return;
+    this.#sent = { sequence, atUs: clock.nowUs() };
+    this.#send(sequence);
+  }
+
+  #send(sequence: number): void {
+    const { crypto, cluster, identity, signer } = this.#parts;
+    const { space, core } = this.#replica;
+    const view = cluster.view.id;
+    const client = clientIdOf(crypto, identity);
+    const request = decodeRequest(
+      crypto,
+      encodeSpaceReport({ cluster: cluster.id, client, sequence, shortage: space.shortage }),
+    );
+    const signature = signer(requestStatement(cluster.id, view, request.digest));
+    const authenticator = { type: "signature", signature, mac: NO_MAC } as const;
+    const envelope = encodeEnvelope({ view, replier: EVERYBODY, keys: publicKeysBytes(identity), authenticator });
+    this.#replica.input({ type: "request", request, envelope, replier: EVERYBODY });
+    this.#replica.broadcast({ type: "FORWARD", view, regency: core.regency, request: request.bytes, envelope });
+  }
+
+  #logChange(): void {
+    const { executor, logger } = this.#parts;
+    const reports = executor.spaceReports;
+    if (reports.isShort() === this.#clusterShort) return;
+    this.#clusterShort = !this.#clusterShort;
+    const replicas = executor.view.members.map(({ id }) => id).filter((id) => reports.of(id).shortage !== 0);
+    if (this.#clusterShort)
+      logger.warn({ replicas }, "more than f replicas are low on disk or memory; the cluster refuses new data");
+    else logger.info({}, "the cluster accepts new data again");
+  }
+}

@@ -1,0 +1,45 @@
+/**
+ * What each client owes for the last batch, beyond the cost of its requests (protocol section 8, "Work and results").
+ * Charges only delay later requests: they are not replicated state, and no result depends on them.
+ */
+import type { Digest } from "../../protocol/base/bytes.ts";
+
+const REPEATABLE_MAX = 16_384;
+
+export class Charges {
+  /** In the unit of `REQUEST_COST`. Paid only while other clients wait. Has an entry for each client in `pausesMs`. */
+  work: Map<Digest, number> | null = null;
+  /** For wasted log space. Even the only client waits this long. */
+  pausesMs: Map<Digest, number> | null = null;
+  /** The newest executed statements and RESOLVEs. The client table does not prevent their repetition. */
+  readonly #repeatable = new Set<Digest>();
+
+  beginBatch(): void {
+    this.work = null;
+    this.pausesMs = null;
+  }
+
+  charge(client: Digest, cost: number): void {
+    this.work ??= new Map();
+    this.work.set(client, (this.work.get(client) ?? 0) + cost);
+  }
+
+  pause(client: Digest, ms: number): void {
+    this.charge(client, 0);
+    this.pausesMs ??= new Map();
+    this.pausesMs.set(client, (this.pausesMs.get(client) ?? 0) + ms);
+  }
+
+  /** Only once for each `digest`: otherwise a leader could run up a client's debt by replaying its request. */
+  chargeOnce(digest: Digest, client: Digest, cost: number): void {
+    if (this.#repeatable.has(digest)) return;
+    if (this.#repeatable.size >= REPEATABLE_MAX)
+      this.#repeatable.delete(this.#repeatable.values().next().value as Digest);
+    this.#repeatable.add(digest);
+    if (cost > 0) this.charge(client, cost);
+  }
+
+  wasCharged(digest: Digest): boolean {
+    return this.#repeatable.has(digest);
+  }
+}

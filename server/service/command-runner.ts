@@ -1,0 +1,156 @@
+/**
+ * Passes the commands of a request to the service. Every command goes through here, so this is where rights are checked,
+ * replies are bounded and work is metered (protocol sections 2 and 8).
+ */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { countCommands, uncountedCommands } from "../../protocol/ordering/command-count.ts";
+import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { encodeResults } from "../../protocol/store/commands.ts";
+import type { Charges } from "./charges.ts";
+import type { Service } from "./contract.ts";
+import { mayDoAll, permits } from "./grants.ts";
+import type { ReplicatedState } from "./state.ts";
+
+/**
+ * From this size on, the service refuses large results. So a reply exceeds it by at most one result, and fits into one
+ * frame.
+ */
+const REQUEST_RESULTS_BYTES_MAX = 4 * 1024 * 1024;
+/** An unordered request that has commands left at this cost must be ordered, so that it cannot block the event loop. */
+const QUERY_COST_MAX = REQUEST_RESULTS_BYTES_MAX / BYTES_PER_COST;
+
+/** The size of a result that is given although the reply is full, and of the fields of a reply around its results. */
+const SMALL_RESULT_BYTES = 192;
+const REPLY_FIELDS_BYTES = 128 * 1024;
+
+function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
+  return FRAME_BYTES_MAX - REPLY_FIELDS_BYTES - usedBytes - SMALL_RESULT_BYTES * commandsLeft;
+}
+
+/** Up to this size, forbidden writes are ordered, which makes their refusal final. Cancelling them would cost as much. */
+const FORBIDDEN_BYTES_MAX = 1_024;
+/** A client's forbidden commands may lengthen the log by 20 kB/s. */
+const FORBIDDEN_BYTES_PER_MS = 20;
+/** What a request adds to the log besides its commands. */
+const REQUEST_OVERHEAD_BYTES = 128;
+
+/** All commands of a batch share one object, so a service must not keep it. */
+export interface Context {
+  readonly instance: number;
+  readonly timestampMs: number;
+  client: Digest;
+  allRights: boolean;
+  readPrefixes?: readonly string[];
+  replyFull: boolean;
+  replyBytesLeft: number;
+}
+
+interface Parts {
+  readonly service: Service;
+  readonly state: ReplicatedState;
+  readonly charges: Charges;
+  readonly level: () => number;
+}
+
+export class CommandRunner {
+  readonly #service: Service;
+  readonly #state: ReplicatedState;
+  readonly #charges: Charges;
+  readonly #level: () => number;
+  #queryCost = 0;
+
+  constructor({ service, state, charges, level }: Parts) {
+    this.#service = service;
+    this.#state = state;
+    this.#charges = charges;
+    this.#level = level;
+  }
+
+  get queryCost(): number {
+    return this.#queryCost;
+  }
+
+  /** See `Executor.query`. */
+  query(request: Request, rights: Rights | null): Uint8Array | null {
+    this.#queryCost = COMMAND_COST * uncountedCommands(request.commands);
+    if (rights === null) return null;
+    const results: Uint8Array[] = [];
+    let bytes = 0;
+    for (const command of request.commands) {
+      if (bytes >= REQUEST_RESULTS_BYTES_MAX || this.#queryCost >= QUERY_COST_MAX) return this.#discard(bytes);
+      this.#state.accessCost = 0;
+      const refusal = this.#refusalFor(rights, command);
+      const result = refusal ?? this.#state.reading(() => this.#service.query(command));
+      if (refusal === null) this.#queryCost += Math.max(this.#service.queryCost ?? 0, this.#unpaidAccess(command));
+      if (result === null) return this.#discard(bytes);
+      if (results.length > 0 && result.length > replyBytesLeft(bytes, 1)) return this.#discard(bytes + result.length);
+      bytes += result.length;
+      results.push(result);
+    }
+    return encodeResults(results);
+  }
+
+  #discard(resultBytes: number): null {
+    this.#queryCost += resultBytes / BYTES_PER_COST;
+    return null;
+  }
+
+  execute(request: Request, rights: Rights, context: Context, batchRoomBytes: number): Uint8Array {
+    context.client = request.client;
+    context.allRights = rights === ALL_RIGHTS || mayDoAll(rights);
+    context.readPrefixes = rights.read;
+    // Older releases would blame a leader for waits that they do not compute.
+    const meters = this.#level() >= ISOLATION_LEVEL;
+    const roomBytes = Math.min(batchRoomBytes, REQUEST_RESULTS_BYTES_MAX);
+    const results: Uint8Array[] = [];
+    let left = roomBytes;
+    let cost = COMMAND_COST * uncountedCommands(request.commands);
+    let forbiddenBytes = 0;
+    for (const command of request.commands) {
+      context.replyFull = left <= 0;
+      context.replyBytesLeft = replyBytesLeft(roomBytes - left, request.commands.length - results.length);
+      this.#state.accessCost = 0;
+      const forbidden = this.#refusalFor(rights, command);
+      const result = forbidden ?? this.#service.execute(command, context);
+      if (forbidden) forbiddenBytes += command.length;
+      else cost += Math.max(this.#service.executionCost ?? 0, meters ? this.#unpaidAccess(command) : 0);
+      left -= result.length;
+      results.push(result);
+    }
+    if (cost > 0) this.#charges.charge(request.client, cost);
+    if (meters && forbiddenBytes > 0) {
+      this.#charges.pause(request.client, (REQUEST_OVERHEAD_BYTES + forbiddenBytes) / FORBIDDEN_BYTES_PER_MS);
+    }
+    return encodeResults(results);
+  }
+
+  /** Whether the request has large forbidden writes and no permitted one, so that ordering it would only fill the log. */
+  isForbidden({ bytes, commands }: Request, rights: Rights): boolean {
+    const rules = this.#service.accessRules;
+    if (rights === ALL_RIGHTS || rules === undefined || bytes.length <= FORBIDDEN_BYTES_MAX) return false;
+    let forbiddenBytes = 0;
+    for (const command of commands) {
+      const access = rules.access(command);
+      if (access === null || access.writes.length === 0) continue;
+      if (permits(rights, access)) return false;
+      forbiddenBytes += command.length;
+    }
+    return forbiddenBytes > FORBIDDEN_BYTES_MAX;
+  }
+
+  /** The state accesses of the last command, less what the cost of its request covers. */
+  #unpaidAccess(command: Uint8Array): number {
+    const cost = this.#state.accessCost - command.length / BYTES_PER_COST;
+    return cost <= COMMAND_COST ? 0 : cost - COMMAND_COST * countCommands([command]);
+  }
+
+  #refusalFor(rights: Rights, command: Uint8Array): Uint8Array | null {
+    const rules = this.#service.accessRules;
+    if (rights === ALL_RIGHTS || rules === undefined) return null;
+    const access = rules.access(command);
+    return access === null || permits(rights, access) ? null : rules.notPermitted;
+  }
+}
