@@ -3,6 +3,7 @@
  * production replica composed as server/process/server.ts composes it. A process ends by a crash, by a clean stop or by halting; a
  * supervisor starts the next one. What a paused process would do is done when it goes on.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
@@ -12,6 +13,7 @@ import { encodeReply, type Reply } from "../../protocol/gateway/client-frames.ts
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { decodeMessage, encodeMessage, type Message, type MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
+import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
 import type { Gateway, Links } from "../../server/network/base/contract.ts";
@@ -41,6 +43,7 @@ export interface MachineWatcher {
   voted(machine: Machine, message: Message): void;
   /** Also of a machine that is not correct. */
   signed(machine: Machine, data: Uint8Array, signature: Uint8Array): void;
+  reportedSpace(report: Request): void;
   /** What another replica promised reached one that may use it. */
   promised(to: Machine, from: ReplicaId, message: MessageOf<"STOPDATA">): void;
   regency(machine: Machine, installed: { regency: number; leader: ReplicaId }): void;
@@ -610,6 +613,7 @@ export class Machine {
       if (input.type === "message" && input.message.type === "STOPDATA") {
         watcher.promised(this, input.from, input.message);
       }
+      if (input.type === "request" && spaceReportIn(input.request) !== null) watcher.reportedSpace(input.request);
       const effects = step(input);
       watcher.effects(this, effects);
       return effects;

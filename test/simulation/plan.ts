@@ -2,6 +2,7 @@
  * What one seed stands for: sizes, tunables, workload, and the swarm of faults, each kind enabled or not and with a rate
  * of its own. Runs in which few kinds are enabled find what a mix of everything hides.
  */
+
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 import { leastPeriod } from "../../server/archive/checkpoints.ts";
 import type { ConsensusOptions } from "../../server/consensus/state/contract.ts";
@@ -15,6 +16,7 @@ import { CALM, type Profile } from "./network.ts";
 import { type ProofsPlan, withProofs } from "./proofs/plan.ts";
 import { type Random, seeded } from "./random.ts";
 import { RELEASE_CONSENSUS, RELEASE_PERIODS } from "./release.ts";
+import { drawShortages, type ShortagesPlan } from "./shortages.ts";
 
 /** One more in this list would change what every kept seed stands for. */
 const OF_ODD_PLANS = [
@@ -100,6 +102,7 @@ export interface Plan {
   readonly steps?: StepsPlan;
   /** Do administrators move the leader? */
   readonly moves?: MovesPlan;
+  readonly shortages?: ShortagesPlan | null;
   /** Does one client lie as well? */
   readonly mallory: boolean;
   /** Do clients come that prove their requests to some replicas only, each under a new identity? */
@@ -144,10 +147,11 @@ export function drawPlan(seed: number): Plan {
   const random = seeded(seed ^ RELEASE_SALT);
   const odd = drawOddPlan(seed);
   const plan = withClientTrouble(random.chance(RELEASED_SHARE) ? asReleased(odd, random) : odd, random);
-  const drawn = withMoves(
+  const troubled = withMoves(
     withProofs(withSteps(withLeaseTrouble(withPreviousLevel(plan, seed), seed), seed), seed),
     seed,
   );
+  const drawn = { ...troubled, shortages: drawShortages(seed) };
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
     ? drawn

@@ -2,6 +2,7 @@
  * One seed from its plan to its report: a safety phase under faults, then a liveness phase in a healed world, in which
  * every client must finish and all live correct replicas must come to stand at the same instance with the same state.
  */
+
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";
 import { type ExecutorOptions, foundingOf } from "../../server/service/executor.ts";
@@ -29,6 +30,7 @@ import { MIRRORED } from "./proofs/plan.ts";
 import { Reconfigurer } from "./reconfigurer.ts";
 import { REGISTRAR_ENDPOINTS, Registrar } from "./registrar.ts";
 import { drawServicePlan, isServiceSeed, judgeService, kindsOfService, serviceWorld } from "./service/judge.ts";
+import { Shortages } from "./shortages.ts";
 import { STRANGERS_AT_ONCE, Strangers } from "./strangers.ts";
 import { SEEDS_BY, WITH_NOTES } from "./totals.ts";
 import { Upgrader } from "./upgrader.ts";
@@ -193,6 +195,7 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
     `settings: ${settings}, ${liars}`,
     ...(plan.steps ? [`approved steps: ${plan.released ? "from the start" : "across the upgrades"}`] : []),
     ...(plan.distances ? ["delays: long and uneven"] : []),
+    ...(plan.shortages ? ["space: low at some replicas"] : []),
     ...(plan.moves ? ["leader: moved by administrators"] : []),
     ...(plan.workload.largeShare ? ["values: large"] : []),
     ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
@@ -233,6 +236,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   const reconfigurer = plan.joining > 0 ? new Reconfigurer(world) : null;
   const steps = plan.steps && new ApprovedSteps(world, { seed: plan.steps.seed, limits: !plan.crowded });
   const moves = plan.moves && new Moves(world, plan.moves);
+  const shortages = plan.shortages && new Shortages(world, plan.shortages);
   world.start();
   if (plan.released) await founding(world, plan);
   mallory?.start();
@@ -244,6 +248,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   reconfigurer?.start();
   steps?.start();
   moves?.start();
+  shortages?.start();
   askers?.start(plan.safetyUs);
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
@@ -266,6 +271,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   reconfigurer?.stop();
   steps?.stop();
   moves?.stop();
+  shortages?.stop();
   // Those who use level 2 wait for it.
   if (plan.released || plan.storeUs === null) upgrader?.stop();
   world.tell((observer) => observer.healed?.({ nowUs: world.nowUs }));

@@ -2,6 +2,7 @@
  * A digest of the replicated state after an instance, kept up entry by entry so that it costs nothing to ask after every
  * one: all entries of the service, and what the client table said about each request of the batch.
  */
+
 import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
@@ -10,6 +11,7 @@ import type {
   ExecutionContext,
   NamedEntries,
   OrderedBatch,
+  Resource,
   Service,
   ServiceState,
 } from "../../server/service/contract.ts";
@@ -144,8 +146,12 @@ export class RootedService implements Service {
     return this.#service.query(command);
   }
 
-  grows(command: Uint8Array): boolean {
-    return this.#service.grows(command);
+  grows(command: Uint8Array, resource?: Resource): boolean {
+    return this.#service.grows(command, resource);
+  }
+
+  revoked(clients: ReadonlySet<Digest>): void {
+    this.#service.revoked(clients);
   }
 
   #changed(key: string, value: Uint8Array | null): void {

@@ -402,6 +402,7 @@ export class World {
       },
       voted: (machine, message) => this.#told((observer) => observer.voted?.({ replica: machine.self, message })),
       signed: (machine, data, signature) => this.#signed(machine, data, signature),
+      reportedSpace: (report) => this.issue(report),
       promised: (_, from, { view, regency }) =>
         this.#told((observer) => observer.promised?.({ replica: from, view, regency })),
       wrote: (machine) => this.onWrote(machine),

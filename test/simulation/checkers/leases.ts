@@ -23,6 +23,12 @@ export class LeasesChecker implements ReplayListener {
   readonly #leases = new Map<string, string>();
   /** Keys that were deleted without a command in this batch, with their leases. */
   #expired: (readonly [key: string, lease: string | undefined])[] = [];
+  /** Those of this batch, each with the leases that had keys at that point. */
+  #revocations: {
+    readonly clients: ReadonlySet<Digest>;
+    readonly commands: number;
+    readonly used: ReadonlySet<string>;
+  }[] = [];
   #nowMs = 0;
   #batchMs = 0;
 
@@ -41,12 +47,31 @@ export class LeasesChecker implements ReplayListener {
     else this.#leases.delete(key);
   }
 
+  revoked(clients: ReadonlySet<Digest>, commands: number): void {
+    this.#revocations.push({ clients, commands, used: new Set(this.#leases.values()) });
+  }
+
+  #endRevoked(commands: number): void {
+    for (const { clients, used } of this.#revocations.filter((revocation) => revocation.commands === commands)) {
+      for (const [lease, owner] of this.#owners) {
+        if (!clients.has(owner) || used.has(lease) || !this.#ends.delete(lease)) continue;
+        this.#times?.revoked(lease);
+        this.#count("store: empty leases ended by a revocation");
+      }
+    }
+  }
+
   batchEnded({ instance, timestampMs, elapsedMs, level = 0, commands }: ReplayedBatch): void {
     this.#level = level;
     this.#times?.batchBegins(instance);
     if (this.#ends.size > 0) this.#nowMs += elapsedMs ?? Math.min(timestampMs - this.#batchMs, STEP_MS_MAX);
     this.#batchMs = timestampMs;
-    for (const executed of commands) this.#executed(executed);
+    for (const [at, executed] of commands.entries()) {
+      this.#endRevoked(at);
+      this.#executed(executed);
+    }
+    this.#endRevoked(commands.length);
+    this.#revocations = [];
     for (const [lease, endMs] of this.#ends) {
       if (endMs > this.#nowMs) continue;
       this.#ends.delete(lease);

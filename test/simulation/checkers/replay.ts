@@ -9,7 +9,7 @@ import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store/store-commands.ts";
-import type { ExecutionContext, Service, ServiceState } from "../../../server/service/contract.ts";
+import type { ExecutionContext, Resource, Service, ServiceState } from "../../../server/service/contract.ts";
 import { Executor, type ExecutorOptions, type Founding, type OrderedReply } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { StoredChange, Version } from "../../../server/service/store/contract.ts";
@@ -22,7 +22,7 @@ const INSTANCES_PER_GROUP = 64;
 /** A service whose every mutation raises a revision, as the key-value store's does. */
 export interface RevisedService extends Service {
   readonly revision: number;
-  grows(command: Uint8Array): boolean;
+  grows(command: Uint8Array, resource?: Resource): boolean;
 }
 
 export interface ReplayOptions {
@@ -103,6 +103,8 @@ export interface ReplayListener {
   ran?(executed: ExecutedCommand, changes: readonly ExecutedChange[]): void;
   /** One change after the other. Those of one transaction have the same revision. */
   changed?(change: ExecutedChange): void;
+  /** From level 7 on: these clients were revoked after so many commands of the batch. */
+  revoked?(clients: ReadonlySet<Digest>, commands: number): void;
   /** After all requests of a batch, and everything that the service did at its end. */
   batchEnded?(batch: ReplayedBatch): void;
   /** For the statements of a batch. */
@@ -209,7 +211,11 @@ export class Replay {
         inner.endBatch?.();
       },
       query: (command) => inner.query(command),
-      grows: (command) => inner.grows(command),
+      grows: (command, resource) => inner.grows(command, resource),
+      revoked: (clients) => {
+        for (const listener of this.#listeners) listener.revoked?.(clients, this.#ran.size);
+        inner.revoked?.(clients);
+      },
       ...(inner.accessRules ? { accessRules: inner.accessRules } : {}),
       get revision(): number {
         return inner.revision;

@@ -16,6 +16,7 @@ import {
   statementDigest,
 } from "../../../protocol/ordering/administration.ts";
 import { decodeGrant, decodeRevocation } from "../../../protocol/ordering/grants.ts";
+import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import {
   decodeStoreCommand,
   decodeStoreResult,
@@ -71,7 +72,8 @@ export class RightsChecker implements ReplayListener {
 
   replayed({ reply, commands }: ReplayedRequest): void {
     const { request, result } = reply;
-    if (request.kind === "administer" && result) this.#administered(request.commands[0] as Uint8Array, result);
+    if (request.kind === "administer" && result && spaceReportIn(request) === null)
+      this.#administered(request.commands[0] as Uint8Array, result);
     for (const command of commands) this.#check(command);
   }
 
