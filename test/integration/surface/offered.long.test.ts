@@ -12,7 +12,9 @@ import { surfaceOf } from "./surface.ts";
 const TIMEOUT_MS = 600_000;
 /** Lines that are there only if something happens by chance, such as an alarm on a busy machine. */
 const BY_CHANCE =
-  /alarms\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\.|scrub\.lastCompletedMs: /;
+  /alarms\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\./;
+/** Lines that appear only after a replica has run for a while. */
+const BY_TIME = /(lastCompletedMs|[rR]oundTripMs): |leaderAdvice|roundTrips\[\]|round_trip_seconds \{/;
 /** A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only POST. */
 const ONLY_REFUSED = new Set(["route etcd GET /v3/maintenance/transfer-leadership"]);
 
@@ -22,7 +24,7 @@ if (process.env.QUORATE_RECORD === "1") {
   test.each(RELEASES)("records what %s offers", { timeout: TIMEOUT_MS }, async (release) => {
     // In ec15e44a, kv bench --limit always fails.
     const lines = await surfaceOf(releasedPrograms(release), release === "ec15e44a" ? ["--limit"] : []);
-    const steady = lines.filter((line) => !BY_CHANCE.test(line));
+    const steady = lines.filter((line) => !BY_CHANCE.test(line) && !BY_TIME.test(line));
     const isContinued = (line: string): boolean =>
       steady.some((other) => [".", ":", "[]"].some((next) => other.startsWith(line + next)));
     writeFileSync(recordOf(release), `${steady.filter((line) => !isContinued(line)).join("\n")}\n`);
