@@ -15,6 +15,7 @@ import { identityOf } from "../simulation/crypto.ts";
 import type { Machine } from "../simulation/machine.ts";
 import { type Random, seeded } from "../simulation/random.ts";
 import { CalmWorld, SECOND_US } from "../simulation/service/calm-world.ts";
+import type { AttackerParts } from "../simulation/world.ts";
 import { Audit } from "./audit.ts";
 import { atBoundaries, encodable } from "./boundaries.ts";
 import { FaultyMember } from "./faulty-member.ts";
@@ -89,13 +90,14 @@ class Run {
       founders: FOUNDERS,
       granted: GRANTED,
     });
-    this.#clients = new RawClients(world, [...FOUNDERS, ...GRANTED]);
+    const faulty = random.pick([0, 0, 1, 3]);
+    this.#clients = new RawClients(world, [...FOUNDERS, ...GRANTED, identityOf(`replica ${faulty}`)]);
     this.#administrator = new Administrator(world);
     this.#audit = new Audit(world);
-    const faulty = random.pick([0, 0, 1, 3]);
     world.corrupt(
       faulty,
-      (parts) => new FaultyMember({ world, clients: this.#clients, request: () => this.#request(), ...parts }),
+      (parts) =>
+        new FaultyMember({ world, clients: this.#clients, request: () => this.#requestOfMember(parts), ...parts }),
     );
     this.#faulty = machines[faulty]?.attacker as FaultyMember;
     this.#correct = machines.filter(({ trusted }) => trusted);
@@ -129,6 +131,13 @@ class Run {
     const at = { level: this.#level, nowMs: Math.floor(this.#user.clock.wallMs()) };
     if (this.#random.chance(0.1)) return this.#inputs.statement(at.nowMs);
     return this.#inputs.request(this.#random.chance(0.25) ? { kind: "unordered", ...at } : at);
+  }
+
+  #requestOfMember({ self, identity }: AttackerParts): Request | null {
+    if (this.#random.chance(0.7)) return this.#request();
+    const { sequence } = this.#audit.replay.executor.spaceReports.of(self);
+    this.#world.trace.counts.set("fuzz: executed space reports", sequence);
+    return this.#inputs.spaceReport(identity, sequence);
   }
 
   #send(): void {

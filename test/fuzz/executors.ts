@@ -62,7 +62,12 @@ function run(seed: number): number {
     if (instance <= level)
       return [inputs.signed({ type: "upgrade", body: encodeUpgrade(instance), ...inputs.times(nowMs) })];
     if (random.chance(0.05)) return [inputs.reconfiguration(steady.view, { instance, nowMs })];
-    const one = () => (random.chance(0.1) ? inputs.statement(nowMs) : inputs.request({ level, nowMs }));
+    const one = (): Request | null => {
+      if (random.chance(0.1)) return inputs.statement(nowMs);
+      if (random.chance(0.95)) return inputs.request({ level, nowMs });
+      const id = random.below(VIEW.n);
+      return inputs.spaceReport(identityOf(`member ${id}`), steady.executor.spaceReports.of(id).sequence);
+    };
     return Array.from({ length: random.below(6) }, one);
   };
 

@@ -24,6 +24,7 @@ import {
   type RequestFields,
 } from "../../protocol/ordering/request.ts";
 import { encodeClientEncryption, encodeClientLimit, encodeRetention } from "../../protocol/ordering/settings.ts";
+import { encodeSpaceReport, LOW_DISK, LOW_MEMORY } from "../../protocol/ordering/space-report.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { encodeSign } from "../../protocol/proofs/sign.ts";
 import { decodeStoreCommand, encodeStoreCommand, type StoreCommand } from "../../protocol/store/store-commands.ts";
@@ -64,11 +65,19 @@ export class Inputs {
     const { crypto, founders, granted } = this.#senders;
     const client = clientIdOf(crypto, random.pick([...founders, ...founders, ...granted]));
     const known = random.chance(0.85) ? this.#sessions.get(client) : undefined;
-    const own = known ?? { session: at.nowMs * 1000 + random.below(1000), sequence: 0 };
+    // Some sessions count up to a boundary.
+    const first = random.chance(0.3) ? Math.max(0, boundaryNumber(random) - 1 - random.below(2)) : 0;
+    const own = known ?? { session: at.nowMs * 1000 + random.below(1000), sequence: first };
     this.#sessions.set(client, own);
     const usual = { session: own.session, sequence: ++own.sequence, deadlineMs: 0 };
+    if (own.sequence >= Number.MAX_SAFE_INTEGER) this.#sessions.delete(client);
     const fields = atBoundaries(random, usual, SHARE / 2);
-    const ackedBelow = random.pick([0, fields.sequence, Math.min(fields.sequence, boundaryNumber(random))]);
+    const ackedBelow = random.pick([
+      0,
+      fields.sequence,
+      fields.sequence,
+      Math.min(fields.sequence, boundaryNumber(random)),
+    ]);
     const options = { client, ackedBelow, ...fields };
     if (!at.kind && random.chance(0.1)) {
       const target = atBoundaries(random, { ...own, sequence: random.below(9) }, 0.4);
@@ -112,6 +121,31 @@ export class Inputs {
     const body = (): Uint8Array =>
       random.chance(SHARE) && type !== "upgrade" ? withBoundaryInside(random, bodies[type]()) : bodies[type]();
     return encodable(() => this.signed({ type, body: body(), ...atBoundaries(random, this.times(nowMs), SHARE) }));
+  }
+
+  /** `reported` is the sequence of the member's last executed report. */
+  spaceReport(member: Identity, reported: number): Request | null {
+    const random = this.#random;
+    const { crypto, cluster } = this.#senders;
+    const usual = {
+      sequence: reported + 1,
+      shortage: random.pick([0, 0, LOW_DISK, LOW_MEMORY, LOW_DISK | LOW_MEMORY]),
+    };
+    return encodable(() => {
+      const bytes = encodeSpaceReport({
+        cluster,
+        client: clientIdOf(crypto, member),
+        ...atBoundaries(random, usual, SHARE),
+      });
+      const report = decodeRequest(crypto, bytes);
+      const { session, ackedBelow, deadlineMs } = report;
+      const kind = random.chance(SHARE) ? "ordered" : report.kind;
+      return this.#encoded({
+        ...report,
+        kind,
+        ...atBoundaries(random, { session, ackedBelow, deadlineMs }, SHARE / 2),
+      });
+    });
   }
 
   reconfiguration(view: View, at: { instance: number; nowMs: number }): Request | null {
