@@ -43,7 +43,8 @@ import { watchCommand } from "./commands/watch.ts";
 import { refuseLostBytes } from "./input/exact-arguments.ts";
 import { addGlobalOptions, helpTail, takeEnvironment } from "./input/globals.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
-import type { Io } from "./terminal/io.ts";
+import { type Io, writeErr } from "./terminal/io.ts";
+import { oneLine } from "./terminal/text.ts";
 
 const EXIT_CODES = `Exit codes:
   0  ok
@@ -55,8 +56,13 @@ const EXIT_CODES = `Exit codes:
 
 Global options may stand before or after the verb.`;
 
+/** They print JSON, or only their own keys, commands and addresses to copy. */
+const VERBATIM_VERBS = ["export", "dump", "init", "ui", "id", "client-key", "admin-key", "completion"];
+
 /** A command that has printed its output calls `end` to set another exit code than 0. */
-export function buildProgram(io: Io, end: (code: number) => void): Command {
+export function buildProgram(streams: Io, end: (code: number) => void): Command {
+  let verbatim = false;
+  const io: Io = { ...streams, isVerbatim: () => verbatim };
   const program = new Command("kv")
     .description("Quorate: a replicated key-value store that tolerates lying replicas")
     .version(versionText(BUILD), "--version", "print the version and, after a +, the commit")
@@ -72,6 +78,7 @@ export function buildProgram(io: Io, end: (code: number) => void): Command {
   addGlobalOptions(program);
   program.hook("preAction", (_, command) => {
     takeEnvironment(program, io);
+    verbatim = program.opts().output === "json" || VERBATIM_VERBS.includes(command.name());
     setSecure(program.opts().secure === true);
     refuseLostBytes(command);
   });
@@ -134,9 +141,10 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
     return exitCode;
   } catch (error) {
     const ending = endingOf(error, verbIn(program, argv));
-    if (ending.line !== "") io.stderr.write(`${ending.line}\n`);
-    if (!io.network) for (const line of await alarmsBehind(error, program.opts())) io.stderr.write(`kv: ${line}\n`);
-    if (ending.exitCode === EXIT.DEFECT && io.env.KV_DEBUG) io.stderr.write(`${(error as Error).stack}\n`);
+    if (ending.line !== "") writeErr(io, `${ending.line}\n`);
+    if (!io.network)
+      for (const line of await alarmsBehind(error, program.opts())) writeErr(io, `kv: ${oneLine(line)}\n`);
+    if (ending.exitCode === EXIT.DEFECT && io.env.KV_DEBUG) writeErr(io, `${(error as Error).stack}\n`);
     return ending.exitCode;
   }
 }

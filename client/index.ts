@@ -37,7 +37,7 @@ export {
   type GovernanceConnectOptions,
   newIdentity,
 } from "./connect.ts";
-export type { Description } from "./governance/describe.ts";
+export type { Description, RightsWords } from "./governance/describe.ts";
 export type { Governance } from "./governance/governance.ts";
 export type { ChangeLog, LoggedChange } from "./governance/logged-change.ts";
 export type { PartyShare } from "./governance/parties.ts";

@@ -27,8 +27,8 @@ import { AdminClient } from "../snapshot/admin-client.ts";
 import { saveSnapshot } from "../snapshot/save.ts";
 import { usageError } from "../terminal/exit.ts";
 import { interruptible, wasInterrupted, whenAsked } from "../terminal/interrupt.ts";
-import type { Io } from "../terminal/io.ts";
-import { terminalText } from "../terminal/text.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
+import { oneLine } from "../terminal/text.ts";
 import { type FollowEvent, type FollowedCluster, Follower, otherHistory } from "./follower.ts";
 import { refuseCrashMode } from "./opened.ts";
 
@@ -50,9 +50,9 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
   refuseCrashMode(choice.file);
   const identity = await readIdentityFile(chooseIdentity(globals, choice));
   const waitMs = globals.timeout ?? WAIT_MS;
-  const warn = (text: string): void => void io.stderr.write(`kv: ${terminalText(text)}\n`);
+  const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
   const show = (shown: Shown): void => {
-    io.stdout.write(`${format === "json" ? JSON.stringify(shown) : terminalText(lineOf(directory, shown))}\n`);
+    io.stdout.write(`${format === "json" ? JSON.stringify(shown) : oneLine(lineOf(directory, shown))}\n`);
   };
   const archive = await ArchiveWriter.open({ crypto, directory, clusterFile: choice.file, onRemark: warn });
   const place = () => ({ instance: archive.last.instance, digest: hex(archive.last.digest) });

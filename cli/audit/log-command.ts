@@ -9,8 +9,8 @@ import { type Archive, viewsOf } from "../../server/audit/walk.ts";
 import type { Globals } from "../input/globals.ts";
 import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
-import { printableText, terminalText, timeText } from "../terminal/text.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { oneLine, printableText, timeText } from "../terminal/text.ts";
 import { openArchive, visit } from "./opened.ts";
 
 /** All bounds are included. */
@@ -36,7 +36,7 @@ interface Who {
 export async function printLog(io: Io, globals: Globals, request: LogRequest): Promise<ExitCode> {
   const archive = await openArchive(globals, request.directory);
   const { sinceMs, untilMs, fromRevision, toRevision } = request;
-  const warn = (text: string): void => void io.stderr.write(`kv: ${terminalText(text)}\n`);
+  const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
   let whole = true;
   let begun = false;
   /** That of the last change. A statement is at this revision. */

@@ -6,8 +6,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import type { Globals } from "../input/globals.ts";
 import { interruptible, type Signals } from "../terminal/interrupt.ts";
-import type { Io } from "../terminal/io.ts";
-import { terminalText } from "../terminal/text.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
+import { oneLine } from "../terminal/text.ts";
 import { type BytesKv, openKv, type SessionOptions } from "./session.ts";
 
 const NO_ANSWER: ReadonlySet<ErrorCode> = new Set(["TIMEOUT", "QUORUM_UNAVAILABLE", "UNKNOWN_OUTCOME", "BUSY"]);
@@ -37,7 +37,7 @@ export function withLastingKv<T>(
   const tell = (reached: boolean, why: string): void => {
     if (reached !== waits) return;
     waits = !reached;
-    io.stderr.write(reached ? "kv: the cluster answers now\n" : `kv: waiting for the cluster: ${terminalText(why)}\n`);
+    writeErr(io, reached ? "kv: the cluster answers now\n" : `kv: waiting for the cluster: ${oneLine(why)}\n`);
   };
   const reach = async (signal: AbortSignal): Promise<BytesKv> => {
     for (; ; await pause(AGAIN_MS)) {

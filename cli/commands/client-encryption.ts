@@ -11,9 +11,9 @@ import { type ClusterChoice, type Globals, helpTail } from "../input/globals.ts"
 import { invocationOf } from "../proposal/connection.ts";
 import { handedOn } from "../proposal/handing-on.ts";
 import { PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { ask } from "../terminal/ask.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
-import { ask } from "../view/change.ts";
 import { statusesOf } from "../view/levels.ts";
 import { plainClientsAmong, plainClientsText } from "../view/plain-clients.ts";
 
@@ -38,9 +38,9 @@ export function encryptionCommand(io: Io): Command {
       const invocation = invocationOf(io, command);
       const { globals, format, cluster } = invocation;
       const required = rule === "required";
-      if (required) io.stderr.write(await concerned(io, globals, cluster));
+      if (required) writeErr(io, await concerned(io, globals, cluster));
       if (await handedOn(invocation, options, () => ({ type: "requireEncryption", required }))) return;
-      if (required && !options.yes) await ask(io);
+      if (required && !options.yes) await ask(io, [encryptionText(required)]);
       await administered({ globals, io, cluster, adminKey: options.adminKey }, (administration) =>
         administration.requireEncryption(required),
       );

@@ -7,7 +7,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { helpTail } from "../input/globals.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
+import { escaped, prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administered, administratorFiles } from "../view/administrators.ts";
 
 interface NamedList extends ClientList {
@@ -69,10 +69,14 @@ function listJson({ open, clients, names }: NamedList): object {
   };
 }
 
+/** A prefix must not pass for two, or for the signs for all keys and for none. */
+function prefixCell(prefix: Uint8Array): string {
+  return printable(prefix).replace(/ |^[*-]$/g, escaped) || "*";
+}
+
 /** Names come last, and only if there are any, so scripts find the other columns in their places. */
 function listTable({ clients, names }: NamedList): string {
-  const shown = (list: ClientRights["read"]): string =>
-    list.length === 0 ? "-" : list.map((prefix) => (prefix.length === 0 ? "*" : printable(prefix))).join(" ");
+  const shown = (list: ClientRights["read"]): string => (list.length === 0 ? "-" : list.map(prefixCell).join(" "));
   const named = clients.some(({ id }) => names.has(id));
   const rows = clients.map(({ id, state, read, write, expiresMs }) => [
     id,

@@ -18,7 +18,7 @@ import { isFree } from "../local/new-directory.ts";
 import { addressesOf, firstTaken } from "../local/ports.ts";
 import { exitText, lastLogMessage, type ReplicaExit, type ReplicaProcess } from "../local/replica-process.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
 import { openDevControl } from "../ui/dev-control.ts";
 import { addClusterOptions, createCluster, type InitOptions, sizesText, toleranceWarning } from "./init.ts";
@@ -84,7 +84,7 @@ async function existingOrNew(options: DevOptions, io: Io, command: Command): Pro
 function refuseOther(io: Io, view: View, { options, command }: { options: DevOptions; command: Command }): void {
   const ports = view.members.map(({ clientPort }) => clientPort);
   if (command.getOptionValueSource("basePort") === "cli" && !ports.includes(options.basePort)) {
-    io.stderr.write(`kv: note: --base-port is only for a new cluster; the cluster in ${options.dir} keeps its ports\n`);
+    writeErr(io, `kv: note: --base-port is only for a new cluster; the cluster in ${options.dir} keeps its ports\n`);
   }
   const asked = options.replicas ?? view.n;
   if (asked !== view.n) {

@@ -16,7 +16,8 @@ import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from 
 import { type Address, addressParser } from "../input/hosts.ts";
 import { usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { oneLine } from "../terminal/text.ts";
 import { administered, administratorsOf } from "../view/administrators.ts";
 
 /** The default of `--timeout`. */
@@ -68,7 +69,7 @@ export function etcdCommand(io: Io): Command {
       const session = { timeoutMs: TIMEOUT_MS };
       const connect = () => openKv(globals, io, session);
       const ask = () => reportsOf(globals);
-      const warn = (text: string): void => void io.stderr.write(`kv: ${text}\n`);
+      const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
       const moveLeader = options.adminKey && (await moverOf(io, globals, options.adminKey));
       await withLastingKv(
         globals,

@@ -12,7 +12,7 @@ import { type ArgumentForm, argumentIn, base64Option, keyArgument, prefixToDelet
 import { parseRevision } from "../input/numbers.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Format, type Io, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { deletedRangeText, deletedText, entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
 import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
@@ -83,7 +83,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
       const entry = await (usesMirrors(options) ? fromMirrors() : withKv(globals, io, read, { consistency }));
       if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps });
       if (globals.output === "json") await writeOut(io, "null\n");
-      io.stderr.write(`kv: not found: ${printable(keyBytes)}\n`);
+      writeErr(io, `kv: not found: ${printable(keyBytes)}\n`);
       end(EXIT.NOT_FOUND);
     });
 }
@@ -139,7 +139,7 @@ export function deleteCommand(io: Io, end: (code: ExitCode) => void): Command {
           async report(outcome) {
             await writeOut(io, deletedText(globals.output, { key: keyBytes, ...outcome }));
             if (outcome.deleted) return;
-            io.stderr.write(`kv: not found: ${printable(keyBytes)}\n`);
+            writeErr(io, `kv: not found: ${printable(keyBytes)}\n`);
             end(EXIT.NOT_FOUND);
           },
           done: ({ revision, deleted }) => ({ type: "delete", keys: keyBytes, revision, deleted: Number(deleted) }),
@@ -164,7 +164,7 @@ async function deletePrefix(
       async report(outcome) {
         await writeOut(io, deletedRangeText(globals.output, outcome));
         if (outcome.deleted > 0) return;
-        io.stderr.write(`kv: not found: no key begins with ${printable(prefix)}\n`);
+        writeErr(io, `kv: not found: no key begins with ${printable(prefix)}\n`);
         end(EXIT.NOT_FOUND);
       },
       done: ({ revision, deleted }) => ({ type: "delete", keys: { prefix }, revision, deleted }),

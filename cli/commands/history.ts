@@ -13,7 +13,7 @@ import { integerIn, parseRevision } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";
-import { type Format, type Io, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { STAMP_FIELDS, STAMP_HEADINGS, stampCells } from "../terminal/stamp-text.ts";
 import { printable, tableText } from "../terminal/text.ts";
 import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
@@ -64,7 +64,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
       const list = (kv: BytesKv) => writeVersions(io, format, named(kv, kv.history(keyBytes, how)), { stamps });
       const count = await withKv(globals, io, list, { consistency });
       if (count > 0) return;
-      io.stderr.write(`kv: not found: no version of ${printable(keyBytes)} is kept\n`);
+      writeErr(io, `kv: not found: no version of ${printable(keyBytes)} is kept\n`);
       end(EXIT.NOT_FOUND);
     });
 }

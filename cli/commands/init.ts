@@ -27,7 +27,7 @@ import { programWord, sameCluster } from "../input/pasted.ts";
 import { placeIn } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 
 export interface InitOptions {
   readonly replicas?: number;
@@ -218,7 +218,7 @@ export function initCommand(io: Io): Command {
       } else {
         await writeOut(io, createdText(io, options.dir, sizes));
       }
-      if (f === 0) io.stderr.write(`kv: warning: ${toleranceWarning(sizes)}\n`);
+      if (f === 0) writeErr(io, `kv: warning: ${toleranceWarning(sizes)}\n`);
     });
 }
 
@@ -296,8 +296,8 @@ async function restoreCluster(
   const old = await foundable(io, { file, old: namedCluster(globalsOf(command)) }, accepted);
   const { clusterFile, standing, instance, root, sha256, level } = old.summary;
   const kind = standing === "unproven" ? "an unproven" : "a valid";
-  io.stderr.write(`kv: ${file} is ${kind} snapshot of cluster ${clusterFile.clusterId} at instance ${instance}\n`);
-  io.stderr.write(warningsText(file, old.summary, old.known));
+  writeErr(io, `kv: ${file} is ${kind} snapshot of cluster ${clusterFile.clusterId} at instance ${instance}\n`);
+  writeErr(io, warningsText(file, old.summary, old.known));
   const given = <K extends "clients" | "faultModel">(name: K): InitOptions[K] | undefined =>
     command.getOptionValueSource(name) === "cli" ? options[name] : undefined;
   const { mode, rotation, signedRequests } = options;
@@ -306,7 +306,7 @@ async function restoreCluster(
   const from = { clusterId: clusterFile.clusterId, root: hex(root), instance, snapshot: hex(sha256) };
   const origin = { file, level, origin: { ...from, revisionOffset: ORIGIN_REVISION_OFFSET } } as const;
   const created = await createCluster({ ...options, ...restored.options }, origin);
-  for (const line of restored.lines) io.stderr.write(`kv: ${line}\n`);
+  for (const line of restored.lines) writeErr(io, `kv: ${line}\n`);
   return created;
 }
 

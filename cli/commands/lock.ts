@@ -21,7 +21,7 @@ import { codeOfSignal, environmentOf, getsOwnGroup, newTree, startCommand, words
 import { formatDurationMs, parseDurationMs } from "../terminal/duration.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Signals } from "../terminal/interrupt.ts";
-import type { Io } from "../terminal/io.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
 
 export interface LockTask {
@@ -86,7 +86,7 @@ export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<n
     await lock.release().catch((error: unknown) => {
       if (lock.safeUntil < performance.now()) return;
       const why = printableText(error instanceof Error ? error.message : String(error));
-      io.stderr.write(`kv: the lock stays taken for up to 30 s, because it could not be released: ${why}\n`);
+      writeErr(io, `kv: the lock stays taken for up to 30 s, because it could not be released: ${why}\n`);
     });
   }
 }
@@ -125,7 +125,7 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
   const tree = newTree();
   const safeMs = (): number => lock.safeUntil - performance.now();
   const guard = startGuard(tree, safeMs, ({ message }) =>
-    io.stderr.write(`kv: the command will go on if kv is killed, because no guard could be started: ${message}\n`),
+    writeErr(io, `kv: the command will go on if kv is killed, because no guard could be started: ${message}\n`),
   );
   const passing = passingTo(tree, { ownGroup: getsOwnGroup(io) });
   signals.diverted = passing.pass;
@@ -144,7 +144,7 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
       process.once("exit", () => process.kill(process.pid, "SIGINT"));
     guard.tell();
     const left = await endTree({ ...tree, sparesDaemons: child.exitCode !== null && !lost });
-    if (left.length > 0) io.stderr.write(`kv: these processes of the command could not be ended: ${left.join(", ")}\n`);
+    if (left.length > 0) writeErr(io, `kv: these processes of the command could not be ended: ${left.join(", ")}\n`);
     if (code !== null && !lost) return code;
     throw new CommandExit(
       EXIT.REFUSED,

@@ -14,7 +14,7 @@ import {
   type ProposeOptions,
   withPropose,
 } from "../proposal/options.ts";
-import type { Io } from "../terminal/io.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 import { withWait } from "../view/change.ts";
 
@@ -91,15 +91,15 @@ async function changeParties(io: Io, command: Command, change: ProposedChange): 
   const invocation = invocationOf(io, command);
   const options = command.opts<PartyOptions>();
   const { madeOrProposed } = await import("../proposal/at-once.ts");
-  if (change.type !== "addParty") io.stderr.write(await reading(invocation, options, unnamedClientsText));
+  if (change.type !== "addParty") writeErr(io, await reading(invocation, options, unnamedClientsText));
   await madeOrProposed(invocation, options, change);
 }
 
 /** Nothing tells whose they are, so the party that leaves may hold their keys. */
 async function unnamedClientsText(governance: Governance): Promise<string> {
-  const [names, { clients }] = await Promise.all([governance.names(), governance.clients()]);
-  const unnamed = clients.filter(({ id, state }) => !names.has(id) && (state === "granted" || state === "founding"));
+  const { clientsOf, presentAccess } = await import("../proposal/summary.ts");
+  const unnamed = clientsOf(await presentAccess(governance), null);
   if (unnamed.length === 0) return "";
   const head = "warning: these clients have no name, and keep their rights; revoke those of the party that leaves:\n";
-  return head + unnamed.map(({ id }) => `  ${id}\n`).join("");
+  return head + unnamed.map((id) => `  ${id}\n`).join("");
 }

@@ -6,7 +6,7 @@ import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
 import { forceOption, type ProposeOptions, withoutOption } from "../proposal/options.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 import { withWait } from "../view/change.ts";
 
@@ -84,7 +84,7 @@ function showCommand(io: Io): Command {
       const invocation = invocationOf(io, command);
       const { printStanding, reviewText } = await import("../proposal/text.ts");
       const info = await reading(invocation, options, (governance) => governance.get(id));
-      if (invocation.format !== "json") await writeOut(io, reviewText(info.review, io.stdout));
+      if (invocation.format !== "json") writeReport(io, "stdout", reviewText(info.review));
       await printStanding(invocation, info);
     });
 }
@@ -189,7 +189,9 @@ function logCommand(io: Io): Command {
       const invocation = invocationOf(io, command, ["simple", "table", "json"]);
       const { logOf, logText } = await import("../proposal/log.ts");
       const log = await reading(invocation, options, (governance) => logOf(governance, options.limit));
-      await writeOut(io, logText(log, invocation.format));
+      const text = logText(log, invocation.format);
+      if (invocation.format === "simple") writeReport(io, "stdout", text);
+      else await writeOut(io, text);
     });
 }
 
@@ -223,7 +225,7 @@ function exportCommand(io: Io): Command {
         `on the machine with admin.key and cluster.json, run: kv sign ${shellPath(file)}`,
         `then bring the file back, and run: ${ownCommand(invocation, `proposal import ${shellPath(file)}`)}`,
       ];
-      await writeOut(io, linesText(invocation.format === "json" ? [JSON.stringify({ file, id })] : lines));
+      await writeVerbatim(io, linesText(invocation.format === "json" ? [JSON.stringify({ file, id })] : lines));
     });
 }
 

@@ -10,7 +10,7 @@ import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseExpectation, parseLease, parseRevision } from "../input/numbers.ts";
 import { readValue } from "../input/value-input.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { swappedText, writtenText } from "../terminal/result-text.ts";
 import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
@@ -109,7 +109,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
       await writeOut(io, swappedText(globals.output, { key: keyBytes, ...outcome }));
       if (outcome.swapped) return;
       const now = outcome.revision === 0n ? "is absent" : `is at revision ${outcome.revision}`;
-      io.stderr.write(`kv: not swapped: the key ${now}, expected ${options.expect}\n`);
+      writeErr(io, `kv: not swapped: the key ${now}, expected ${options.expect}\n`);
       end(EXIT.REFUSED);
     });
 }

@@ -11,9 +11,10 @@ import { knownAddresses } from "../cluster/session.ts";
 import { type ClusterChoice, type Globals, helpTail } from "../input/globals.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { forceOption, type ProposeOptions, withoutOption } from "../proposal/options.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { ask } from "../terminal/ask.ts";
+import { type Io, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
-import { ask, handedOnText, withWait } from "../view/change.ts";
+import { handedOnText, withWait } from "../view/change.ts";
 import { orderIn, outdated, writeOrderFile } from "../view/order-file.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
 
@@ -66,18 +67,18 @@ async function signAddresses(
   if (of.list.viewDigest !== view.digest) throw outdated(path);
   const text = `${listText({ chain, list: of.list })}for view ${of.list.view}, number ${of.list.number}\n`;
   if (options.dryRun) return await writeOut(io, text);
-  io.stderr.write(text);
-  if (!options.yes) await ask(io);
+  writeErr(io, text);
+  if (!options.yes) await ask(io, [`set the addresses of the replicas of view ${view.id}, as listed above`]);
   const identities = await administratorsOf(cluster, options.adminKey);
   requireAdministrators(view, identities, { least: 1 });
   const list = countersignedList(nodeCrypto, view, of.list, signersOf(nodeCrypto, identities));
   writeOrderFile(path, view.cluster, { type: "addresses", list });
   if (!isSignedList(nodeCrypto, chain, list, view))
-    return await writeOut(io, handedOnText(path, view, { ...list, io, globals }));
+    return await writeVerbatim(io, handedOnText(path, view, { ...list, io, globals }));
   await putInForce(cluster, chain, list);
   const file = addressesBeside(cluster.path);
   const json = globals.output === "json";
-  await writeOut(
+  await writeVerbatim(
     io,
     json ? `${JSON.stringify({ done: true, file })}\n` : stepsText(file, { chain, list }, { io, globals }),
   );

@@ -20,9 +20,9 @@ import {
 import { deliver, destinationAt } from "../snapshot/destination.ts";
 import type { SavePhase } from "../snapshot/save.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
-import { formatBytes, timeText } from "../terminal/text.ts";
+import { formatBytes, oneLine, timeText } from "../terminal/text.ts";
 
 const SAVE_WAIT_MS = 120_000;
 
@@ -98,7 +98,7 @@ function saveCommand(io: Io): Command {
             onPhase: (phase) => line.draw(() => phaseText(phase)),
             onTrouble(text) {
               line.erase();
-              io.stderr.write(`kv: ${text}\n`);
+              writeErr(io, `kv: ${oneLine(text)}\n`);
             },
           });
         const summary = await deliver(io, destination, save);
@@ -106,8 +106,8 @@ function saveCommand(io: Io): Command {
         const { sizeText, snapshotJson, warningsText } = await import("../snapshot/text.ts");
         const json = `${JSON.stringify(snapshotJson(path, summary, { chain }))}\n`;
         const said = format === "json" ? json : `saved ${path}: ${sizeText(summary)}\n`;
-        io.stderr.write(warningsText(path, summary, null));
-        if (destination.type === "stdout") io.stderr.write(said);
+        writeErr(io, warningsText(path, summary, null));
+        if (destination.type === "stdout") writeErr(io, said);
         else await writeOut(io, said);
       } finally {
         line.erase();
@@ -152,7 +152,7 @@ function verifyCommand(io: Io): Command {
       if (doubt !== null && (options.current || summary.standing === "unproven")) {
         throw new CommandExit(EXIT.REFUSED, doubt);
       }
-      io.stderr.write(text.warningsText(path, summary, known));
+      writeErr(io, text.warningsText(path, summary, known));
     });
 }
 
@@ -214,8 +214,8 @@ function dumpCommand(io: Io): Command {
       await withVerified(io, { file: path, known }, async (snapshot) => {
         const { summary } = snapshot;
         const where = `cluster ${summary.clusterFile.clusterId.slice(0, 8)}, view ${summary.view.id}`;
-        io.stderr.write(`kv: ${path}: ${where}, ${sizeText(summary)}, ${timeText(summary.timestampMs)}\n`);
-        io.stderr.write(warningsText(path, summary, known));
+        writeErr(io, `kv: ${path}: ${where}, ${sizeText(summary)}, ${timeText(summary.timestampMs)}\n`);
+        writeErr(io, warningsText(path, summary, known));
         await writeDump(io, snapshot);
       });
     });

@@ -13,7 +13,7 @@ import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat }
 import { integerIn } from "../input/numbers.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Asker, type Format, type Io, writeOut } from "../terminal/io.ts";
+import { type Asker, type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { sizesOf } from "./init.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
@@ -94,7 +94,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const asking = { timeoutMs, asker, namesIn, needsProposals };
       const first = await look(known, asking);
       const { editedLines } = await import("../cluster/edited-file.ts");
-      for (const line of await editedLines(choice, first.replicas, asking)) io.stderr.write(`kv: ${line}\n`);
+      for (const line of await editedLines(choice, first.replicas, asking)) writeErr(io, `kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
       const file = await newestFile(choice);
       const serves = (): Promise<boolean> => orders(globals, io, choice);
@@ -143,15 +143,15 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
   if (missing === null) return EXIT.OK;
   const answer = `only ${reachable} of ${n} replicas report`;
   if (await serves()) {
-    if (reachable < quorum) io.stderr.write(`kv: the cluster serves, but ${answer}\n`);
+    if (reachable < quorum) writeErr(io, `kv: the cluster serves, but ${answer}\n`);
     return EXIT.OK;
   }
   const refusing = replicas.filter(({ refuses }) => refuses).length;
   if (reachable < quorum && reachable + refusing >= quorum) {
-    io.stderr.write(`kv: cannot tell whether the cluster serves: ${answer}; name a key of it with --identity\n`);
+    writeErr(io, `kv: cannot tell whether the cluster serves: ${answer}; name a key of it with --identity\n`);
     return EXIT.REFUSED;
   }
-  io.stderr.write(`kv: no quorum: ${missing}\n`);
+  writeErr(io, `kv: no quorum: ${missing}\n`);
   return EXIT.UNAVAILABLE;
 }
 

@@ -9,7 +9,7 @@ import { settledWrite } from "../cluster/settled-write.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { LINE_BYTES_MAX, LineError } from "../input/jsonl.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Io, readAll, writeOut } from "../terminal/io.ts";
+import { type Io, readAll, writeErr, writeOut } from "../terminal/io.ts";
 import { txnFrom } from "../txn/parts.ts";
 import { type Committed, committedText } from "../txn/results.ts";
 import { txnFromText } from "../txn/text.ts";
@@ -53,7 +53,7 @@ ${RECEIPT_NOTE}`,
     .action(async (options: ReceiptOption, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json", "table"]);
-      if (io.stdin.isTTY) io.stderr.write("kv: reading the transaction from the terminal; end it with Ctrl-D\n");
+      if (io.stdin.isTTY) writeErr(io, "kv: reading the transaction from the terminal; end it with Ctrl-D\n");
       const input = await readAll(io.stdin, LINE_BYTES_MAX);
       if (!input) throw usageError(`the transaction is longer than ${LINE_BYTES_MAX} bytes; split it`);
       const txn = readTxn(input);
@@ -64,7 +64,7 @@ ${RECEIPT_NOTE}`,
           async report(committed) {
             await writeOut(io, committedText(format, txn, committed));
             if (committed.succeeded) return;
-            io.stderr.write("kv: a condition of the transaction did not hold\n");
+            writeErr(io, "kv: a condition of the transaction did not hold\n");
             end(EXIT.REFUSED);
           },
           done: (committed) => ({ type: "txn", txn, committed, revision: committed.revision }),

@@ -9,7 +9,7 @@ import { followViews } from "../cluster/follow.ts";
 import { chooseCluster, chooseIdentity, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { interruptible, whenAsked } from "../terminal/interrupt.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 
 interface UiOptions {
   readonly port: number;
@@ -52,7 +52,7 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
   try {
     await interruptible(async ({ asked }) => {
       await writeOut(io, `console  ${server.url}\n`);
-      io.stderr.write("kv: Ctrl-C ends it. The address contains a secret token: give it to nobody.\n");
+      writeErr(io, "kv: Ctrl-C ends it. The address contains a secret token: give it to nobody.\n");
       const ended = whenAsked(asked);
       // Not awaited: on some systems the opener runs as long as the browser.
       if (open) void show(io, server.url, ended);
@@ -81,5 +81,5 @@ async function show(io: Io, url: string, ended: Promise<void>): Promise<void> {
     void ended.then(() => rmSync(folder, { recursive: true, force: true }));
     if (await openInBrowser(opener, writeRedirect(folder, url))) return;
   }
-  io.stderr.write("kv: no browser could be started here: open the address yourself\n");
+  writeErr(io, "kv: no browser could be started here: open the address yourself\n");
 }

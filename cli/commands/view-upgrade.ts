@@ -19,10 +19,10 @@ import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
 import { warnOfVoiding } from "../proposal/voiding.ts";
+import { ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, type Network, writeOut } from "../terminal/io.ts";
+import { type Io, type Network, writeErr, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
-import { ask } from "../view/change.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 import { signedTo } from "../view/sign-only.ts";
 
@@ -93,12 +93,12 @@ export function upgradeCommand(io: Io): Command {
       }
       requireEverybody(view, levels, { level: to, without: options.without ?? [] });
       if (options.dryRun) return await writeOut(io, say(false));
-      io.stderr.write(planText({ before, to }, options.without));
+      writeErr(io, planText({ before, to }, options.without));
       const step = { type: "upgrade", body: encodeUpgrade(before + 1) } as const;
       if (signOnly !== undefined && to > before + 1)
         throw usageError("--sign-only raises one level at a time; use --propose");
       if (signOnly === undefined) await warnOfVoiding(invocation, options, () => [step]);
-      if (!options.yes) await ask(io);
+      if (!options.yes) await ask(io, [`raise the level from ${before} to ${to}, which cannot be undone`]);
       if (signOnly !== undefined) return await signedTo(signOnly, { ...options, globals, io }, step);
       await administered({ globals, io, cluster, adminKey: options.adminKey }, async (administration) => {
         for (let level = before + 1; level <= to; level++) {

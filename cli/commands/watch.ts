@@ -18,7 +18,7 @@ import { environmentOf, keyVariable, newTree, startCommand, wordsOf } from "../r
 import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
 import { EXIT, usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
-import { type Io, type OutputStream, writeOut } from "../terminal/io.ts";
+import { type Io, type OutputStream, writeErr, writeOut } from "../terminal/io.ts";
 import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { terminalText } from "../terminal/text.ts";
 import { stampsOption } from "./get.ts";
@@ -122,7 +122,7 @@ export async function handleChanges(
     const handled = await handle(change, asked);
     if (asked.aborted) break;
     if (handled === EXIT.OK) continue;
-    io.stderr.write(`kv: the command ended with exit code ${handled} for a change of revision ${change.revision}\n`);
+    writeErr(io, `kv: the command ended with exit code ${handled} for a change of revision ${change.revision}\n`);
     return handled;
   }
   return EXIT.OK;

@@ -4,7 +4,8 @@
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import type { Io } from "../terminal/io.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
+import { eraseLine } from "../terminal/progress.ts";
 import { NamedKeys } from "./named-keys.ts";
 import type { RecordGroup } from "./records.ts";
 
@@ -36,7 +37,8 @@ export class Arrival {
   }
 
   readonly note = (text: string): void => {
-    this.#io.stderr.write(`${this.#io.stderr.isTTY ? "\r\x1b[K" : ""}kv: ${text}\n`);
+    eraseLine(this.#io);
+    writeErr(this.#io, `kv: ${text}\n`);
   };
 
   /** @throws QuorateError */

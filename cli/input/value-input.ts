@@ -8,7 +8,7 @@ import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, readAll } from "../terminal/io.ts";
+import { type Io, readAll, writeErr } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { argumentBytes } from "./exact-arguments.ts";
 import { type ArgumentForm, argumentIn } from "./keys.ts";
@@ -19,7 +19,7 @@ const MISSING = "VALUE is missing: write a value, '' for an empty value, or - to
 export async function readValue(argument: string | undefined, io: Io, form: ArgumentForm = {}): Promise<Uint8Array> {
   if (argument === undefined && io.sharesStdin()) throw usageError(MISSING);
   if (argument === undefined || argument === "-") {
-    if (io.stdin.isTTY) io.stderr.write("kv: reading the value from the terminal; end it with Ctrl-D\n");
+    if (io.stdin.isTTY) writeErr(io, "kv: reading the value from the terminal; end it with Ctrl-D\n");
     return notTooLarge(await readAll(io.stdin, VALUE_BYTES_MAX), "the value on stdin");
   }
   if (argument.startsWith("@")) return await readValueFile(argumentBytes(argument));

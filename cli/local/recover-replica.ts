@@ -17,7 +17,7 @@ import { recoveryText } from "../cluster/status-text.ts";
 import { type ClusterChoice, chooseCluster, type Globals, namedCluster, requireFormat } from "../input/globals.ts";
 import { programWord } from "../input/pasted.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { printableText } from "../terminal/text.ts";
 import { refuseLocked, type SetAside, setStoresAside, storesIn } from "./set-aside.ts";
@@ -156,7 +156,7 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
 /** With --yes nobody reads a warning in time, so a certain shortage then needs --force. @throws CommandExit */
 function warnOrRefuse(io: Io, { text, certain, remedy }: Shortage, { yes, force }: RecoverOptions): void {
   if (certain && yes && !force) throw new CommandExit(EXIT.UNAVAILABLE, `${text}; ${remedy}, or add --force`);
-  io.stderr.write(`kv: warning: ${text}\n`);
+  writeErr(io, `kv: warning: ${text}\n`);
 }
 
 /** @throws CommandExit unless the user answers yes */
@@ -207,7 +207,7 @@ async function untilVoting(
   } finally {
     line.erase();
   }
-  io.stderr.write(`kv: replica ${admin.id} votes again\n`);
+  writeErr(io, `kv: replica ${admin.id} votes again\n`);
 }
 
 function progressOf(status: ReplicaStatus): string {

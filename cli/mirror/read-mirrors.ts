@@ -11,8 +11,8 @@ import { chooseCluster, type Globals } from "../input/globals.ts";
 import { damagedViewsText } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";
 import { usageError } from "../terminal/exit.ts";
-import type { Io } from "../terminal/io.ts";
-import { terminalText } from "../terminal/text.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
+import { oneLine } from "../terminal/text.ts";
 import type { FromMirrors } from "./read-options.ts";
 
 export async function withMirrors<T>(
@@ -33,8 +33,7 @@ export async function withMirrors<T>(
       minRevision,
       timeoutMs: globals.timeout,
       codec: bytes,
-      onFault: ({ url, code, message }) =>
-        io.stderr.write(`kv: warning: mirror ${url}: ${terminalText(message)} [${code}]\n`),
+      onFault: ({ url, code, message }) => writeErr(io, `kv: warning: mirror ${url}: ${oneLine(message)} [${code}]\n`),
     },
   );
   const before = mirror.views;

@@ -12,8 +12,8 @@ import type { BytesKv } from "../cluster/session.ts";
 import type { Globals } from "../input/globals.ts";
 import type { Address } from "../input/hosts.ts";
 import type { Signals } from "../terminal/interrupt.ts";
-import type { Io } from "../terminal/io.ts";
-import { printable, terminalText } from "../terminal/text.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
+import { oneLine, printable } from "../terminal/text.ts";
 import { clusterSource } from "./cluster-source.ts";
 import { type FollowerOptions, follow } from "./follower.ts";
 import { type Head, MirroredKeys } from "./mirrored-keys.ts";
@@ -49,7 +49,7 @@ export async function runMirror(globals: Globals, io: Io, settings: MirrorSettin
 }
 
 async function listening(address: Address, served: Served, io: Io): Promise<PublicServer> {
-  const onError = (error: unknown): void => void io.stderr.write(`kv: ${terminalText(String(error))}\n`);
+  const onError = (error: unknown): void => writeErr(io, `kv: ${oneLine(String(error))}\n`);
   try {
     return await servePublic({ ...address, answer: (target) => answerOf(served, target), onError });
   } catch (cause) {
@@ -73,7 +73,7 @@ export function reporter(
   return {
     onHead(head) {
       if (!serves) io.stdout.write(`${ready(head)}\n`);
-      else if (served.problem !== null) io.stderr.write(`kv: the mirror is up to date, at revision ${head.revision}\n`);
+      else if (served.problem !== null) writeErr(io, `kv: the mirror is up to date, at revision ${head.revision}\n`);
       serves = true;
       served.problem = null;
     },
@@ -84,7 +84,7 @@ export function reporter(
       const state = serves
         ? `the mirror stays at revision ${served.keys.head?.revision}`
         : "the mirror has no head yet";
-      if (served.problem !== kind) io.stderr.write(`kv: ${state}: ${terminalText(error.message)} [${error.code}]\n`);
+      if (served.problem !== kind) writeErr(io, `kv: ${state}: ${oneLine(error.message)} [${error.code}]\n`);
       served.problem = kind;
     },
   };

@@ -19,7 +19,7 @@ import { refuseUnmirrorable } from "../input/mirrored.ts";
 import { programWord } from "../input/pasted.ts";
 import { foundable } from "../snapshot/foundable.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { tableText } from "../terminal/text.ts";
 import { gatherParties } from "./own-party.ts";
 import { type Refounding, refoundingOf } from "./refounding.ts";
@@ -61,7 +61,7 @@ export async function found(io: Io, globals: Globals, files: readonly string[], 
     ];
     await writeOut(io, `${lines.join("\n")}\n`);
   }
-  for (const warning of warnings) io.stderr.write(`kv: warning: ${warning}\n`);
+  for (const warning of warnings) writeErr(io, `kv: warning: ${warning}\n`);
 }
 
 /** Null without --from-snapshot. */

@@ -14,12 +14,14 @@ import type { Step } from "../../protocol/governance/proposal.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import { askerOf } from "../cluster/admin-port.ts";
 import { networkOf } from "../cluster/network.ts";
-import { type Network, writeOut } from "../terminal/io.ts";
+import { ask } from "../terminal/ask.ts";
+import { type Network, writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import { administrationOf, ask, type Intent, readyFor } from "../view/change.ts";
-import { governed, type Invocation } from "./connection.ts";
+import { administrationOf, type Intent, readyFor } from "../view/change.ts";
+import { governed, type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
-import { linesText, ownCommand } from "./text.ts";
+import { presentAccess, summaryOf } from "./summary.ts";
+import { linesText, ownCommand, printReview } from "./text.ts";
 import { reviewOfSteps } from "./voiding.ts";
 import { proposed } from "./voting.ts";
 
@@ -34,17 +36,18 @@ async function madeAtOnce(invocation: Invocation, options: ProposeOptions, chang
     if (!options.dryRun) requireAdministrators(governance.view, administrators);
     return planned(governance, change);
   });
-  const json = (applied: boolean): string => `${JSON.stringify({ applied, steps: review.steps })}\n`;
-  if (options.dryRun) return await writeOut(io, format === "json" ? json(false) : linesText(stepLines(review)));
-  io.stderr.write(linesText(stepLines(review)));
+  const text = linesText(stepLines(review));
+  if (options.dryRun) return await printReview(invocation, text, { applied: false, steps: review.steps });
+  writeReport(io, "stderr", text);
   requireApprovable(review, options);
-  if (!options.yes && change.type !== "name") await ask(io);
+  if (!options.yes && change.type !== "name")
+    await ask(io, await summaryOf(review, () => reading(invocation, options, presentAccess)));
   const network = await networkOf(io, askerOf(cluster.file.clusterId, administrators[0]));
   const administration = await administrationOf({ globals, cluster, network, options, administrators, partial: false });
   try {
     for (const [index, step] of steps.entries()) {
       await make(step, { invocation, administration, network, options }).catch((error: unknown) => {
-        if (index > 1) io.stderr.write(`kv: the steps before step ${index + 1} are done\n`);
+        if (index > 1) writeErr(io, `kv: the steps before step ${index + 1} are done\n`);
         throw error;
       });
     }
@@ -53,7 +56,9 @@ async function madeAtOnce(invocation: Invocation, options: ProposeOptions, chang
   }
   await writeOut(
     io,
-    format === "json" ? json(true) : `the change is made; see: ${ownCommand(invocation, "proposal log")}\n`,
+    format === "json"
+      ? `${JSON.stringify({ applied: true, steps: review.steps })}\n`
+      : `the change is made; see: ${ownCommand(invocation, "proposal log")}\n`,
   );
 }
 

@@ -16,13 +16,14 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import { knownChain } from "../cluster/session.ts";
+import { APPROVE, ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
-import { writeOut } from "../terminal/io.ts";
+import { writeReport, writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import { ask } from "../view/change.ts";
 import type { Invocation } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
-import { linesText, reviewText, summaryText } from "./text.ts";
+import { summaryLines } from "./summary.ts";
+import { linesText, printReview, reviewText } from "./text.ts";
 
 /** Reads one byte more than a file with signatures may have. @throws QuorateError CONFIG_MISSING */
 export async function signedFileBytes(path: string): Promise<Uint8Array> {
@@ -76,17 +77,12 @@ export async function signProposalFile(
   const { io, format, cluster } = invocation;
   const read = await reviewedFile(invocation, path, bytes);
   const { review } = read;
-  const text =
-    reviewText(review, options.dryRun ? io.stdout : io.stderr) +
-    linesText([UNPROVEN, ...(review.raisesLevelTo === null ? [] : [UNCHECKED])]);
-  if (options.dryRun) return await writeOut(io, format === "json" ? `${JSON.stringify({ review })}\n` : text);
-  io.stderr.write(text);
+  const text = reviewText(review) + linesText([UNPROVEN, ...(review.raisesLevelTo === null ? [] : [UNCHECKED])]);
+  if (options.dryRun) return await printReview(invocation, text, { review });
+  writeReport(io, "stderr", text);
   requireApprovable(review, options);
   const administrators = await administratorsOf(cluster, options.adminKey);
-  if (!options.yes) {
-    io.stderr.write(summaryText(review, null, io.stderr));
-    await ask(io, "approve this? An approval cannot be taken back.");
-  }
+  if (!options.yes) await ask(io, summaryLines(review, null), { question: APPROVE });
   const file = administrators.reduce(
     (signed, administrator) => withApproval(nodeCrypto, signed, { administrator, nowMs: Date.now() }),
     read.file,
@@ -97,7 +93,7 @@ export async function signProposalFile(
     `${path} has ${signatures} of ${needed} approvals`,
     `take it to a machine with a connection, and run: kv proposal import ${shellPath(path)}`,
   ];
-  await writeOut(
+  await writeVerbatim(
     io,
     linesText(format === "json" ? [JSON.stringify({ file: path, signatures, needed, id: file.id })] : lines),
   );

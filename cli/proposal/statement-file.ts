@@ -10,14 +10,16 @@ import { awaitsReady, decodeInvitation, decodeReconfiguration } from "../../prot
 import { encodeSignedStatement, type SignedStatement } from "../../protocol/ordering/administration.ts";
 import { askerOf } from "../cluster/admin-port.ts";
 import { networkOf } from "../cluster/network.ts";
-import { type Network, writeOut } from "../terminal/io.ts";
+import { ask } from "../terminal/ask.ts";
+import { type Network, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import { administrationOf, ask, handedOnText, type Intent, readyFor } from "../view/change.ts";
+import { administrationOf, handedOnText, type Intent, readyFor } from "../view/change.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 import { outdated, writeOrderFile } from "../view/order-file.ts";
-import type { Invocation } from "./connection.ts";
+import { type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
-import { linesText } from "./text.ts";
+import { presentAccess, summaryOf } from "./summary.ts";
+import { linesText, printReview } from "./text.ts";
 import { contextIfTold, reviewOfSteps } from "./voiding.ts";
 
 interface Signing {
@@ -46,9 +48,9 @@ export async function signStatementFile(
       validityText(review),
       ...warnings.map((warning) => `warning: ${warning.text}`),
     ]);
-    const json = `${JSON.stringify({ done: false, number, notAfterMs, change: steps[0], warnings })}\n`;
-    if (options.dryRun) return await writeOut(io, format === "json" ? json : text);
-    io.stderr.write(text);
+    const json = { done: false, number, notAfterMs, change: steps[0], warnings };
+    if (options.dryRun) return await printReview(invocation, text, json);
+    writeReport(io, "stderr", text);
     if (level !== null) {
       const reached = reachedView(known);
       requireEverybody(reached, await levelsOf(network, reached, globals.timeout), {
@@ -56,11 +58,11 @@ export async function signStatementFile(
         without: options.without ?? [],
       });
     }
-    if (!options.yes) await ask(io);
+    if (!options.yes) await ask(io, await summaryOf(review, () => reading(invocation, options, presentAccess)));
     const signed = administration.countersigned(statement);
     writeOrderFile(path, view.cluster, { type: "statement", signed });
     if (signed.signatures.length < view.administratorThreshold) {
-      return await writeOut(io, handedOnText(path, view, { ...signed, io, globals }));
+      return await writeVerbatim(io, handedOnText(path, view, { ...signed, io, globals }));
     }
     const said = signed.type === "invite" ? await invite(signing, signed) : await administration.order(signed);
     await writeOut(io, `${format === "json" ? JSON.stringify({ done: true }) : (said ?? "done")}\n`);

@@ -2,57 +2,87 @@
  * The effect of a proposal, for the lines directly above the question. A proposer can make the review as long as it likes,
  * but not the summary, which counts whatever it leaves out.
  */
-import type { ClientList } from "../../client/admin/administration.ts";
-import { quotedBytes, timeText } from "../../client/base/text.ts";
-import type { Description } from "../../client/governance/describe.ts";
+import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
+import { type Description, type RightsWords, rightsWords } from "../../client/governance/describe.ts";
+import type { Governance } from "../../client/governance/governance.ts";
+import { partyOfKey } from "../../client/governance/parties.ts";
 import type { Review } from "../../client/governance/review.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 
 const STEPS_MAX = 3;
 /** In characters, for the prefixes of one right. */
 const PREFIXES_LENGTH_MAX = 60;
 
-export function changesRights({ type }: Description): boolean {
-  return type === "grant" || type === "revoke";
+export interface PresentAccess extends ClientList {
+  readonly names: ReadonlyMap<string, string>;
 }
 
-/** `clients` is null if the present rights are not known. */
-export function summaryLines({ title, steps }: Review, clients: ClientList | null): string[] {
-  const changes = [...steps.entries()].filter(([, step]) => changesRights(step) && step.fault === null);
+type Access = NonNullable<Description["access"]>;
+
+export async function presentAccess(governance: Governance): Promise<PresentAccess> {
+  const [list, names] = await Promise.all([governance.clients(), governance.names()]);
+  return { ...list, names };
+}
+
+/** The present rights are not signed, so an approval does not depend on reading them. */
+export async function summaryOf(review: Review, read: () => Promise<PresentAccess>): Promise<string[]> {
+  const unknown = (error: unknown): null => {
+    if (error instanceof QuorateError) return null;
+    throw error;
+  };
+  return summaryLines(review, review.steps.some(({ access }) => access) ? await read().catch(unknown) : null);
+}
+
+/** `present` is null if it is not known. Grants come first, so that none can hide behind revocations. */
+export function summaryLines({ title, steps, warnings, risks }: Review, present: PresentAccess | null): string[] {
+  const changes = steps
+    .flatMap(({ access, ...step }, index) => (access ? [{ access, index, ...step }] : []))
+    .sort((a, b) => Number(b.type === "grant") - Number(a.type === "grant"));
   const hidden = changes.length - STEPS_MAX;
+  const findings = warnings.length + risks.length;
   return [
-    `summary: ${title}`,
+    title,
     ...changes
       .slice(0, STEPS_MAX)
-      .flatMap(([index, step]) => [
-        ...(steps.length > 1 ? [`  step ${index + 1}: ${step.title}`] : []),
-        `  before: ${rightsBefore(valuesOf(step, "client")[0], clients)}`,
-        `  after:  ${rightsAfter(step)}`,
+      .flatMap((step) => [
+        ...(steps.length > 1 ? [`  step ${step.index + 1}: ${step.title}`] : []),
+        `  before: ${rightsBefore(step.access, present)}`,
+        `  after:  ${rightsAfter(step.access, present)}`,
       ]),
     ...(hidden > 0 ? [`  NOT SHOWN: ${hidden} more of the steps that change rights; read them above`] : []),
+    ...(findings > 0 ? [`  read the ${findings === 1 ? "warning" : `${findings} warnings`} above`] : []),
   ];
 }
 
-function valuesOf({ fields }: Description, label: string): string[] {
-  return fields.filter((field) => field.label === label).map(({ value }) => value);
+function hasRights({ state }: ClientRights): boolean {
+  return state === "granted" || state === "founding";
 }
 
-function rightsBefore(id: string | undefined, list: ClientList | null): string {
-  if (list === null) return "not known here";
-  if (list.open) return "all rights, like every client of an open cluster";
-  const client = list.clients.find((each) => each.id === id);
-  if (client === undefined || client.state === "revoked" || client.state === "expired") return "no rights";
-  const shown = (prefixes: readonly Uint8Array[]): string[] =>
-    prefixes.map((prefix) => (prefix.length === 0 ? "every key" : quotedBytes(prefix)));
-  return rightsText(shown(client.read), shown(client.write), client.expiresMs ? timeText(client.expiresMs) : "never");
+/** The ids of the party's clients that have rights. Null stands for the clients without a name. */
+export function clientsOf({ clients, names }: PresentAccess, party: string | null): string[] {
+  return clients.filter((client) => hasRights(client) && partyOfKey(names, client.id) === party).map(({ id }) => id);
 }
 
-function rightsAfter(step: Description): string {
-  if (step.type === "revoke") return "no rights";
-  return rightsText(valuesOf(step, "read"), valuesOf(step, "write"), valuesOf(step, "expires").join(""));
+function rightsBefore(access: Access, present: PresentAccess | null): string {
+  if (present === null) return "not known here";
+  if (present.open) return "all rights, like every client of an open cluster";
+  if ("party" in access) {
+    const { length } = clientsOf(present, access.party).filter((id) => id !== access.except);
+    return `${length} ${length === 1 ? "client has" : "clients have"} rights`;
+  }
+  const client = present.clients.find(({ id }) => id === access.client);
+  return rightsText(client && hasRights(client) ? rightsWords(client) : null);
 }
 
-function rightsText(read: readonly string[], write: readonly string[], expires: string): string {
-  return `read ${prefixesText(read)}; write ${prefixesText(write)}; expires ${expires}`;
+function rightsAfter(access: Access, present: PresentAccess | null): string {
+  if ("client" in access) return rightsText(access.rights);
+  const unnamed = present ? clientsOf(present, null).length : 0;
+  return unnamed === 0 ? "no rights" : `no rights; clients without a name (${unnamed}) keep theirs`;
+}
+
+function rightsText(rights: RightsWords | null): string {
+  if (rights === null) return "no rights";
+  return `read ${prefixesText(rights.read)}; write ${prefixesText(rights.write)}; expires ${rights.expires}`;
 }
 
 /** The shortest come first, because they cover the most keys. */
@@ -64,5 +94,5 @@ function prefixesText(prefixes: readonly string[]): string {
   }
   const hidden = prefixes.length - shown.length;
   if (hidden > 0) shown.push(`${hidden} ${hidden === 1 ? "prefix" : "prefixes"} NOT SHOWN`);
-  return shown.join(", ") || "nothing";
+  return shown.join(", ");
 }

@@ -1,24 +1,24 @@
 /** Proposals for people, and what the user or the other parties do next. */
 
-import type { ClientList } from "../../client/admin/administration.ts";
 import { isOpen } from "../../client/governance/progress.ts";
 import type { ProposalInfo, Voter } from "../../client/governance/proposal-info.ts";
 import { type Review, reviewLines } from "../../client/governance/review.ts";
 import { SHORT_ID_DIGITS } from "../../client/governance/rivals.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
-import { type OutputStream, writeOut } from "../terminal/io.ts";
-import { folded, printableText, tableText, timeText } from "../terminal/text.ts";
+import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
+import { printableText, tableText, timeText } from "../terminal/text.ts";
 import type { Invocation } from "./connection.ts";
-import { summaryLines } from "./summary.ts";
 
 export const linesText = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
 
-export const reviewText = (review: Review, stream: OutputStream): string =>
-  folded(linesText(reviewLines(review)), stream);
+export const reviewText = (review: Review): string => linesText(reviewLines(review));
 
-export const summaryText = (review: Review, clients: ClientList | null, stream: OutputStream): string =>
-  folded(linesText(summaryLines(review, clients)), stream);
+/** The result of `--dry-run`. */
+export async function printReview({ io, format }: Invocation, text: string, json: object): Promise<void> {
+  if (format === "json") await writeOut(io, `${JSON.stringify(json)}\n`);
+  else writeReport(io, "stdout", text);
+}
 
 /** A command that this user can paste. */
 export function ownCommand({ io, globals }: Invocation, words: string): string {
@@ -66,8 +66,9 @@ export function nextLines(invocation: Invocation, info: ProposalInfo): string[] 
 
 export async function printStanding(invocation: Invocation, info: ProposalInfo): Promise<void> {
   const { io, format } = invocation;
-  const lines = format === "json" ? [JSON.stringify(info)] : [...standingLines(info), ...nextLines(invocation, info)];
-  await writeOut(io, linesText(lines));
+  if (format === "json") return await writeOut(io, `${JSON.stringify(info)}\n`);
+  await writeOut(io, linesText(standingLines(info)));
+  await writeVerbatim(io, linesText(nextLines(invocation, info)));
 }
 
 /** `all` has every known proposal, for short ids that are different. */

@@ -5,6 +5,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { knownView } from "../cluster/session.ts";
+import { writeErr } from "../terminal/io.ts";
 import { type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
 
@@ -15,7 +16,7 @@ export async function contextIfTold(invocation: Invocation, options: ProposeOpti
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (error.code === "QUORUM_UNAVAILABLE") {
-      invocation.io.stderr.write("warning: too few replicas tell the names and the pending proposals\n");
+      writeErr(invocation.io, "warning: too few replicas tell the names and the pending proposals\n");
     }
     return null;
   }
@@ -43,5 +44,5 @@ export async function warnOfVoiding(
   if (context === null) return;
   const { warnings } = await reviewOfSteps(await stepsIn(context.chain.newest), context);
   const voided = warnings.filter(({ code }) => ["VOIDS", "UNDONE_BY", "COMPLETES"].includes(code));
-  for (const { text } of voided) invocation.io.stderr.write(`warning: ${text}\n`);
+  for (const { text } of voided) writeErr(invocation.io, `warning: ${text}\n`);
 }

@@ -15,16 +15,16 @@ import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { askerOf } from "../cluster/admin-port.ts";
 import { networkOf } from "../cluster/network.ts";
+import { APPROVE, ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
-import { writeOut } from "../terminal/io.ts";
+import { writeErr, writeReport } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import { ask } from "../view/change.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 import { governed, type Invocation } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
-import { changesRights } from "./summary.ts";
-import { ownCommand, printStanding, reviewText, shortId, summaryText } from "./text.ts";
+import { presentAccess, summaryOf } from "./summary.ts";
+import { ownCommand, printReview, printStanding, reviewText, shortId } from "./text.ts";
 
 /** A connection, and the key that it was opened with. */
 export interface Voting {
@@ -43,22 +43,23 @@ export async function proposed(
   options: ProposeOptions,
   changeIn: (view: View) => ProposedChange,
 ): Promise<void> {
-  const { io, format } = invocation;
+  const { io } = invocation;
   const [identity, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
   await governed(invocation, identity, async (governance) => {
     const voting = { invocation, governance, identity, options };
     const confirm = async (review: Review): Promise<void> => {
       await requireReleases(voting, review);
       if (options.dryRun) {
-        await writeOut(io, format === "json" ? `${JSON.stringify({ review })}\n` : reviewText(review, io.stdout));
+        await printReview(invocation, reviewText(review), { review });
         throw new OnlyShown();
       }
-      io.stderr.write(reviewText(review, io.stderr));
+      writeReport(io, "stderr", reviewText(review));
       const decides = governance.view.administratorThreshold <= 1 + others.length;
       const grave = review.steps.some(({ type }) => ["reconfigure", "upgrade", "encryption"].includes(type));
       if (!options.yes && (io.stdin.isTTY || (decides && grave))) {
-        await summarize(voting, review);
-        await ask(io, "propose and approve this?");
+        await ask(io, await summaryOf(review, () => presentAccess(governance)), {
+          question: "propose and approve this?",
+        });
       }
     };
     const { note, validFor: validMs, dropOldClients, force } = options;
@@ -84,29 +85,17 @@ export async function approved(invocation: Invocation, id: string, options: Prop
     const found = await governance.get(id);
     if (found.state === "done") return await printStanding(invocation, found);
     if (!isOpen(found)) throw closed(found);
-    io.stderr.write(reviewText(found.review, io.stderr));
+    writeReport(io, "stderr", reviewText(found.review));
     requireApprovable(found.review, options);
     await requireReleases(voting, found.review);
-    if (!options.yes) await summarize(voting, found.review);
-    if (!options.yes && !io.stdin.isTTY) {
-      const command = ownCommand(invocation, `proposal approve ${found.id} --yes`);
-      throw usageError(`there is no terminal on which to ask you; to approve, run: ${command}`);
-    }
     // Not in `confirm`, which the SDK skips if the first key has approved already.
-    if (!options.yes) await ask(io, "approve this? An approval cannot be taken back.");
+    if (!options.yes) {
+      const otherwise = `to approve, run: ${ownCommand(invocation, `proposal approve ${found.id} --yes`)}`;
+      await ask(io, await summaryOf(found.review, () => presentAccess(governance)), { question: APPROVE, otherwise });
+    }
     const info = await governance.approve(found.id, { force: options.force, finish: false });
     await concluded(voting, await approvedBy(others, voting, info));
   });
-}
-
-/** The present rights are not signed, so an approval does not depend on reading them. */
-async function summarize({ invocation: { io }, governance }: Voting, review: Review): Promise<void> {
-  const unknown = (error: unknown): null => {
-    if (error instanceof QuorateError) return null;
-    throw error;
-  };
-  const clients = review.steps.some(changesRights) ? await governance.clients().catch(unknown) : null;
-  io.stderr.write(summaryText(review, clients, io.stderr));
 }
 
 /** Further keys of the same user, who has seen the review. */
@@ -123,7 +112,7 @@ async function approvedBy(keys: readonly Identity[], voting: Voting, first: Prop
 export async function concluded(voting: Voting, info: ProposalInfo): Promise<void> {
   const { approvals, needed } = info;
   if (!isOpen(info) || approvals.length < needed) return await printStanding(voting.invocation, info);
-  voting.invocation.io.stderr.write(`kv: ${approvals.length} of ${needed} approvals; sending the steps\n`);
+  writeErr(voting.invocation.io, `kv: ${approvals.length} of ${needed} approvals; sending the steps\n`);
   await finished(voting, info.id);
 }
 

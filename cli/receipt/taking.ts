@@ -7,7 +7,7 @@ import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import type { Globals } from "../input/globals.ts";
 import { CommandExit, EXIT, endingOf } from "../terminal/exit.ts";
-import type { Io } from "../terminal/io.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
 import { evidenceFileOf, type ReceiptFile, receiptFileAt, saveText } from "./receipt-file.ts";
 import { type Done, subjectOf } from "./subjects.ts";
 
@@ -36,12 +36,10 @@ async function saved(io: Io, receipt: Receipt, file: ReceiptFile | null): Promis
   const evidence = evidenceFileOf(file);
   try {
     await saveText(evidence, text);
-    io.stderr.write(
-      `${found}; ${evidence.name} proves that to anybody (kv verify), so give it to the administrators\n`,
-    );
+    writeErr(io, `${found}; ${evidence.name} proves that to anybody (kv verify), so give it to the administrators\n`);
     return { receipt, evidence: evidence.name };
   } catch (error) {
-    io.stderr.write(`${found}; the evidence is lost: ${causeOf(error)}\n`);
+    writeErr(io, `${found}; the evidence is lost: ${causeOf(error)}\n`);
     return { receipt, evidence: null };
   }
 }

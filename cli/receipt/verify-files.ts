@@ -12,8 +12,8 @@ import type { ClusterChoice } from "../input/globals.ts";
 import { damagedViewsText, knowledgeLines } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
-import { type Io, readAll, writeOut } from "../terminal/io.ts";
-import { folded, printableText } from "../terminal/text.ts";
+import { type Io, readAll, writeErr, writeOut, writeReport } from "../terminal/io.ts";
+import { printableText } from "../terminal/text.ts";
 import { charterNames, type Names } from "./charter-names.ts";
 import { contradictionJson, jsonPieces, verdictJson } from "./verdict-json.ts";
 import { contradictionRows, rowsText, verdictText } from "./verdict-text.ts";
@@ -33,7 +33,7 @@ const FORMER_KEYS = "it rests on keys that the cluster has given up, and whoever
 export async function verifyFiles(io: Io, { paths, cluster, format, current, evidence }: Verifying): Promise<void> {
   const known = await knownViews(cluster);
   if (known.damaged) throw usageError(damagedViewsText(known));
-  const warn = (text: string): void => void io.stderr.write(`kv: warning: ${text}\n`);
+  const warn = (text: string): void => writeErr(io, `kv: warning: ${text}\n`);
   const names = charterNames(cluster, warn);
   const { genesis } = clusterOf(nodeCrypto, cluster.file);
   const files: Uint8Array[] = [];
@@ -60,7 +60,7 @@ export async function verifyFiles(io: Io, { paths, cluster, format, current, evi
       ["known", ...knowledgeLines(known)],
     ]);
     const blocks = [...blocksOf(shown, { verdicts, contradictions }, names), against];
-    await writeOut(io, folded(blocks.join("\n"), io.stdout));
+    writeReport(io, "stdout", blocks.join("\n"));
   }
   for (const [at, verdict] of verdicts.entries()) if (isFormer(verdict)) warn(`${shown[at]}: ${FORMER_KEYS}`);
   if (evidence !== undefined && judged.evidence !== null) await saveEvidence(evidence, judged.evidence);

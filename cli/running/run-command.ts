@@ -11,7 +11,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { clusterPathOf, type Globals } from "../input/globals.ts";
-import type { Io } from "../terminal/io.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import type { Tree } from "./process-tree.ts";
 
@@ -98,7 +98,7 @@ export function startCommand(
       if (child.pid !== undefined) return;
       const missing = error.code === "ENOENT";
       const why = missing ? "was not found" : `cannot be started (${error.code ?? error.message})`;
-      io.stderr.write(`kv: the command ${printable(Buffer.from(file))} ${why}\n`);
+      writeErr(io, `kv: the command ${printable(Buffer.from(file))} ${why}\n`);
       end(missing ? NOT_FOUND : NOT_STARTED);
     });
     child.on("close", (code, signal) => end(code ?? codeOfSignal(signal ?? "SIGKILL")));

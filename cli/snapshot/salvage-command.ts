@@ -5,7 +5,7 @@ import { dirname, resolve, sep } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { timeText } from "../terminal/text.ts";
 import { type Destination, deliver, destinationAt } from "./destination.ts";
@@ -33,7 +33,7 @@ export async function salvageReplica(io: Io, given: SalvageArguments): Promise<v
     })
     .finally(() => line.erase());
   const said = given.format === "json" ? salvagedJson(given, config, salvaged) : salvagedText(given, config, salvaged);
-  if (destination.type === "stdout") io.stderr.write(said);
+  if (destination.type === "stdout") writeErr(io, said);
   else await writeOut(io, said);
 }
 

@@ -7,7 +7,7 @@ import { ASK_OUTCOME } from "../../client/base/errors.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { hasSecretKey } from "../../protocol/config/file-text.ts";
 import { rightWord } from "./habits.ts";
-import { terminalText } from "./text.ts";
+import { oneLine } from "./text.ts";
 
 export const EXIT = {
   OK: 0,
@@ -138,6 +138,6 @@ function usageEnding(error: CommanderError, verb: string | null): Ending {
 function prefixed(message: string): string {
   if (hasSecretKey(message))
     return "kv: an argument or variable is a secret key itself; give the path of its file instead";
-  const line = terminalText(message.replace(/\s*\n\s*/g, " ")).trim();
+  const line = oneLine(message);
   return line === "" ? "" : `kv: ${line}`;
 }

@@ -6,7 +6,8 @@ import type { Transport } from "../../client/base/ports.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { terminalBytes, terminalText } from "./text.ts";
+import { folded } from "./folding.ts";
+import { terminalBytes, terminalText, withoutGaps } from "./text.ts";
 
 export const FORMATS = ["simple", "json", "table", "raw"] as const;
 export type Format = (typeof FORMATS)[number];
@@ -26,6 +27,8 @@ export interface Io {
   readonly sharesStdin: () => boolean;
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
+  /** Whether all of stdout is meant for `writeVerbatim`. */
+  readonly isVerbatim?: () => boolean;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The real network by default. */
   readonly network?: Network;
@@ -46,14 +49,50 @@ export interface Asker {
   readonly sign: Signer;
 }
 
+/** Assumed for a report that goes to a file or a pipe, if there is no terminal to ask. */
+const DEFAULT_COLUMNS = 80;
+
 /**
- * Writes with backpressure, so that an export does not fill the memory. On a terminal, control characters are escaped,
- * because any client may have stored them. Files and pipes get the bytes unchanged.
+ * On a terminal all text counts as untrusted: control characters are escaped, and long lines are folded. Files and pipes
+ * get it unchanged.
  */
-export async function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
-  const { stdout } = io;
-  const written = !stdout.isTTY ? chunk : typeof chunk === "string" ? terminalText(chunk) : terminalBytes(chunk);
-  if (!stdout.write(written)) await once(stdout, "drain");
+function shownOn({ isTTY, columns }: OutputStream, text: string): string {
+  if (!isTTY) return text;
+  const lines = terminalText(text).split("\n");
+  // Listings separate their columns with tabs.
+  const gapless = lines.map((line) => (line.includes("\t") ? withoutGaps(line) : line));
+  return gapless.map((line) => (columns ? folded(line, columns) : line)).join("\n");
+}
+
+/** With backpressure, so that an export does not fill the memory. */
+async function write(stream: OutputStream, chunk: string | Uint8Array): Promise<void> {
+  if (!stream.write(chunk)) await once(stream, "drain");
+}
+
+/** Bytes are a stored value or a file, and keep their layout. */
+export function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
+  if (typeof chunk !== "string" || io.isVerbatim?.()) return writeVerbatim(io, chunk);
+  return write(io.stdout, shownOn(io.stdout, chunk));
+}
+
+/** For what users copy, such as JSON and commands. On a terminal, only control characters are escaped. */
+export function writeVerbatim({ stdout }: Io, chunk: string | Uint8Array): Promise<void> {
+  if (!stdout.isTTY) return write(stdout, chunk);
+  return write(stdout, typeof chunk === "string" ? terminalText(chunk) : terminalBytes(chunk));
+}
+
+export function writeErr({ stderr }: Pick<Io, "stderr">, text: string): void {
+  stderr.write(shownOn(stderr, text));
+}
+
+/**
+ * For reviews and verdicts, which people also read in a pager or a log. They quote all foreign text, and such lines are
+ * folded in a pipe too.
+ */
+export function writeReport(io: Io, to: "stdout" | "stderr", text: string): void {
+  const columns = io[to].columns || io.stderr.columns || DEFAULT_COLUMNS;
+  const lines = text.split("\n").map((line) => (line.includes('"') ? folded(line, columns) : line));
+  io[to].write(shownOn(io[to], lines.join("\n")));
 }
 
 /** Null as soon as the stream is longer than `bytesMax`. */

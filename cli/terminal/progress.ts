@@ -1,7 +1,7 @@
 /** A line of status or progress on stderr, redrawn in place. Nothing is shown unless stderr is a terminal. */
 import { formatDurationMs } from "./duration.ts";
-import type { Io } from "./io.ts";
-import { terminalText } from "./text.ts";
+import { type Io, writeErr } from "./io.ts";
+import { oneLine, printableText } from "./text.ts";
 
 const REDRAW_MS = 200;
 
@@ -27,10 +27,10 @@ export function lineOn(io: Io, now: () => number = () => performance.now()): Sta
       if (now() - drawnMs < REDRAW_MS) return;
       drawnMs = now();
       drawn = true;
-      stderr.write(`\r\x1b[K${read().slice(0, Math.max(20, (stderr.columns ?? 80) - 1))}`);
+      stderr.write(`\r\x1b[K${read().slice(0, (stderr.columns || 80) - 1)}`);
     },
     erase() {
-      if (drawn) stderr.write("\r\x1b[K");
+      if (drawn) eraseLine(io);
       drawn = false;
     },
   };
@@ -49,9 +49,9 @@ export function waitingLines(io: Io): { say(text: string, detail: string | null)
   return {
     say(text, detail) {
       if (text !== said || detail === null) line.erase();
-      if (text !== said) io.stderr.write(`kv: ${terminalText(text)}\n`);
+      if (text !== said) writeErr(io, `kv: ${oneLine(text)}\n`);
       said = text;
-      if (detail !== null) line.draw(() => terminalText(detail));
+      if (detail !== null) line.draw(() => printableText(detail));
     },
     erase: line.erase,
   };
@@ -71,10 +71,10 @@ export function progressOn(io: Io, options: { label: string; unit: string; now?:
       drawnMs = nowMs;
       drawn = true;
       const line = progressLine({ ...options, ...read(), elapsedMs: nowMs - startMs });
-      stderr.write(`\r\x1b[K${line.slice(0, Math.max(20, (stderr.columns ?? 80) - 1))}`);
+      stderr.write(`\r\x1b[K${line.slice(0, (stderr.columns || 80) - 1)}`);
     },
     end() {
-      if (drawn) stderr.write("\r\x1b[K");
+      if (drawn) eraseLine(io);
       drawn = false;
     },
   };
@@ -89,4 +89,8 @@ export function progressLine(state: ProgressState & { label: string; unit: strin
   parts.push(`${rate} ${unit}/s`);
   if (share !== null && share > 0) parts.push(`${formatDurationMs((elapsedMs * (1 - share)) / share)} left`);
   return parts.join(" · ");
+}
+
+export function eraseLine({ stderr }: Io): void {
+  if (stderr.isTTY) stderr.write("\r\x1b[K");
 }

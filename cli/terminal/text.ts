@@ -18,10 +18,7 @@ const NAMED: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t"
 
 /** Escapes the backslash, control characters, line separators and direction marks. */
 export function printableText(text: string): string {
-  return text.replace(/[\\\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, (character) => {
-    const code = character.codePointAt(0) ?? 0;
-    return NAMED[character] ?? (code < 0x80 ? `\\x${hexByte(code)}` : `\\u{${code.toString(16)}}`);
-  });
+  return text.replace(/[\\\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, escaped);
 }
 
 /** Like `printableText`, but keeps line ends, tabs and backslashes, so JSON stays valid. */
@@ -35,6 +32,19 @@ export function terminalText(text: string): string {
   );
 }
 
+/** A message that may quote another party, which must not be able to begin a line. */
+export function oneLine(message: string): string {
+  const lines = message.split("\n").map((line) => line.trim());
+  return withoutGaps(
+    terminalText(
+      lines
+        .filter((line) => line !== "")
+        .join(" ")
+        .replaceAll("\t", " "),
+    ),
+  );
+}
+
 export function terminalBytes(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text !== null) return terminalText(text);
@@ -43,34 +53,18 @@ export function terminalBytes(bytes: Uint8Array): string {
   return shown;
 }
 
-const CONTINUED = "  | ";
+/** Spaces with only invisible characters between them, and the other characters that are drawn as blanks. */
+const BLANKS =
+  / [ \p{M}\p{Cf}\p{DI}]* |(?! )[\p{Zs}\u115f\u1160\u2800\u303f\u3164\uffa0\ufffc\u{13441}\u{13442}\u{1d159}]/gu;
 
-/**
- * Breaks each line that has quoted text before the terminal would, and marks the rows that continue it. Otherwise the author of
- * that text could choose how a row begins. A character beyond ASCII counts as two columns, the most that it can take.
- */
-export function folded(text: string, { isTTY, columns }: { isTTY?: boolean; columns?: number }): string {
-  if (!isTTY || !columns) return text;
-  const fold = (line: string): string => {
-    const rows: string[] = [];
-    let row: string[] = [];
-    let width = 0;
-    for (const character of line) {
-      const needed = character < "\x80" ? 1 : 2;
-      if (width + needed > columns) {
-        rows.push(row.join(""));
-        row = [CONTINUED];
-        width = CONTINUED.length;
-      }
-      row.push(character);
-      width += needed;
-    }
-    return [...rows, row.join("")].join("\n");
-  };
-  return text
-    .split("\n")
-    .map((line) => (line.includes('"') ? fold(line) : line))
-    .join("\n");
+/** Escapes whatever could pass for the gap between two columns. */
+export function withoutGaps(text: string): string {
+  return text.replace(BLANKS, (blanks) => blanks.replace(/./gsu, escaped));
+}
+
+export function escaped(character: string): string {
+  const code = character.codePointAt(0) ?? 0;
+  return NAMED[character] ?? (code < 0x80 ? `\\x${hexByte(code)}` : `\\u{${code.toString(16)}}`);
 }
 
 function hexByte(byte: number): string {
@@ -90,7 +84,7 @@ export function prefixJson(prefix: Uint8Array): { text?: string; hex: string } {
 }
 
 export function tableText(header: readonly string[], rows: readonly (readonly string[])[]): string {
-  const lines = [header, ...rows];
+  const lines = [header, ...rows.map((row) => row.map(withoutGaps))];
   // Not Math.max(...): a table may have more rows than a call may have arguments.
   const widths = header.map((_, column) =>
     lines.reduce((width, line) => Math.max(width, [...(line[column] ?? "")].length), 0),

@@ -1,6 +1,5 @@
 /** A change of the view for `kv view`: the common options, and the steps from the user's request to the next view. */
 
-import { createInterface } from "node:readline/promises";
 import { Command } from "commander";
 import type { ViewAdministration } from "../../client/admin/view-administration.ts";
 import { type Plan, planOf } from "../../client/governance/plan.ts";
@@ -26,9 +25,9 @@ import {
   requireFormat,
 } from "../input/globals.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
+import { ask } from "../terminal/ask.ts";
 import { parseDurationMs, parseValidityMs } from "../terminal/duration.ts";
-import { usageError } from "../terminal/exit.ts";
-import { type Format, type Io, type Network, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, type Network, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
@@ -122,14 +121,14 @@ export async function applied(io: Io, command: Command, options: ChangeOptions, 
       await writeOut(io, format === "json" ? planJson(plan, false) : planText(plan));
       return;
     }
-    io.stderr.write(planText(plan));
-    if (!options.yes) await ask(io);
+    writeErr(io, planText(plan));
+    if (!options.yes) await ask(io, [plan.text]);
     const replan = async (): Promise<void> => {
       // A new view needs new consent. This is a loop because the view may change again while the user reads.
       while (administration.view.id !== plan.view) {
         plan = planned();
-        io.stderr.write(planText(plan));
-        if (!options.yes) await ask(io);
+        writeErr(io, planText(plan));
+        if (!options.yes) await ask(io, [plan.text]);
       }
     };
     const waiting = { administration, network, intent, waitMs: options.wait, replan };
@@ -140,8 +139,8 @@ export async function applied(io: Io, command: Command, options: ChangeOptions, 
         body: encodeInvitation(intent.joins(administration.view)),
       });
       writeOrderFile(signOnly, administration.view.cluster, { type: "statement", signed });
-      io.stderr.write(TWO_ROUNDS);
-      return await writeOut(io, handedOnText(signOnly, administration.view, { ...signed, io, globals }));
+      writeErr(io, TWO_ROUNDS);
+      return await writeVerbatim(io, handedOnText(signOnly, administration.view, { ...signed, io, globals }));
     }
     const { names = [] } = intent;
     if (names.length > 0) {
@@ -155,7 +154,7 @@ export async function applied(io: Io, command: Command, options: ChangeOptions, 
     if (signOnly !== undefined) {
       const signed = administration.signed(change, ready?.instance ?? 0);
       writeOrderFile(signOnly, administration.view.cluster, { type: "statement", signed });
-      return await writeOut(io, handedOnText(signOnly, administration.view, { ...signed, io, globals }));
+      return await writeVerbatim(io, handedOnText(signOnly, administration.view, { ...signed, io, globals }));
     }
     const next = await administration.reconfigure(change, ready?.instance ?? 0);
     await writeOut(io, format === "json" ? planJson(plan, true) : appliedText(next, format));
@@ -203,19 +202,6 @@ function appliedText(view: View, format: Format): string {
 function planJson({ text, view, before, after }: Plan, done: boolean): string {
   const sizes = { before: { view, ...before }, after: { view: view + 1, ...after } };
   return `${JSON.stringify({ change: text, applied: done, ...sizes })}\n`;
-}
-
-/** @throws CommandExit (usage) unless a user at a terminal confirms */
-export async function ask(io: Io, question = "make this change?"): Promise<void> {
-  if (!io.stdin.isTTY)
-    throw usageError("there is no terminal on which to ask you; add --yes to make the change, or --dry-run to see it");
-  const terminal = createInterface({ input: io.stdin, output: io.stderr });
-  try {
-    const answer = await terminal.question(`${question} [y/N] `);
-    if (!/^y(es)?$/i.test(answer.trim())) throw usageError("nothing was changed");
-  } finally {
-    terminal.close();
-  }
 }
 
 /** Null if the change needs no READY. @throws QuorateError TIMEOUT */

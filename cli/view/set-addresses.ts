@@ -37,7 +37,7 @@ import {
 import { plainHost } from "../input/hosts.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
 import { handedOnText } from "./change.ts";
 import { writeOrderFile } from "./order-file.ts";
@@ -96,7 +96,7 @@ export function setAddressesCommand(io: Io): Command {
       if (format === "json") return await writeOut(io, `${JSON.stringify({ file, view, number, addresses })}\n`);
       await writeOut(io, listText({ chain: known.chain, list }));
       if (file === null) return;
-      await writeOut(
+      await writeVerbatim(
         io,
         partial
           ? handedOnText(file, known.chain.newest, { ...list, io, globals })

@@ -11,7 +11,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { networkOf } from "../cluster/network.ts";
 import { knownView } from "../cluster/session.ts";
 import { type ClusterChoice, chooseCluster, type Globals } from "../input/globals.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "./administrators.ts";
 import { administrationOf, handedOnText } from "./change.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
@@ -29,7 +29,7 @@ export async function signedTo(
   const times = { number: nowMs * 1_000, notAfterMs: nowMs + validFor };
   const signed = signStatement(view.cluster, { ...statement, ...times }, signersOf(nodeCrypto, identities));
   writeOrderFile(file, view.cluster, { type: "statement", signed });
-  await writeOut(io, handedOnText(file, view, { ...signed, io, globals }));
+  await writeVerbatim(io, handedOnText(file, view, { ...signed, io, globals }));
 }
 
 /**

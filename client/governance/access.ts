@@ -7,32 +7,28 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { decodeGrant, decodeRevocation, type Grant } from "../../protocol/ordering/grants.ts";
+import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import { type NamedView, partyOfKey, sharesOf } from "./parties.ts";
 import { type PendingProposal, SHORT_ID_DIGITS } from "./rivals.ts";
 
 /** Keys and client ids are in hexadecimal digits. */
 export type AccessChange =
-  | { readonly type: "grant"; readonly key: string; readonly name: string | null; readonly grant: Grant }
+  | { readonly type: "grant"; readonly key: string; readonly name: string | null }
   | { readonly type: "name"; readonly key: string; readonly name: string }
-  | { readonly type: "revoke"; readonly key: string }
-  | { readonly type: "revokeParty"; readonly party: string; readonly except: string | null };
+  | { readonly type: "revokeParty"; readonly party: string };
 
 /** Null for other steps, and for malformed ones. */
 export function accessChangeOf(crypto: Crypto, { type, body }: Step): AccessChange | null {
   const revocation = partyRevocationIn({ type, body });
-  if (revocation)
-    return { type: "revokeParty", party: revocation.party, except: revocation.except && hex(revocation.except) };
-  if (type !== "grant" && type !== "revoke" && type !== "name") return null;
+  if (revocation) return { type: "revokeParty", party: revocation.party };
+  if (type !== "grant" && type !== "name") return null;
   const change = decoded((): AccessChange => {
-    if (type === "revoke") return { type, key: hex(decodeRevocation(body)) };
     if (type === "name") {
       const { key, name } = decodeNaming(body);
       return { type, key: hex(key), name };
     }
-    const { grant: rights, name } = splitGrant(body);
-    const grant = decodeGrant(rights);
-    return { type, key: hex(clientIdOf(crypto, publicKeysFrom(grant.keys))), name, grant };
+    const { grant, name } = splitGrant(body);
+    return { type, key: hex(clientIdOf(crypto, publicKeysFrom(decodeGrant(grant).keys))), name };
   });
   return isRejection(change) ? null : change;
 }

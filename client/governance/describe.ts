@@ -33,6 +33,7 @@ import {
   type Retention,
 } from "../../protocol/ordering/settings.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { ClientRights } from "../admin/administration.ts";
 import { encryptionText, historyText, quotedBytes, timeText } from "../base/text.ts";
 import { type Plan, planOf } from "./plan.ts";
 
@@ -53,6 +54,29 @@ export interface Description {
   readonly notes: readonly string[];
   /** Why nobody should sign it, or null. */
   readonly fault: string | null;
+  /** Only for a grant or a revocation: a client's id with its rights afterwards, or the party whose clients lose theirs. */
+  readonly access?:
+    | { readonly client: string; readonly rights: RightsWords | null }
+    | { readonly party: string; readonly except: string | null };
+}
+
+/** The rights of a client in words, with one text for each prefix. */
+export interface RightsWords {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+  readonly expires: string;
+}
+
+export function rightsWords({
+  read,
+  write,
+  expiresMs,
+}: Pick<ClientRights, "read" | "write" | "expiresMs">): RightsWords {
+  const words = (prefixes: readonly Uint8Array[]): string[] =>
+    prefixes.length === 0
+      ? ["nothing"]
+      : prefixes.map((prefix) => (prefix.length === 0 ? "every key" : quotedBytes(prefix)));
+  return { read: words(read), write: words(write), expires: expiresMs ? timeText(expiresMs) : "never" };
 }
 
 export interface DescriptionContext {
@@ -106,7 +130,11 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
       const revocation = partyRevocationIn({ type, body });
       if (revocation) return partyRevocationWords(context, revocation);
       const id = decodeRevocation(body);
-      return { title: `revoke client ${whoIs(context.names, id)}`, fields: [field("client", hex(id))] };
+      return {
+        title: `revoke client ${whoIs(context.names, id)}`,
+        fields: [field("client", hex(id))],
+        access: { client: hex(id), rights: null },
+      };
     }
     case "name":
       return nameWords(context, body);
@@ -156,6 +184,7 @@ function upgradeWords(level: number): Words {
 function partyRevocationWords({ names }: DescriptionContext, { party, except }: PartyRevocation): Words {
   return {
     title: `revoke all clients of party ${party}${except === null ? "" : ` except ${whoIs(names, except)}`}`,
+    access: { party, except: except && hex(except) },
     fields: [field("party", party), ...(except === null ? [] : [field("except", hex(except))])],
     notes: [
       `this covers every client named ${party} or ${party}/LABEL at execution, and the grants that are pending for them`,
@@ -169,20 +198,18 @@ function grantWords({ crypto, names }: DescriptionContext, body: Uint8Array): Wo
   const { grant, name } = splitGrant(body);
   const { keys, expiresMs, read, write } = decodeGrant(grant);
   const id = clientIdOf(crypto, publicKeysFrom(keys));
-  const prefixes = (label: string, list: readonly string[]): Field[] =>
-    list.length === 0
-      ? [field(label, "nothing")]
-      : list.map((prefix) => field(label, prefix === "" ? "every key" : quotedBytes(bytesOf(prefix))));
+  const rights = rightsWords({ read: read.map(bytesOf), write: write.map(bytesOf), expiresMs });
   return {
     title: `grant rights to client ${whoIs(names, id)}`,
     fields: [
       field("client", hex(id)),
       field("keys", hex(keys)),
-      ...prefixes("read", read),
-      ...prefixes("write", write),
-      field("expires", expiresMs === 0 ? "never" : timeText(expiresMs)),
+      ...rights.read.map((prefix) => field("read", prefix)),
+      ...rights.write.map((prefix) => field("write", prefix)),
+      field("expires", rights.expires),
       ...(name === null ? [] : [field("name", name)]),
     ],
+    access: { client: hex(id), rights },
     fault: isSmallOrder(keys) ? "anybody could sign with these keys" : null,
   };
 }

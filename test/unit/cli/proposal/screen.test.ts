@@ -1,23 +1,28 @@
 /** What stands on an approver's screen when the proposer chose its text to mislead. */
 import { describe, expect, it } from "vitest";
-import { summaryLines } from "../../../../cli/proposal/summary.ts";
-import { linesText } from "../../../../cli/proposal/text.ts";
-import { folded } from "../../../../cli/terminal/text.ts";
-import type { ClientList, ClientRights } from "../../../../client/admin/administration.ts";
+import { run } from "../../../../cli/program.ts";
+import { type PresentAccess, summaryLines } from "../../../../cli/proposal/summary.ts";
+import { folded } from "../../../../cli/terminal/folding.ts";
+import { writeErr, writeOut, writeReport } from "../../../../cli/terminal/io.ts";
+import { oneLine, tableText } from "../../../../cli/terminal/text.ts";
+import type { ClientRights } from "../../../../client/admin/administration.ts";
 import { quoted } from "../../../../client/base/text.ts";
 import { reviewLines } from "../../../../client/governance/review.ts";
 import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { reviewed, steps } from "../../client/governance/named-parties.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
+import { kv, type TestIo, testIo } from "../streams.ts";
 
 const identity = newIdentity(crypto);
 const keys = publicKeysBytes(identity);
 const id = hex(clientIdOf(crypto, identity));
+const names = new Map([[id, "dave/app"]]);
 const forged = `d${"x".repeat(200)} step 2: nothing${" ".repeat(80)}read:    nothing`;
 const grant = steps({ type: "grant", keys, read: [""], write: ["alice/", "bob/", forged] });
-const listing = (state: ClientRights["state"]): ClientList => ({
+const listing = (state: ClientRights["state"]): PresentAccess => ({
   open: false,
+  names,
   clients: [{ id, state, keys, read: [], write: [utf8("dave/")], expiresMs: null }],
 });
 
@@ -30,49 +35,99 @@ describe("quoted text", () => {
   ])("has no run of blanks: %j", (text, shown) => {
     expect(quoted(text)).toBe(shown);
   });
+});
 
-  it("begins no row of a terminal, whatever its width", () => {
-    const line = reviewLines(reviewed(grant)).find((each) => each.includes("step 2")) ?? "";
-    for (let columns = 10; columns <= 250; columns++) {
-      const [first = "", ...rest] = folded(line, { isTTY: true, columns }).split("\n");
-      expect([first, ...rest].every((row) => row.length <= columns)).toBe(true);
-      expect(rest.every((row) => row.startsWith("  | "))).toBe(true);
-      expect(first + rest.map((row) => row.slice(4)).join("")).toBe(line);
+describe("output", () => {
+  const line = reviewLines(reviewed(grant)).find((each) => each.includes("step 2")) ?? "";
+  const terminal = (columns: number): TestIo => {
+    const io = testIo({ terminal: true });
+    for (const stream of [io.stdout, io.stderr]) Object.assign(stream, { columns });
+    return io;
+  };
+
+  it("lets foreign text begin no row of a terminal, whatever its width", async () => {
+    for (let columns = 2; columns <= 250; columns++) {
+      const io = terminal(columns);
+      await writeOut(io, forged);
+      writeErr(io, forged);
+      expect(io.err()).toBe(io.out());
+      expect(
+        io
+          .out()
+          .split("\n")
+          .every((row) => row.length <= columns),
+      ).toBe(true);
+      expect(io.out().replaceAll(columns < 8 ? "\n|" : "\n  | ", "")).toBe(forged);
     }
   });
 
-  it("leaves room for wide characters", () => {
-    expect(folded('"\u6f22\u6f22\u6f22\u6f22"', { isTTY: true, columns: 8 })).toBe('"\u6f22\u6f22\u6f22\n  | \u6f22"');
+  it.each([
+    ["wide characters", "\u6f22".repeat(11), `${"\u6f22".repeat(10)}\n  | \u6f22`],
+    ["tabs", "a\tb\tcdefg", "a\tb\tcdef\n  | g"],
+    ["a command", "now run: kv view upgrade", "now run: \n  | kv view upgrade"],
+  ])("leaves room for %s", (_, text, shown) => {
+    expect(folded(text, 20)).toBe(shown);
   });
 
-  it("stays on one line in a pipe", () => {
-    const text = linesText(reviewLines(reviewed(grant)));
-    expect(folded(text, { columns: 80 })).toBe(text);
+  it("folds a report in a pipe, at the width of the pager if that is known", () => {
+    const [piped, paged] = [testIo(), testIo()];
+    writeReport(piped, "stdout", line);
+    writeReport({ ...paged, stderr: terminal(50).stderr }, "stdout", line);
+    expect([piped.out(), paged.out()]).toEqual([folded(line, 80), folded(line, 50)]);
+  });
+
+  it("lets no cell pass for two, and leaves a listing in a pipe unchanged", async () => {
+    expect(tableText(["KEY"], [["a b  c \u200b d\u3000e"]])).toBe(
+      "KEY\na b\\x20\\x20c\\x20\\u{200b}\\x20d\\u{3000}e\n",
+    );
+    const both = [terminal(80), testIo()];
+    for (const io of both) await writeOut(io, "a  b\tc");
+    expect(both.map((io) => io.out())).toEqual(["a\\x20\\x20b\tc", "a  b\tc"]);
+  });
+
+  it("keeps a message on its line", () => {
+    expect(oneLine("busy\r\n\nkv: done")).toBe("busy kv: done");
+  });
+
+  it("does not fold what users copy", async () => {
+    const io = terminal(20);
+    expect(await run(["completion", "bash"], io)).toBe(0);
+    expect(io.out()).toBe((await kv(["completion", "bash"])).out);
   });
 });
 
 describe("the summary", () => {
   it("has the rights before and after, and counts the prefixes that are too long for it", () => {
     expect(summaryLines(reviewed(grant), listing("granted"))).toEqual([
-      `summary: grant rights to client ${id.slice(0, 8)}`,
+      `grant rights to client ${id.slice(0, 8)}`,
       '  before: read nothing; write "dave/"; expires never',
       '  after:  read every key; write "bob/", "alice/", 1 prefix NOT SHOWN; expires never',
     ]);
   });
 
-  it.each<[string, ClientList | null]>([
+  it.each<[string, PresentAccess | null]>([
     ["not known here", null],
-    ["no rights", { open: false, clients: [] }],
+    ["no rights", { open: false, names, clients: [] }],
     ["no rights", listing("expired")],
-    ["all rights, like every client of an open cluster", { open: true, clients: [] }],
+    ["all rights, like every client of an open cluster", { open: true, names, clients: [] }],
   ])("says of the rights before: %s", (words, clients) => {
     expect(summaryLines(reviewed(grant), clients)[1]).toBe(`  before: ${words}`);
+  });
+
+  it("counts the clients that a removal revokes, and those that it cannot", () => {
+    const removal = reviewed(steps({ type: "removeParty", name: "dave" }));
+    expect(summaryLines(removal, listing("granted")).slice(2, 4)).toEqual([
+      "  before: 1 client has rights",
+      "  after:  no rights",
+    ]);
+    expect(summaryLines(removal, { ...listing("granted"), names: new Map() })[3]).toContain("without a name (1)");
   });
 
   it("counts the steps that it has no room for", () => {
     const revoke = steps({ type: "revoke", id });
     const lines = summaryLines(reviewed([...Array(31).fill(revoke).flat(), ...grant]), null);
     expect(lines.length).toBe(11);
+    expect(lines[1]).toContain("step 32: grant");
     expect(lines.slice(-2)).toEqual([
       "  after:  no rights",
       "  NOT SHOWN: 29 more of the steps that change rights; read them above",

@@ -1,0 +1,23 @@
+/** The prompt before an administrator signs. A summary of the effect always stands directly above it. */
+import { createInterface } from "node:readline/promises";
+import { usageError } from "./exit.ts";
+import { type Io, writeReport } from "./io.ts";
+
+export const APPROVE = "approve this? An approval cannot be taken back.";
+
+/** `otherwise` says what to do without a terminal. @throws CommandExit (usage) unless a user at a terminal confirms */
+export async function ask(
+  io: Io,
+  summary: readonly string[],
+  { question = "make this change?", otherwise = "add --yes to make the change, or --dry-run to see it" } = {},
+): Promise<void> {
+  writeReport(io, "stderr", `summary: ${summary.join("\n")}\n`);
+  if (!io.stdin.isTTY) throw usageError(`there is no terminal on which to ask you; ${otherwise}`);
+  const terminal = createInterface({ input: io.stdin, output: io.stderr });
+  try {
+    const answer = await terminal.question(`${question} [y/N] `);
+    if (!/^y(es)?$/i.test(answer.trim())) throw usageError("nothing was changed");
+  } finally {
+    terminal.close();
+  }
+}

@@ -1,0 +1,37 @@
+/**
+ * Breaks a line before a screen would, and marks each row that continues it. Otherwise the author of a key, a value or a
+ * replica's message could choose how a row begins.
+ */
+const CONTINUED = "  | ";
+const TAB_COLUMNS = 8;
+
+export function folded(line: string, columns: number): string {
+  const mark = columns >= 2 * CONTINUED.length ? CONTINUED : "|";
+  const rows: string[] = [];
+  for (let rest = line; rest !== ""; ) {
+    const start = rows.length === 0 ? "" : mark;
+    const fitting = fittingPart(rest, { from: start.length, to: columns });
+    const end = fitting.length === rest.length ? rest.length : breakIn(fitting);
+    rows.push(start + rest.slice(0, end));
+    rest = rest.slice(end);
+  }
+  return rows.join("\n");
+}
+
+/** At least one character. One beyond ASCII counts as two columns, the most that it can take. */
+function fittingPart(text: string, { from, to }: { from: number; to: number }): string {
+  let [column, length] = [from, 0];
+  for (const character of text) {
+    if (character === "\t") column += TAB_COLUMNS - (column % TAB_COLUMNS);
+    else column += character < "\x80" ? 1 : 2;
+    if (column > to && length > 0) break;
+    length += character.length;
+  }
+  return text.slice(0, length);
+}
+
+/** Before a suggested command or a word, so that it can be copied whole. */
+function breakIn(row: string): number {
+  const command = row.lastIndexOf(": kv ");
+  return command >= 0 ? command + 2 : row.lastIndexOf(" ") + 1 || row.length;
+}
