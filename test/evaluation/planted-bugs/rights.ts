@@ -75,7 +75,7 @@ export const RIGHTS_BUGS: readonly Mutation[] = [
   {
     name: "expired-statement-executed",
     rule: "2: a statement is refused after its time",
-    changes: [{ file: ADMINISTRATION, find: "    if (notAfterMs < nowMs) {", replace: "    if (notAfterMs < 0) {" }],
+    changes: [{ file: ADMINISTRATION, find: "    if (notAfterMs < nowMs)", replace: "    if (notAfterMs < 0)" }],
     suite: "targeted",
   },
   {
