@@ -18,7 +18,7 @@ export interface Tree {
   readonly group: number | null;
   /** The name of an environment variable that only COMMAND was given. */
   readonly mark: string;
-  /** Processes that have left the session of COMMAND do not belong to the tree. */
+  /** Processes that were detached with setsid or nohup, and their descendants, do not belong to the tree. */
   readonly sparesDaemons?: boolean;
 }
 
@@ -73,18 +73,32 @@ function finder({ root, group, mark, sparesDaemons }: Tree): () => number[] {
     const own = all.find(({ pid }) => pid === process.pid);
     const ownBegun = own?.begun ?? 0;
     // A COMMAND with its own group leads its own session.
-    const isDaemon = ({ session }: Listed): boolean => session !== 0 && session !== (group ?? own?.session);
-    const others = all.filter((each) => each !== own && !(sparesDaemons && isDaemon(each)));
+    const isDaemon = ({ pid, session }: Listed): boolean =>
+      (session !== 0 && session !== (group ?? own?.session)) || isUnderNohup(pid);
+    const others = all.filter((each) => each !== own);
     const belongs = (each: Listed): boolean =>
       (known ? known.get(each.pid) === each.begun : each.pid === root) ||
       each.group === group ||
       (each.begun >= ownBegun && textOf(`/proc/${each.pid}/environ`).includes(`${mark}=`));
-    const found = new Map(others.filter(belongs).map(({ pid, begun }) => [pid, begun]));
-    for (const parent of found.keys())
-      for (const each of others) if (each.parent === parent) found.set(each.pid, each.begun);
-    known = found;
-    return [...found.keys()];
+    const found = withDescendants(others.filter(belongs), others);
+    const spared = withDescendants(sparesDaemons ? found.filter(isDaemon) : [], others);
+    known = new Map(found.filter((each) => !spared.includes(each)).map(({ pid, begun }) => [pid, begun]));
+    return [...known.keys()];
   };
+}
+
+function withDescendants(roots: readonly Listed[], all: readonly Listed[]): Listed[] {
+  const found = new Set(roots);
+  for (const { pid } of found) for (const each of all) if (each.parent === pid) found.add(each);
+  return [...found];
+}
+
+/** SIGHUP is the lowest bit of the mask. Some programs reset it, but bash and zsh also name nohup in the variable `_`. */
+function isUnderNohup(pid: number): boolean {
+  if (/^SigIgn:.*[13579bdf]$/m.test(textOf(`/proc/${pid}/status`))) return true;
+  return textOf(`/proc/${pid}/environ`)
+    .split("\0")
+    .some((variable) => /^_=.*\/nohup$/.test(variable));
 }
 
 /** All live processes. Without /proc and ps, only `root`. */

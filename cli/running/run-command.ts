@@ -86,7 +86,8 @@ export function startCommand(
   { tree, env, stdio }: { tree: ReturnType<typeof newTree>; env: NodeJS.ProcessEnv; stdio: StdioOptions },
 ): Running {
   const detached = getsOwnGroup(io);
-  const child = spawn(file, args, { env: { ...env, [tree.mark]: "1" }, stdio, detached });
+  // After `nohup kv`, an inherited `_` would make every child pass for a daemon.
+  const child = spawn(file, args, { env: { ...env, _: undefined, [tree.mark]: "1" }, stdio, detached });
   tree.root = child.pid ?? null;
   if (detached) tree.group = tree.root;
   child.on("exit", () => {

@@ -47,6 +47,8 @@ const INVISIBLE = /[\p{Cc}\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060]/u;
 const TYPOGRAPHIC = "\u00ab\u00bb\u2018-\u201f\u2039\u203a\uff02\uff07";
 /** Only a pair around whole words can be meant as quoting. Any other typographic quote is data. */
 const TYPOGRAPHIC_PAIR = new RegExp(`^[${TYPOGRAPHIC}].*[${TYPOGRAPHIC}"'](?:\\s|$)`, "s");
+/** Its quotes belong to each other, so they close no typographic one. */
+const QUOTED_WORD = /\s(?:"[^"]*"|'[^']*')(?=\s|$)/g;
 const EXAMPLE = "write for example: if KEY missing, put KEY VALUE, or else";
 
 /** Records the line number of each condition and operation in `lines`. @throws LineError, which names the line */
@@ -93,7 +95,7 @@ function wordsIn(line: string): Word[] {
   while (rest !== "") {
     const [written = ""] = /^(?:"(?:[^"\\]|\\.)*"|'[^']*'|[^\s"'][^\s]*)(?=\s|$)/.exec(rest) ?? [];
     if (written === "") throw new LineError("a quote is not closed, or text follows it without a space");
-    if (TYPOGRAPHIC_PAIR.test(rest)) {
+    if (TYPOGRAPHIC_PAIR.test(rest) && TYPOGRAPHIC_PAIR.test(rest.replace(QUOTED_WORD, ""))) {
       throw new LineError(`${rest[0]} is a typographic quote; write " or ' instead, or around it if it is text`);
     }
     words.push(wordOf(written));

@@ -139,6 +139,16 @@ describe("the command", () => {
     expect(running).toEqual([code !== 137, false]);
   });
 
+  test.skipIf(process.platform !== "linux").each(["nohup", "env _=/usr/bin/nohup"])(
+    "leaves a daemon of %s running",
+    async (start) => {
+      const daemon = `${start} sh -c 'echo $$; exec sleep 60 >/dev/null' &`;
+      expect(await run(`echo $(${daemon}) >"$OUT"`, client()).ended).toBe(0);
+      const pid = Number(written());
+      expect(pid > 0 && isRunning(pid) && process.kill(pid, "SIGKILL")).toBe(true);
+    },
+  );
+
   test("gets the signals of kv, which waits for it", async () => {
     const it = client();
     const before = process.listenerCount("SIGTERM");

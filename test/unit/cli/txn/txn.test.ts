@@ -108,6 +108,7 @@ test.each(["\u2019tis", "\u00bb", "\u300c\u672c\u300d", "\u201cHi\u201d!", "5\u2
   "the typographic quotes in %s are data",
   (word) => {
     expect(read(`put a ${word}\nget ${word}`)).toEqual(read(`put a '${word}'\nget '${word}'`));
+    expect(read(`put ${word} "a b"`)).toEqual(read(`put '${word}' "a b"`));
   },
 );
 
