@@ -28,6 +28,9 @@ export interface LogRequest {
   readonly format: "simple" | "json";
 }
 
+/** A small batch can print much, because a put can keep a large value. */
+const PENDING_LENGTH_MAX = 64 * 1024;
+
 interface Who {
   readonly key: string;
   readonly name: string | null;
@@ -56,6 +59,9 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
         const isWithin =
           each.timeMs >= sinceMs && each.timeMs <= untilMs && revision >= fromRevision && revision <= toRevision;
         if (isWithin) text += lineOf(each, { archive, replay, request });
+        if (text.length < PENDING_LENGTH_MAX) continue;
+        await writeOut(io, text);
+        text = "";
       }
       if (text !== "") await writeOut(io, text);
       revision = replay.executor.revision;

@@ -1,9 +1,10 @@
 /** `kv client`: shows and changes the clients and their rights, which administrators decide and the cluster stores. */
 
-import { readFileSync } from "node:fs";
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
+import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../../protocol/crypto/identity.ts";
@@ -209,11 +210,11 @@ function keysOf({ keys, keyFile }: GrantCommandOptions): Uint8Array {
 function keysText(file: string): string {
   let text: string;
   try {
-    text = fileText(readFileSync(file)).trim();
+    text = fileText(readLimited(file)).trim();
   } catch (error) {
     throw usageError(`--key-file ${file} cannot be read ${systemCause(error)}`);
   }
-  if (!text.startsWith("{")) return text;
+  if (!text.startsWith("{") || jsonExcess(text) !== null) return text;
   try {
     const { keys } = JSON.parse(text) as { keys?: unknown };
     return typeof keys === "string" ? keys : "";

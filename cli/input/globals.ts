@@ -1,8 +1,9 @@
 /** The options that every command takes, before or after its name, and their defaults. */
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom } from "../../protocol/config/file-text.ts";
@@ -103,7 +104,7 @@ export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice 
   const path = clusterPathOf(globals);
   let bytes: Uint8Array;
   try {
-    bytes = readFileSync(path);
+    bytes = readLimited(path);
   } catch (cause) {
     throw unreadableCluster({ path, named: globals.cluster !== undefined }, cause);
   }

@@ -1,6 +1,6 @@
 /** Public keys in arguments: as hexadecimal digits, or in a file that `kv admin-key` or `kv id` printed. */
 
-import { readFileSync } from "node:fs";
+import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -42,7 +42,7 @@ function signKeyOf(text: string): string | null {
 export function readJson(path: string): string {
   let bytes: Uint8Array;
   try {
-    bytes = readFileSync(path);
+    bytes = readLimited(path);
   } catch (cause) {
     throw new QuorateError(
       "CONFIG_MISSING",

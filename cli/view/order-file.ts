@@ -64,9 +64,8 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
     new QuorateError("CONFIG_INVALID", `${path} ${why}; name a file that kv proposal export or --sign-only wrote`, {
       path,
     });
-  if (bytes.length > FILE_BYTES_MAX) throw refused("is too large");
   const invalid = refused("is no change to sign, or is damaged");
-  const file = schema.safeParse(JSON.parse(jsonFileText(bytes, refused))).data;
+  const file = schema.safeParse(JSON.parse(jsonFileText(bytes, refused, { bytesMax: FILE_BYTES_MAX }))).data;
   if (!file) throw invalid;
   if (latin1(fromHex(file.clusterId)) !== cluster) {
     throw new QuorateError("CLUSTER_MISMATCH", `${path} was made for another cluster; name a file of this cluster`, {

@@ -1,6 +1,7 @@
 /** Reads the cluster file and key files, for Node only. */
 import { readFile } from "node:fs/promises";
 import { refuseReadable } from "../../files/key-file-access.ts";
+import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom, refuseKeyAsPath } from "../../protocol/config/file-text.ts";
@@ -12,7 +13,7 @@ import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 export async function readClusterFile(path: string): Promise<ClusterFile> {
   let bytes: Uint8Array;
   try {
-    bytes = await readFile(path);
+    bytes = readLimited(path);
   } catch (cause) {
     const missing = (cause as NodeJS.ErrnoException).code === "ENOENT";
     const message = missing

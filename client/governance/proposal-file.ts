@@ -8,6 +8,7 @@
 import { z } from "zod";
 import { fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { longList } from "../../protocol/base/json-limits.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { fileText, jsonFileText } from "../../protocol/config/file-text.ts";
 import { settingFault } from "../../protocol/config/json-text.ts";
@@ -31,17 +32,28 @@ import { administers, Tallies, type Tally } from "./tally.ts";
 
 /** Enough for the largest proposal with every administrator's approval, in UTF-16. */
 export const PROPOSAL_FILE_BYTES_MAX = 24 * 1024 * 1024;
+const LIMITS = { bytesMax: PROPOSAL_FILE_BYTES_MAX, valuesMax: 400_000 };
+/** Room for those of the members, the administrators and the steps. */
+const NAMES_MAX = 1_000;
 const LINE = /.{1,64}/g;
 const TYPE = /"type"\s*:\s*"proposal"/;
 
-const lines = z.array(z.string());
+/** Checked before the items, each of which could add an issue. */
+const atMost = (count: number): z.ZodType =>
+  z
+    .unknown()
+    .refine(
+      (items) => typeof items !== "object" || Object.keys(items ?? {}).length <= count,
+      `has more than ${count} items`,
+    );
+const lines = longList(z.string());
 const schema = z.strictObject({
   format: z.literal(1),
   type: z.literal("proposal"),
   clusterId: keySchema,
   id: keySchema,
-  names: z.record(keySchema, z.string().refine(isName, "is no name")),
-  ballots: z.array(lines).max(ADMINISTRATORS_MAX),
+  names: atMost(NAMES_MAX).pipe(z.record(keySchema, z.string().refine(isName, "is no name"))),
+  ballots: atMost(ADMINISTRATORS_MAX).pipe(z.array(lines)),
   views: lines,
 });
 
@@ -107,8 +119,7 @@ export function readProposalFile(
 ): ProposalFile {
   const invalid = (why: string): QuorateError =>
     new QuorateError("CONFIG_INVALID", `${name} ${why}; write it again with kv proposal export`, { name });
-  if (bytes.length > PROPOSAL_FILE_BYTES_MAX) throw invalid("is too large to be a proposal");
-  const parsed = schema.safeParse(JSON.parse(jsonFileText(bytes, invalid)), { error: settingFault });
+  const parsed = schema.safeParse(JSON.parse(jsonFileText(bytes, invalid, LIMITS)), { error: settingFault });
   if (!parsed.success) throw invalid(`is not an exported proposal (${firstIssue(parsed.error)})`);
   const file = parsed.data;
   const { cluster } = known.genesis;

@@ -1,5 +1,6 @@
 /** What a verifier trusts: the cluster file, and the views that it has saved. */
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import { decodeChain, ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -33,6 +34,8 @@ export function trustOf(crypto: Crypto, { cluster, views, ...others }: VerifyOpt
 }
 
 function jsonOf(text: string): unknown {
+  const excess = jsonExcess(text);
+  if (excess !== null) throw new QuorateError("CONFIG_INVALID", `cluster: ${excess}`);
   try {
     return JSON.parse(text.trim());
   } catch (cause) {

@@ -4,6 +4,7 @@
  */
 import { concat, EMPTY, textOf, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
+import { JSON_FILE_BYTES_MAX, JSON_VALUES_MAX, jsonExcess } from "../base/json-limits.ts";
 import { type Identity, parseKeyFile, type Role } from "../crypto/identity.ts";
 import { type ClusterFile, clusterFileSchema, firstIssue } from "../membership/cluster.ts";
 import { withHosts } from "./host-name.ts";
@@ -85,10 +86,17 @@ export function exactFileText(bytes: Uint8Array): string | null {
 /** Keys and ids, also with capital hexadecimal digits. */
 const CAPITAL_KEYS = /"(?:[0-9a-fA-F]{64}){1,2}"/g;
 
-/** @throws the result of `invalid` if the text is not JSON */
-export function jsonFileText(bytes: Uint8Array, invalid: (why: string) => Error): string {
+/** @throws the result of `invalid` if the text is not JSON, or exceeds a limit */
+export function jsonFileText(
+  bytes: Uint8Array,
+  invalid: (why: string) => Error,
+  { bytesMax = JSON_FILE_BYTES_MAX, valuesMax = JSON_VALUES_MAX } = {},
+): string {
+  if (bytes.length > bytesMax) throw invalid(`is too large: it has more than ${bytesMax} bytes`);
   const text = fileText(bytes);
   if (text.includes("\ufffd")) throw invalid("is not text in UTF-8 or UTF-16");
+  const excess = jsonExcess(text, valuesMax);
+  if (excess !== null) throw invalid(excess);
   const { syntax } = jsonFaults(text);
   if (syntax !== null) throw invalid(`is not JSON (${syntax})`);
   return text.replace(CAPITAL_KEYS, (key) => key.toLowerCase());

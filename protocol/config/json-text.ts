@@ -2,6 +2,7 @@
 import type { z } from "zod";
 
 const SHOWN_CHARACTERS = 40;
+const SHOWN_KEYS = 10;
 const WORD = /[\w.+-]+/y;
 const QUOTED_IN_LINE = /"[^"\n]*"/y;
 const SPACE = /[ \t\n\r]*/y;
@@ -63,7 +64,8 @@ export function jsonFaults(text: string): JsonFaults {
 
 function fault(text: string, at: number, expected: keyof typeof EXPECTED): string {
   if (text.trim() === "") return "it is empty";
-  const line = text.slice(0, at).split("\n").length;
+  let line = 1;
+  for (let before = 0; before < at; before++) if (text[before] === "\n") line++;
   const found = text[at];
   if (found === '"' && after(QUOTED_IN_LINE, text, at) === at) {
     return `line ${line}: the quotes do not end on this line; was the file cut or rewrapped?`;
@@ -74,7 +76,10 @@ function fault(text: string, at: number, expected: keyof typeof EXPECTED): strin
 
 /** JSON, with escapes for characters that are invisible or look like a space. */
 export function quoted(value: unknown): string {
-  const text = JSON.stringify(value) ?? String(value);
+  return visible(JSON.stringify(value) ?? String(value));
+}
+
+function visible(text: string): string {
   return text.replace(/(?! )[\p{Cc}\p{Cf}\p{Z}]/gu, (character) => {
     return `\\u${character.codePointAt(0)?.toString(16).padStart(4, "0")}`;
   });
@@ -109,7 +114,8 @@ function stringEnd(text: string, start: number): number | null {
 /** For `schema.safeParse(value, { error: settingFault })`. */
 export function settingFault(issue: z.core.$ZodRawIssue): string | undefined {
   const { code, input } = issue;
-  if (code === "unrecognized_keys") return `there is no setting ${listed(issue.keys)}`;
+  if (code === "unrecognized_keys")
+    return `there is no setting ${issue.keys.slice(0, SHOWN_KEYS).map(shown).join(" or ")}`;
   if (input === undefined) return "is missing";
   if (code === "invalid_value") return `must be ${listed(issue.values)}, not ${shown(input)}`;
   if (code === "invalid_type") return `must be of type ${issue.expected}, not ${shown(input)}`;
@@ -121,6 +127,6 @@ function listed(values: readonly unknown[]): string {
 }
 
 function shown(value: unknown): string {
-  const text = quoted(value);
+  const text = visible((JSON.stringify(value) ?? String(value)).slice(0, SHOWN_CHARACTERS + 1));
   return text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text;
 }

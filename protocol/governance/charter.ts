@@ -10,6 +10,7 @@
 import * as z from "zod/mini";
 import { type Digest, fromHex, hex, latin1, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
+import { JSON_VALUES_MAX, jsonExcess, longList } from "../base/json-limits.ts";
 import { Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
@@ -28,6 +29,10 @@ import { keyMarks, type Party, partyFileSchema } from "./party-file.ts";
 
 /** Beside the cluster file. */
 export const CHARTER_FILE = "charter.json";
+/** Room for the grants of a million clients. */
+export const CHARTER_BYTES_MAX = 256 * 1024 * 1024;
+/** On average, in the lists of `kept`: each item has a key. */
+const KEPT_VALUE_LENGTH_MIN = 24;
 /** Each party is an administrator. */
 export const PARTIES_MAX = ADMINISTRATORS_MAX;
 /** 160 bits. A liar may try many party files until two charters have one fingerprint; that takes 2^80 tries. */
@@ -51,7 +56,7 @@ const charterSchema = z.strictObject({
     clients: z.enum(["own", "all", "none", "open"]),
   }),
   /** Sorted by name. A party's position is the id of its replica. */
-  parties: z.array(partyFileSchema),
+  parties: longList(partyFileSchema),
   /** The file whose keys and values the cluster begins with, and what the parties accepted about it. */
   snapshot: z.optional(
     z.strictObject({
@@ -67,10 +72,10 @@ const charterSchema = z.strictObject({
   kept: z.optional(
     z.strictObject({
       /** The ids of the clients that have all rights without a grant. */
-      clients: z.array(keySchema),
+      clients: longList(keySchema),
       /** The bodies of GRANTs. */
-      grants: z.array(z.string()),
-      names: z.array(z.strictObject({ key: keySchema, name: z.string() })),
+      grants: longList(z.string()),
+      names: longList(z.strictObject({ key: keySchema, name: z.string() })),
       history: z.strictObject({ seconds: count, changes: count, bytes: count }),
       clientsMustEncrypt: z.boolean(),
     }),
@@ -128,6 +133,7 @@ export function charterText(charter: Charter): string {
 
 /** Null if the text has another form. Only its cluster file shows whether the charter is the right one. */
 export function charterIn(text: string): Charter | null {
+  if (jsonExcess(text, JSON_VALUES_MAX + text.length / KEPT_VALUE_LENGTH_MIN) !== null) return null;
   try {
     return charterSchema.parse(JSON.parse(text));
   } catch {

@@ -6,6 +6,7 @@ import * as z from "zod/mini";
 import en from "zod/v4/locales/en.js";
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
+import { jsonExcess } from "../base/json-limits.ts";
 import { Writer } from "../base/layout.ts";
 import { ADMINISTRATORS_MAX, CLIENTS_MAX, REPLICAS_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
@@ -90,6 +91,8 @@ export interface Cluster {
 
 /** @throws QuorateError CONFIG_INVALID with the path of the first wrong setting */
 export function parseClusterFile(text: string, name: string): ClusterFile {
+  const excess = jsonExcess(text);
+  if (excess !== null) throw new QuorateError("CONFIG_INVALID", `${name} ${excess}`, { name });
   let json: unknown;
   try {
     json = JSON.parse(text);

@@ -9,9 +9,12 @@ import { systemCause } from "../../files/system-cause.ts";
 import { concat, copyOf, sameBytes, textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { decode, encode, type Infer, nullable, record, u32, u53 } from "../../protocol/base/codec.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { JSON_FILE_BYTES_MAX } from "../../protocol/base/json-limits.ts";
+import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { type ClusterFile, clusterFileText, parseClusterFile } from "../../protocol/membership/cluster.ts";
 import { encodeLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeMessage, digest, type MessageOf } from "../../protocol/ordering/messages.ts";
+import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
 /** A file gets no further history once it has this size. */
 export const FILE_BYTES = 64 * 1024 * 1024;
@@ -70,6 +73,7 @@ export function headBytes(clusterFile: ClusterFile, chain: ViewChain, start: Sta
 
 /** Null if the record is no HISTORY. The copy keeps batches from holding on to the whole file. */
 export function historyIn(content: Uint8Array): MessageOf<"HISTORY"> | null {
+  if (content.length > FRAME_BYTES_MAX) return null;
   const message = decodeMessage(copyOf(content));
   return isRejection(message) || message.type !== "HISTORY" ? null : message;
 }
@@ -86,7 +90,9 @@ export async function readLogFile(path: string, bytesMax = READ_BYTES_MAX): Prom
         read = (await file.read(buffer, length, buffer.length - length, length)).bytesRead;
       }
       const parsed = parse(buffer.subarray(0, length));
-      return size > READ_BYTES_MAX ? { ...parsed, flaw: { type: "damaged", text: "it is too large" } } : parsed;
+      return size > READ_BYTES_MAX
+        ? { ...parsed, flaw: { type: "damaged", text: `it is too large: it has more than ${READ_BYTES_MAX} bytes` } }
+        : parsed;
     } finally {
       await file.close();
     }
@@ -119,6 +125,9 @@ function parse(bytes: Buffer): LogFile {
       return flawed(end === bytes.length ? "last" : "damaged", "has a wrong checksum");
     }
     const code = ended ? null : header[0];
+    // Both have signatures. Millions of empty records would need many times their size in memory.
+    if ((code === CODES.link || code === CODES.history) && content.length < SIGNATURE_BYTES)
+      return flawed("damaged", "is malformed");
     if (code === CODES.cluster && !clusterFile) {
       clusterFile = clusterFileIn(content);
       if (!clusterFile) return flawed("damaged", "is no cluster file");
@@ -136,6 +145,7 @@ function parse(bytes: Buffer): LogFile {
 }
 
 function clusterFileIn(content: Uint8Array): ClusterFile | null {
+  if (content.length > JSON_FILE_BYTES_MAX) return null;
   try {
     return parseClusterFile(textOf(content) ?? "", "");
   } catch {

@@ -2,8 +2,9 @@
  * Reads a replica's charter, and derives from it the entries with which the cluster begins (protocol section 11,
  * "Founding"). A charter counts only if it gives the genesis digest of the cluster file.
  */
-import { readFileSync } from "node:fs";
+
 import { dirname, join } from "node:path";
+import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { fromHex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -11,6 +12,7 @@ import { LEVEL_NEWEST, levelUnknown } from "../../protocol/base/levels.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
+  CHARTER_BYTES_MAX,
   CHARTER_FILE,
   type Charter,
   charteredClusterFile,
@@ -40,10 +42,11 @@ export function readCharter(
   };
   let bytes: Uint8Array;
   try {
-    bytes = readFileSync(file);
+    bytes = readLimited(file, CHARTER_BYTES_MAX);
   } catch (cause) {
     return (cause as NodeJS.ErrnoException).code === "ENOENT" ? null : wrong(`cannot be read ${systemCause(cause)}`);
   }
+  if (bytes.length > CHARTER_BYTES_MAX) return wrong(`has more than ${CHARTER_BYTES_MAX} bytes`);
   const charter = charterIn(fileText(bytes));
   if (!charter) return wrong("is damaged, or is no charter");
   const founded = charteredClusterFile(crypto, charter);

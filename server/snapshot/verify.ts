@@ -22,7 +22,7 @@ import {
   shortId,
 } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
-import { followed, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeLink, followed, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import {
   type ChunkSummary,
@@ -165,6 +165,8 @@ function orInvalid<T>(what: string, decode: () => T): T {
   return value;
 }
 
+const BROKEN_CHAIN = "its links do not lead from view to view";
+
 /** Reads the whole file once, which shows that it is complete and unchanged. */
 async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Promise<Frame> {
   const { crypto } = options;
@@ -174,13 +176,15 @@ async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Prom
   let next = await records.next();
   for (; !next.done; next = await records.next()) {
     const { kind, bytes } = next.value;
+    // Otherwise millions of empty records would be kept, each at many times its size.
+    if (kind === "link" && isRejection(decodeLink(bytes))) throw snapshotInvalid(BROKEN_CHAIN);
     if (kind === "link") links.push(bytes);
     else if (kind !== "chunk") found.set(kind, bytes);
   }
   const part = (kind: string): Uint8Array => found.get(kind) as Uint8Array;
   const { clusterFile, cluster } = clusterIn(part("cluster"), options);
   const chain = followed(crypto, ViewChain.of(cluster.view), links);
-  if (isRejection(chain)) throw snapshotInvalid("its links do not lead from view to view");
+  if (isRejection(chain)) throw snapshotInvalid(BROKEN_CHAIN);
   const united = unitedChain(crypto, { inFile: chain, known: options.known ?? ViewChain.of(cluster.view) });
   const header = orInvalid("header", () => decode(imageHeaderSchema, part("header")));
   const manifest = orInvalid("manifest", () => decodeManifest(part("manifest")));

@@ -1,0 +1,34 @@
+/**
+ * Limits for JSON from other parties. Parsing and validating tiny values takes hundreds of times their size, and deep
+ * nesting overflows the stack, so a limit on bytes is not enough.
+ */
+import * as z from "zod/mini";
+
+/** Room for the largest cluster file in UTF-16. */
+export const JSON_FILE_BYTES_MAX = 4 * 1024 * 1024;
+/** Room for a cluster file with 10,000 clients. */
+export const JSON_VALUES_MAX = 20_000;
+const DEPTH_MAX = 32;
+
+/** Which limit the text exceeds, or null. Allocates nothing, and does not check the syntax. */
+export function jsonExcess(text: string, valuesMax = JSON_VALUES_MAX): string | null {
+  let [values, depth, inString] = [0, 0, false];
+  for (let at = 0; at < text.length; at++) {
+    const character = text[at];
+    if (character === "\\") at++;
+    if (character === '"') inString = !inString;
+    if (inString) continue;
+    const opens = character === "[" || character === "{";
+    if (character === "]" || character === "}") depth--;
+    if (opens && ++depth > DEPTH_MAX) return `is nested more than ${DEPTH_MAX} levels deep`;
+    if ((opens || character === ",") && ++values > valuesMax) return `has more than ${valuesMax} values`;
+  }
+  return null;
+}
+
+/** Like `z.array`, but stops at the first invalid item instead of collecting an issue for each. */
+export function longList<T extends z.core.$ZodType>(item: T): z.ZodMiniType<z.output<T>[]> {
+  const isValid = (list: unknown): boolean =>
+    Array.isArray(list) && list.every((each) => z.safeParse(item, each).success);
+  return z.pipe(z.custom<z.input<T>[]>(isValid, "must be a list of valid items"), z.array(item));
+}
