@@ -1,6 +1,6 @@
 /** Closes the connections of revoked clients (protocol section 2, "Rights"). */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { CLOSE_CODES } from "../../protocol/gateway/client-frames.ts";
+import { CLOSE_CODES, REVOKED_REASON } from "../../protocol/gateway/client-frames.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { ClientKeyring } from "./client-keyring.ts";
 
@@ -41,7 +41,7 @@ export class Revocations {
 
   #disconnect(client: Digest): void {
     for (const connection of this.#replica.authenticity.keyring.connectionsOf(client)) {
-      if (!connection.administers) connection.close(CLOSE_CODES.NOT_A_CLIENT, "REVOKED");
+      if (!connection.administers) connection.close(CLOSE_CODES.NOT_A_CLIENT, REVOKED_REASON);
     }
   }
 }

@@ -28,12 +28,12 @@ it("a client that is alone never pauses, whatever it writes and reads itself", (
   expect([read("a", 1_000), read("a"), read("a")]).toEqual([0, 0, 0]);
 });
 
-it("beside a writer, it pauses for six times the duration of its read; beside one that wrote long ago, it does not", () => {
+it("beside a writer, it pauses for ten times the duration of its read; beside one that wrote long ago, it does not", () => {
   const { write, read, wait } = replica();
   write("b");
   write("a");
-  expect(read("a")).toBe(120_000);
-  wait(120_000);
+  expect(read("a")).toBe(200_000);
+  wait(200_000);
   expect(read("a")).toBe(0);
 });
 
@@ -41,7 +41,7 @@ it("a small reader counts as another client, an equally large one does not", () 
   const { read } = replica();
   expect([read("b"), read("a")]).toEqual([0, 0]);
   read("c", 1_000, 10);
-  expect(read("a")).toBe(120_000);
+  expect(read("a")).toBe(200_000);
 });
 
 it("a pause of the process during a read costs its client no more than the read can have taken", () => {
@@ -55,5 +55,5 @@ it("a pause of the process during a read costs its client no more than the read 
 it("short pauses add up", () => {
   const { write, read } = replica();
   write("b");
-  expect(Array.from({ length: 3 }, () => read("a", 5_000, 100))).toEqual([0, 1_200, 1_800]);
+  expect(Array.from({ length: 3 }, () => read("a", 5_000, 100))).toEqual([0, 2_000, 3_000]);
 });
