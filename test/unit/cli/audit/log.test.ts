@@ -3,7 +3,9 @@ import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
+import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { encodeSpaceReport, LOW_DISK } from "../../../../protocol/ordering/space-report.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { lease, put, remove, set, txn } from "../../service/store/fixture.ts";
 import { type History, START_MS } from "../snapshot/histories.ts";
@@ -123,6 +125,19 @@ describe("kv audit log", () => {
       "after",
       expect.stringMatching(/^refused/),
     ]);
+  });
+
+  it("executes the members' space reports, and does not show them", async () => {
+    const { log } = await archived((empty) => {
+      const { id: cluster, view } = empty.keys.cluster;
+      const reports = (sequence: number, shortage: number): Uint8Array[] =>
+        view.members.map((member) =>
+          encodeSpaceReport({ cluster, client: clientIdOf(crypto, member), sequence, shortage }),
+        );
+      const low = atLevel6(empty).administer("upgrade", encodeUpgrade(7)).decide(reports(1, LOW_DISK));
+      return low.put("refused", "v").decide(reports(2, 0)).put("stored", "v");
+    });
+    expect((await log()).slice(7).map((line) => line[4])).toEqual(["stored"]);
   });
 
   it("attributes a refused statement to its sender", async () => {
