@@ -20,6 +20,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { MUST_SIGN_MAX } from "../../../protocol/base/limits.ts";
 import { COLLECTOR, decodeEnvelope, type Request } from "../../../protocol/ordering/request.ts";
+import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Admission } from "./admission.ts";
 import { type BatchLimits, fillBatch, Shares } from "./batch-filling.ts";
@@ -161,6 +162,8 @@ export class RequestQueue {
    * admission control keeps free, because its client can fill that of forwarded requests through a single member.
    */
   roomForForwarded(request: Request, urgent: boolean): Source | null {
+    // Each member has at most one that is not settled.
+    if (spaceReportIn(request) !== null) return "replica";
     const { client, bytes } = request;
     if (this.room({ client, bytes: bytes.length, cost: costOf(request), lot: 0 }, "replica")) return "replica";
     const own = this.#clients.get(client)?.fills.client ?? { count: 0, bytes: 0 };

@@ -21,9 +21,16 @@ test("a lagging replica fetches a checkpoint although one member trickles the lo
     };
     const kv = await world.connect("writer", 1);
     await kv.put("k", "v");
-    const links = [0, 1, FAULTY].flatMap((other) => [[other, LATE] as const, [LATE, other] as const]);
-    const heal = network.block(links, 1_000);
+    const cut = (members: number[]) =>
+      network.block(
+        members.flatMap((other) => [[other, LATE] as const, [LATE, other] as const]),
+        1_000,
+      );
+    const [healFaulty, heal] = [cut([FAULTY]), cut([0, 1])];
     for (let count = 0; count < 1_000; count++) await kv.put("k", "v");
+    // Otherwise the transfer may begin before the faulty member is heard.
+    healFaulty();
+    await scheduler.sleep(3 * SECOND_US);
     heal();
     await scheduler.sleep(30 * SECOND_US);
     gap = world.decided - (machines[LATE]?.replica?.core.lastDecided ?? 0);

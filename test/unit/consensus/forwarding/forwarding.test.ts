@@ -1,6 +1,10 @@
 /** What FORWARDs do to the leader's queue (protocol section 5, "Timer", and section 8, "Urgent requests"). */
 import { expect, it } from "vitest";
-import { FORWARDED_BYTES_PER_CLIENT_MAX, SESSION_WINDOW } from "../../../../protocol/base/limits.ts";
+import {
+  FORWARDED_BYTES_PER_CLIENT_MAX,
+  PENDING_PER_CLIENT_MAX,
+  SESSION_WINDOW,
+} from "../../../../protocol/base/limits.ts";
 import {
   decodeRequest,
   encodeEnvelope,
@@ -8,6 +12,7 @@ import {
   encodeResolve,
   type Request,
 } from "../../../../protocol/ordering/request.ts";
+import { encodeSpaceReport, LOW_DISK } from "../../../../protocol/ordering/space-report.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { CLIENT, CLUSTER, type SimulatedReplica } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
@@ -75,6 +80,14 @@ it("one member's forwards leave room for an urgent request", () => {
   expect(queue.pending).toBe(7);
   forward(requestOf(9, large), [1, 2]);
   expect(queue.take(ONE)[0]?.request.sequence).toBe(9);
+});
+
+it("a space report needs neither room nor other members", () => {
+  const { queue, forward } = replicaOf(0);
+  for (let session = 2; session < PENDING_PER_CLIENT_MAX + 5; session++) forward(requestOf(1, { session }), [3]);
+  const report = encodeSpaceReport({ cluster: CLUSTER, client: CLIENT, sequence: 1, shortage: LOW_DISK });
+  forward(decodeRequest(fastCrypto, report), [1]);
+  expect(queue.pending).toBe(PENDING_PER_CLIENT_MAX + 1);
 });
 
 it("a signed request that W members forward replaces a barred copy", () => {
