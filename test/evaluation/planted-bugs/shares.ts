@@ -130,7 +130,7 @@ export const SHARE_BUGS: readonly Mutation[] = [
     rule: "8: an urgent request may exceed its client's bound in a batch",
     changes: [{ file: "server/consensus/queue/client-queue.ts", find: " || this.#isExempt(entry)", replace: "" }],
     suite: "unit",
-    tests: ["test/unit/simulation/service.test.ts"],
+    tests: ["test/unit/consensus/forwarding/forwarding.test.ts"],
   },
   {
     name: "leader-is-blamed-before-witnesses",

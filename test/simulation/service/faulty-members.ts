@@ -12,12 +12,17 @@ const proposals = new WeakMap<Machine, MessageOf<"PROPOSE">[]>();
 const PROPOSALS_KEPT = 64;
 const REPLAY_US = SECOND_US / 2;
 
-/** Has RESOLVEs of this client ordered: questions about outcomes, and the end of a session. */
+/**
+ * Has RESOLVEs of this client ordered: questions about outcomes, and the end of a session. Another client writes from
+ * then on, because a lone client's share of a batch has no bound.
+ */
 export async function leaveOldRequests(world: CalmWorld, client: string): Promise<void> {
   const kv = await world.connect(client, 0);
   await kv.put("old", "v");
   await Promise.all(Array.from({ length: 200 }, (_, at) => kv.outcome({ session: 1, sequence: 5_000 + at, index: 0 })));
   await kv.close();
+  const bystander = await world.connect("bystander", 0);
+  world.writeRate([bystander], Number.POSITIVE_INFINITY).catch((error: unknown) => world.scheduler.fail(error));
 }
 
 function lie(machine: Machine, ways: Partial<Attacker>): void {

@@ -24,16 +24,18 @@ function trickle(peer: Peer): (run: Run) => void {
 
 it.each([
   ["another member", 1],
-  ["only the donor", 390],
+  ["only the donor", 990],
 ])("one member trickles the log, and %s has it too", (_, logFirst) => {
-  const { run, peers } = cluster(1, [FAULTY, { checkpoints: [200] }, { checkpoints: [390], logFirst }]);
+  const { run, peers } = cluster(1, [FAULTY, { checkpoints: [200] }, { checkpoints: [990], logFirst }], {
+    length: 1_000,
+  });
   expect(run.until(5, trickle(peers[0] as Peer)).right).toBe(true);
   expect(run.donors).toEqual([1]);
 });
 
 it("a member reconnects instead of sending the log", () => {
   const silent = { ...FAULTY, lie: lying("HISTORY", () => null) };
-  const { run } = cluster(1, [silent, { checkpoints: [200] }, { checkpoints: [390] }]);
+  const { run } = cluster(1, [silent, { checkpoints: [200] }, { checkpoints: [990] }], { length: 1_000 });
   run.until(5, ({ nowUs }) => {
     if (nowUs % TRICKLE_US === 0) run.input({ type: "connected", peer: 0 });
   });

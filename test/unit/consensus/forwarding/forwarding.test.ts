@@ -73,6 +73,18 @@ it.each<[string, Fields]>([
   expect(queue.take({ ...ONE, requestsMax: 10 }).map(({ request }) => request.sequence)).toEqual([3, 1, 2]);
 });
 
+it("an urgent request exceeds its client's share only after a while", () => {
+  const { queue, send, forward } = replicaOf(0);
+  const large = requestOf(1, { commands: [new Uint8Array(500_000)] });
+  forward(large, [1, 2]);
+  const urgentUs = queue.find(large.key)?.urgentUs ?? 0;
+  const batchSizes = [urgentUs - 1, urgentUs].map((exemptBeforeUs, at) => {
+    send(requestOf(1 + at, { client: fastCrypto.sha256(Uint8Array.of(1)) }));
+    return queue.take({ ...ONE, requestsMax: 10, exemptBeforeUs }).length;
+  });
+  expect(batchSizes).toEqual([1, 2]);
+});
+
 it("one member's forwards leave room for an urgent request", () => {
   const { queue, forward } = replicaOf(0);
   const large = { commands: [new Uint8Array(FORWARDED_BYTES_PER_CLIENT_MAX / 8)] };
