@@ -219,8 +219,10 @@ export const BATCH_COST_EACH_MIN = 8 * REQUEST_COST;
 /** Costs that only the execution shows: an examined key, an entry that is read, one that is changed, and bytes read. */
 export const KEY_COST = 8;
 export const ENTRY_COST = 64;
-export const CHANGE_COST = 128;
+export const CHANGE_COST = 224;
 export const READ_BYTES_PER_COST = 16;
+/** For bytes that the replicated state returns, which usually come from disk. */
+export const LOADED_BYTES_PER_COST = 8;
 /** The assumed cost of one millisecond of work. For results, that is 40 MB/s. */
 export const RESULTS_PACE = 10_000;
 /**

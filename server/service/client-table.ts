@@ -23,7 +23,7 @@
  */
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL, REPAIRS_LEVEL } from "../../protocol/base/levels.ts";
+import { HARDENING_LEVEL, ISOLATION_LEVEL, REPAIRS_LEVEL } from "../../protocol/base/levels.ts";
 import {
   CACHED_REPLIES_BYTES_MAX,
   CACHED_REPLY_BYTES_MAX,
@@ -31,6 +31,7 @@ import {
   CLIENT_RECORDS_MAX,
   CLIENT_REPLIES_BYTES_MAX,
   FORMER_CLIENTS_MAX,
+  LARGE_RESULT_BYTES,
   LIGHT_RECORDS_MAX,
   LIGHT_REPLIES_BYTES_MAX,
   RECORDS_MAX,
@@ -141,6 +142,8 @@ export class ClientTable {
   readonly #level: () => number;
   readonly #emptyDigest: Digest;
   readonly #store: ClientStore;
+  /** A lookup is not metered, so it must not hash a large result again. */
+  readonly #resolutionDigests = new WeakMap<Executed, Digest>();
 
   constructor({ crypto, limits, maxClients, level }: ClientTableOptions) {
     this.#crypto = crypto;
@@ -291,6 +294,17 @@ export class ClientTable {
     if (request.sequence < session.base) return this.#answer("ACKED", instance, EMPTY);
     const earlier = session.executed.get(request.sequence);
     return earlier ? this.#again(earlier, request, instance) : null;
+  }
+
+  /** The answer to a RESOLVE whose target has a large cached result; otherwise null. Changes nothing. */
+  lookupResolution(request: Request, instance: number): Answer | null {
+    const target = this.#level() >= ISOLATION_LEVEL ? readTarget(request) : null;
+    const earlier = target && this.#store.session(request.client, target.session)?.executed.get(target.sequence);
+    if (!earlier?.result || earlier.result.length <= LARGE_RESULT_BYTES) return null;
+    const result = new Uint8Array(encodeResolution({ type: "replied", status: OK, results: earlier.result }));
+    const resultDigest = this.#resolutionDigests.get(earlier) ?? this.#crypto.sha256(result);
+    this.#resolutionDigests.set(earlier, resultDigest);
+    return { status: "OK", instance, resultDigest, result };
   }
 
   /** Removes a revoked client. Its sessions never open again. */

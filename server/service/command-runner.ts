@@ -84,7 +84,8 @@ export class CommandRunner {
       this.#state.accessCost = 0;
       const refusal = this.#refusalFor(rights, command);
       const result = refusal ?? this.#state.reading(() => this.#service.query(command));
-      if (refusal === null) this.#queryCost += Math.max(this.#service.queryCost ?? 0, this.#unpaidAccess(command));
+      if (refusal === null)
+        this.#queryCost += Math.max(this.#service.queryCost ?? 0, this.#unpaidAccess(command, result));
       if (result === null) return this.#discard(bytes);
       if (results.length > 0 && result.length > replyBytesLeft(bytes, 1)) return this.#discard(bytes + result.length);
       bytes += result.length;
@@ -116,7 +117,7 @@ export class CommandRunner {
       const forbidden = this.#refusalFor(rights, command);
       const result = forbidden ?? this.#service.execute(command, context);
       if (forbidden) forbiddenBytes += command.length;
-      else cost += Math.max(this.#service.executionCost ?? 0, meters ? this.#unpaidAccess(command) : 0);
+      else cost += Math.max(this.#service.executionCost ?? 0, meters ? this.#unpaidAccess(command, result) : 0);
       left -= result.length;
       results.push(result);
     }
@@ -141,9 +142,9 @@ export class CommandRunner {
     return forbiddenBytes > FORBIDDEN_BYTES_MAX;
   }
 
-  /** The state accesses of the last command, less what the cost of its request covers. */
-  #unpaidAccess(command: Uint8Array): number {
-    const cost = this.#state.accessCost - command.length / BYTES_PER_COST;
+  /** The state accesses of the last command, less what the costs of its request and its result cover. */
+  #unpaidAccess(command: Uint8Array, result: Uint8Array | null): number {
+    const cost = this.#state.accessCost - (command.length + (result?.length ?? 0)) / BYTES_PER_COST;
     return cost <= COMMAND_COST ? 0 : cost - COMMAND_COST * countCommands([command]);
   }
 

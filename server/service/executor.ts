@@ -425,6 +425,7 @@ export class Executor {
   #known(request: Request): Answer | null {
     const { instance, timestampMs } = this.#applied;
     if (request.kind === "ordered") return this.#clients.lookup(request, instance);
+    if (request.kind === "resolve") return this.#clients.lookupResolution(request, instance);
     const result = reconfigures(request)
       ? (this.#membership.lookup(request) ??
         (this.level >= ISOLATION_LEVEL ? this.#membership.obsolete(request, timestampMs) : null))

@@ -5,7 +5,7 @@
  * Keys are latin1 strings whose first character is the name space.
  */
 import { assert } from "../../protocol/base/errors.ts";
-import { BYTES_PER_COST, CHANGE_COST, ENTRY_COST, READ_BYTES_PER_COST } from "../../protocol/base/limits.ts";
+import { BYTES_PER_COST, CHANGE_COST, ENTRY_COST, LOADED_BYTES_PER_COST } from "../../protocol/base/limits.ts";
 import type { NamedEntries, ServiceState, StoredState } from "./contract.ts";
 import { Arena, ValueCache } from "./value-cache.ts";
 
@@ -53,7 +53,7 @@ export class ReplicatedState {
 
   get(key: string): Uint8Array | undefined {
     const value = this.#read(key);
-    this.accessCost += ENTRY_COST + (value?.length ?? 0) / READ_BYTES_PER_COST;
+    this.accessCost += ENTRY_COST + (value?.length ?? 0) / LOADED_BYTES_PER_COST;
     return value;
   }
 

@@ -24,8 +24,8 @@ import { refuse } from "./refusal.ts";
 /** Deleting a key takes about as long as examining this many. Levels below 4 have fixed a higher number. */
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
-/** A renewal deletes one entry and writes another. */
-const RENEWAL_KEYS = 2 * DELETION_KEYS;
+/** Allows a client 12,500 renewals in a batch, which is about what the longest debt pays for. */
+const RENEWAL_KEYS = 40;
 
 interface Amounts {
   /** Keys that were examined in ranges. A deleted key counts as `DELETION_KEYS` more keys. */

@@ -46,7 +46,11 @@ export const ISOLATION_BUGS: readonly Mutation[] = [
     name: "state-access-is-free",
     rule: "8: every access to the state is metered",
     changes: [
-      { file: "server/service/command-runner.ts", find: "meters ? this.#unpaidAccess(command) : 0", replace: "0" },
+      {
+        file: "server/service/command-runner.ts",
+        find: "meters ? this.#unpaidAccess(command, result) : 0",
+        replace: "0",
+      },
     ],
     suite: "unit",
     tests: ["test/unit/service/isolation.test.ts"],

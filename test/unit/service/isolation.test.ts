@@ -157,14 +157,15 @@ describe("metering", () => {
   test("renewals are charged and limited", () => {
     const replica = new Replica();
     const keep = encoded({ type: "keepLeases", ids: Array.from({ length: 10_000 }, (_, id) => leaseId(id)) });
-    expect(replica.run(APP, keep, keep, keep)).toEqual(["leasesKept", "leasesKept", "BUSY"]);
+    expect(replica.run(APP, keep, keep)).toEqual(["leasesKept", "BUSY"]);
     expect(replica.executor.work?.get(APP)).toBeGreaterThan(RESULTS_FREE_COST);
   });
 
-  test("the result of a RESOLVE is charged, but not again when it is replayed", () => {
+  test("a RESOLVE of a large result needs no ordering; if it is ordered, it is charged once", () => {
     const replica = new Replica();
     replica.run(ALICE, encoded({ type: "noop", payload: new Uint8Array(), replyBytes: 60_000 }));
-    replica.one(resolve({ sequence: 1 }));
+    const known = replica.executor.lookup(resolve({ sequence: 1 }));
+    expect(replica.one(resolve({ sequence: 1 })).resultDigest).toBe(known?.resultDigest);
     expect(replica.executor.work?.get(ALICE)).toBeGreaterThan(15_000);
     expect(replica.executor.isRepetition(resolve({ sequence: 1 }))).toBe(true);
     replica.one(resolve({ sequence: 1 }));
