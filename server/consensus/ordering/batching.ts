@@ -103,7 +103,8 @@ export class Batching {
     const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level));
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
     const waitedUs = nowUs - sinceUs;
-    const untilUs = sinceUs + (this.distance.far ? this.#waitForLoopUs(waitedUs) : this.#waitForMostUs(waitedUs));
+    const untilUs =
+      sinceUs + (this.distance.far ? this.#waitForLoopUs(waitedUs) : this.#waitForMostUs({ nowUs, waitedUs }));
     return nowUs < untilUs ? untilUs : 0;
   }
 
@@ -121,9 +122,9 @@ export class Batching {
     return Math.min(longestUs, this.#closedLoop?.waitUs({ waitedUs, instanceUs: this.#instanceUs }) ?? 0);
   }
 
-  #waitForMostUs(waitedUs: number): number {
-    if (this.#returning.back) return 0;
-    if (this.#othersBackUs === null && this.#returning.backButOne) this.#othersBackUs = waitedUs;
+  #waitForMostUs({ nowUs, waitedUs }: { readonly nowUs: number; readonly waitedUs: number }): number {
+    if (this.#returning.back(nowUs)) return 0;
+    if (this.#othersBackUs === null && this.#returning.backButOne(nowUs)) this.#othersBackUs = waitedUs;
     return Math.min(this.#longestWaitUs, this.#waitForOneUs);
   }
 
@@ -141,7 +142,7 @@ export class Batching {
     const othersUs = this.#othersBackUs ?? 0;
     const allUs = nowUs - this.#decidedUs;
     // One client must not move the usual time, neither by coming early nor by coming a little later each time.
-    const usualUs = this.#returning.back ? Math.min(allUs, lowerMedian(this.#backUs) ?? 0) : 0;
+    const usualUs = this.#returning.back(nowUs) ? Math.min(allUs, lowerMedian(this.#backUs) ?? 0) : 0;
     // Requests that were there at the decision say nothing about the time that a client needs to come back.
     const backUs = othersUs > LATE_SHARE * this.#instanceUs ? Math.max(othersUs, usualUs) : allUs;
     this.#backUs.push(Math.min(backUs, this.#longestWaitUs));
@@ -152,7 +153,7 @@ export class Batching {
     this.#proposedUs = nowUs;
     this.#closedLoop?.proposed();
     this.#measureReturn(nowUs);
-    const waitInstances = this.#waitInstances + (this.#returning.back ? WAIT_STEP : -WAIT_STEP);
+    const waitInstances = this.#waitInstances + (this.#returning.back(nowUs) ? WAIT_STEP : -WAIT_STEP);
     this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), this.#waitInstancesMax);
     return this.#fill(at, nowUs, level);
   }
@@ -224,17 +225,17 @@ class Returning {
     this.#needed = [...counts].filter(([, sessions]) => needed(sessions));
   }
 
-  get back(): boolean {
-    const { waiting, clients } = this.#queue;
+  back(nowUs: number): boolean {
+    const { waiting, clients } = this.#queue.eligible(nowUs);
     const enough = waiting >= most(this.#sessions) && clients >= most(this.#clients);
-    return enough && this.#needed.every(([client]) => this.#queue.pendingOf(client) > 0);
+    return enough && this.#needed.every(([client]) => this.#queue.eligibleOf(client, nowUs) > 0);
   }
 
   /** Other clients wait for one client only. */
-  get backButOne(): boolean {
-    const { waiting, clients } = this.#queue;
+  backButOne(nowUs: number): boolean {
+    const { waiting, clients } = this.#queue.eligible(nowUs);
     return this.#needed.some(([client, sessions]) => {
-      const own = this.#queue.pendingOf(client);
+      const own = this.#queue.eligibleOf(client, nowUs);
       const others = clients - Math.min(1, own);
       return others > 0 && others >= most(this.#clients - 1) && waiting - own >= most(this.#sessions - sessions);
     });

@@ -81,6 +81,10 @@ export class Debts {
     return this.#debtors.size === 0;
   }
 
+  get debtors(): Iterable<Digest> {
+    return this.#debtors.keys();
+  }
+
   executed({ requests, costs, pausesMs, timestampMs }: ExecutedBatch, nowUs: number): void {
     this.#late.push({ timestampMs, clients: new Set(requests.map(({ client }) => client)) });
     if (this.#late.length > LATE_BATCHES) this.#late.shift();

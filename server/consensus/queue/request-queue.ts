@@ -127,6 +127,21 @@ export class RequestQueue {
     return this.#clientsSeen;
   }
 
+  /** `waiting` and `clients`, without the clients whose debts keep them out of a batch now. */
+  eligible(nowUs: number): { readonly waiting: number; readonly clients: number } {
+    let { waiting, clients } = this;
+    for (const client of this.#debts.debtors) {
+      const deferred = this.pendingOf(client) - this.eligibleOf(client, nowUs);
+      waiting -= deferred;
+      clients -= Math.min(1, deferred);
+    }
+    return { waiting, clients };
+  }
+
+  eligibleOf(client: Digest, nowUs: number): number {
+    return this.#debts.paidUs(client) > nowUs ? 0 : this.pendingOf(client);
+  }
+
   pendingOf(client: Digest): number {
     return this.#clients.get(client)?.seen ?? 0;
   }
