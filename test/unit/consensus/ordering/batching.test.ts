@@ -1,12 +1,14 @@
 /** When the leader proposes its next batch (protocol section 4.1, "PROPOSE"). */
 import { expect, test } from "vitest";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
+import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
+import { clientOf, requestOf } from "../queue/queue-model.ts";
 
 const INSTANCE_US = 5_000;
 
 /** A leader whose clients, one session each, have sent so many requests. */
 function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
-  const queue = { waiting: 0, clients: 0, readyUs: () => 0, take: () => [] };
+  const queue = { waiting: 0, clients: 0, readyUs: () => 0, take: () => [], eligible: (): object => queue };
   const batching = new Batching(queue as never, { batchWaitUs, farUs: 20_000 } as never, rotation);
   let nowUs = 1;
   return {
@@ -65,4 +67,18 @@ test("it never waits longer than `batchWaitUs`", () => {
   const busy = leader({ batchWaitUs: INSTANCE_US });
   for (let count = 0; count < 20; count++) busy.instance(100, 100);
   expect(busy.waits(50)).toBe(1);
+});
+
+test("a debtor's backlog does not make the batch look full", () => {
+  const queue = new RequestQueue();
+  const batching = new Batching(queue, { batchWaitUs: 1_000_000, farUs: 20_000 } as never, 0);
+  const add = (client: number, sequence: number) => queue.add(requestOf(client, sequence, 100), new Uint8Array(), 0, 0);
+  const requests = [1, 2, 3, 4, 5].map((client) => requestOf(client, 1, 100));
+  batching.take({ instance: 1, timestampMs: 1 }, 1);
+  batching.decided(requests, INSTANCE_US);
+  queue.executed({ requests, costs: new Map([[clientOf(0), 1e7]]), timestampMs: 1 }, INSTANCE_US);
+  for (const client of [0, 1, 2, 3]) add(client, 2);
+  expect(batching.due(INSTANCE_US, INSTANCE_US)).toBeGreaterThan(INSTANCE_US);
+  add(4, 2);
+  expect(batching.due(INSTANCE_US, INSTANCE_US)).toBe(0);
 });
