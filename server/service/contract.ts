@@ -150,7 +150,7 @@ export interface Service {
   /** Called after the last command of the batch. Changes that are only in memory must be written into the state now. */
   endBatch?(): void;
   /** Called within a batch, from level 7 on, when administrators have revoked these clients. It may change the state. */
-  revoked?(clients: ReadonlySet<Digest>): void;
+  onClientsRevoked?(clients: ReadonlySet<Digest>): void;
   /** Answers a command from the last executed state, or returns null if it is no query. Changes nothing. */
   query(command: Uint8Array): Uint8Array | null;
   /**

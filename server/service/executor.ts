@@ -541,7 +541,8 @@ export class Executor {
     }
     const revokedBefore = this.#revoked.length;
     const result = this.#administration.execute(request, place);
-    if (this.#revoked.length > revokedBefore) this.#service.revoked?.(new Set(this.#revoked.slice(revokedBefore)));
+    if (this.#revoked.length > revokedBefore)
+      this.#service.onClientsRevoked?.(new Set(this.#revoked.slice(revokedBefore)));
     return result;
   }
 

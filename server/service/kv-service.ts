@@ -193,7 +193,7 @@ export class KvService implements Service {
   }
 
   /** Ends the leases of these clients that hold no keys. */
-  revoked(clients: ReadonlySet<Digest>): void {
+  onClientsRevoked(clients: ReadonlySet<Digest>): void {
     if (this.#level() >= ISOLATION_LEVEL) this.#leases.endEmpty(clients);
   }
 

@@ -150,8 +150,8 @@ export class RootedService implements Service {
     return this.#service.grows(command, resource);
   }
 
-  revoked(clients: ReadonlySet<Digest>): void {
-    this.#service.revoked(clients);
+  onClientsRevoked(clients: ReadonlySet<Digest>): void {
+    this.#service.onClientsRevoked(clients);
   }
 
   #changed(key: string, value: Uint8Array | null): void {

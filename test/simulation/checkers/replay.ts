@@ -212,9 +212,9 @@ export class Replay {
       },
       query: (command) => inner.query(command),
       grows: (command, resource) => inner.grows(command, resource),
-      revoked: (clients) => {
+      onClientsRevoked: (clients) => {
         for (const listener of this.#listeners) listener.revoked?.(clients, this.#ran.size);
-        inner.revoked?.(clients);
+        inner.onClientsRevoked?.(clients);
       },
       ...(inner.accessRules ? { accessRules: inner.accessRules } : {}),
       get revision(): number {
