@@ -134,7 +134,7 @@ export class LeaseBench {
   run(command: LeaseCommand, client: Digest = ALICE): StoreResult {
     const { allRights, replyFull, nowMs: timestampMs } = this;
     const context = { instance: 1, timestampMs, client, allRights, replyFull };
-    const parts = { leases: this.leases, meter: this.#meter } as Parts;
+    const parts = { leases: this.leases, meter: this.#meter, level: (): number => STORE_LEVEL } as Parts;
     return decodeStoreResult(encodeStoreResult(rowOf(command).execute(parts, command, context) as StoreResult));
   }
 
