@@ -140,8 +140,8 @@ interface Size {
  * When room is scarce, a lottery picks the requests to refuse. It is redrawn this often, so a retry has a new chance.
  */
 const LOTS_MS = 1_000;
-/** Decoding and looking up an old statement is charged like a result of this size. */
-const STATEMENT_LOOKUP_BYTES = 32 * 1024;
+/** A client's pause after each answer to an old statement or a forbidden request, plus 1 µs for each of its bytes. */
+const THROTTLE_US = 25_000;
 
 export class Intake {
   readonly counts: IntakeCounts = { admitted: 0, unordered: 0, repeated: 0, busy: 0, shed: 0, refused: 0 };
@@ -284,7 +284,9 @@ export class Intake {
     }
     const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.refusal(request);
     if (refusal !== null) {
-      this.#metered(received, request.bytes.length, () => this.#refuse(connection, request, refusal));
+      const send = (): null => this.#refuse(connection, request, refusal);
+      if (refusal === "NOT_PERMITTED") this.#throttled(received, send);
+      else this.#metered(received, request.bytes.length, send);
       return;
     }
     if (this.#replica.space.diskFull) {
@@ -332,9 +334,19 @@ export class Intake {
   #repeat(received: Received, known: OrderedReply): void {
     const { connection, request, envelope } = received;
     this.counts.repeated++;
-    const bytes =
-      request.kind === "administer" ? STATEMENT_LOOKUP_BYTES + request.bytes.length : (known.result?.length ?? 0);
-    this.#metered(received, bytes, () => this.replies.repeat(connection, known, envelope.replier));
+    const send = (): void => this.replies.repeat(connection, known, envelope.replier);
+    if (request.kind === "administer") this.#throttled(received, send);
+    else this.#metered(received, known.result?.length ?? 0, send);
+  }
+
+  /** For requests that a correct client sends only rarely. The first answer is not delayed. */
+  #throttled(received: Received, send: () => void): void {
+    const answer = (): number => {
+      send();
+      this.pauses.impose(received.request.client, THROTTLE_US + received.request.bytes.length);
+      return 0;
+    };
+    this.#read({ answer, ...received });
   }
 
   /** An answer that involves many bytes waits for its client's turn, and is charged like a read. */

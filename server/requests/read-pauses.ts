@@ -4,7 +4,7 @@
  * in each of them.
  *
  * Invariants
- *  1. A client pauses only if another one was served just before, with an ordered request or a much smaller read.
+ *  1. A read causes a pause only if another client was served just before, with an ordered request or a much smaller read.
  *  2. Then its large reads take at most 1 / (1 + `PAUSE_TIMES`) of this replica's time.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -68,8 +68,13 @@ export class ReadPauses {
     const delayed = ({ atUs, cost: theirs }: Served): boolean =>
       sinceUs - atUs < Math.max(RECENT_US_MIN, pauseUs) && theirs * SMALLER_TIMES <= cost;
     if (!delayed(this.#writers.otherThan(client)) && !delayed(this.#readers.otherThan(client))) return;
+    this.impose(client, tookUs + pauseUs, sinceUs);
+  }
+
+  /** Starts or extends a pause, even if no other client is active. */
+  impose(client: Digest, pauseUs: number, sinceUs: number = this.#clock.nowUs()): void {
     for (const [paid, untilUs] of this.#untilUs) if (untilUs <= sinceUs) this.#untilUs.delete(paid);
-    this.#untilUs.set(client, (this.#untilUs.get(client) ?? sinceUs) + tookUs + pauseUs);
+    this.#untilUs.set(client, (this.#untilUs.get(client) ?? sinceUs) + pauseUs);
   }
 
   /** The end of the client's pause, or null if it may be served now. */

@@ -35,7 +35,8 @@ test("new keys are refused before the heap is full; reads, updates, deletes and 
   expect(refusal).toBeInstanceOf(QuorateError);
   expect(refusal).toMatchObject({ code: "REFUSED", detail: { reason: "MEMORY_FULL" } });
   expect(written).toBeGreaterThan(1_000);
-  expect(await alarmed(cluster)).toBeGreaterThanOrEqual(3);
+  // The reports of f+1 replicas stop the growth, so the other two may never become low.
+  expect(await alarmed(cluster)).toBeGreaterThanOrEqual(2);
   await kv.put(keyOf(0), "changed");
   expect((await kv.get(keyOf(written - 1)))?.value).toBe(`${written - 1}`);
 

@@ -155,6 +155,20 @@ describe("the intake", () => {
     expect(statuses().filter((status) => status === "BUSY")).toHaveLength(busy);
   });
 
+  test.each(["old statements", "forbidden writes"])("throttles %s, even if no other client is active", (what) => {
+    executed = what === "old statements";
+    overrides = { refusal: () => "NOT_PERMITTED" };
+    const { intake, authenticity } = intakeOf();
+    authenticity.keysOf(client.id, client.keys);
+    for (let count = 0; count < 5; count++) judge(connection, executed ? administer() : client.send(), "authentic");
+    const answered = [0, 20_000, 10_000].map((us) => {
+      nowUs += us;
+      intake.turn();
+      return statuses().length;
+    });
+    expect([answered, submitted]).toEqual([[1, 1, 2], []]);
+  });
+
   test("repeats large results at the pace of large reads", () => {
     const result = new Uint8Array(60_000);
     overrides = { lookup: (request) => ({ request, status: "OK", instance: 1, resultDigest: cluster.id, result }) };
