@@ -1,8 +1,8 @@
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
-import { LONG } from "./test/long.ts";
 import { SlowestFirst } from "./test/runner/order.ts";
 import { plainExports } from "./test/runner/plain-exports.ts";
+import { LONG } from "./test/support/soak.ts";
 
 /** The package by its own name, as examples import it, from its sources. */
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url));

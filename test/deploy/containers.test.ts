@@ -3,8 +3,8 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { temporaryFolder } from "../integration/cluster.ts";
-import { lacks } from "../integration/control-plane.ts";
+import { temporaryFolder } from "../support/cluster.ts";
+import { lacks } from "../support/control-plane.ts";
 import { builtImage, Container, type ContainerOptions, newVolume, ROOT } from "./image.ts";
 import { newNetwork } from "./network.ts";
 

@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Exit, Program } from "../integration/programs.ts";
+import { type Exit, Program } from "../support/programs.ts";
 import type { Network } from "./network.ts";
 
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));

@@ -8,9 +8,9 @@ import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { onTestFinished } from "vitest";
-import { temporaryFolder } from "../integration/cluster.ts";
-import type { ControlPlane } from "../integration/control-plane.ts";
-import type { Exit } from "../integration/programs.ts";
+import { temporaryFolder } from "../support/cluster.ts";
+import type { ControlPlane } from "../support/control-plane.ts";
+import type { Exit } from "../support/programs.ts";
 import { builtImage, Container, type ContainerOptions, type Mount } from "./image.ts";
 import { type Network, newNetwork } from "./network.ts";
 

@@ -2,10 +2,10 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFailed, test } from "vitest";
-import { temporaryFolder } from "../integration/cluster.ts";
-import { background, ControlPlane, lacks } from "../integration/control-plane.ts";
-import { blocksOf } from "../integration/pages.ts";
-import { Program } from "../integration/programs.ts";
+import { temporaryFolder } from "../support/cluster.ts";
+import { background, ControlPlane, lacks } from "../support/control-plane.ts";
+import { blocksOf } from "../support/pages.ts";
+import { Program } from "../support/programs.ts";
 import { builtImage, ROOT } from "./image.ts";
 import { Kubelet, type Pod } from "./kubelet.ts";
 

@@ -1,6 +1,6 @@
 /** No input halts a replica or crashes a client. `npm run fuzz -- 0 SEED` replays a seed. */
 import { expect, test } from "vitest";
-import { searched } from "../long.ts";
+import { searched } from "../support/soak.ts";
 import { fuzzCluster } from "./cluster.ts";
 import { fuzzExecutors } from "./executors.ts";
 import { MESSAGE_TYPES } from "./faulty-member.ts";

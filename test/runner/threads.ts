@@ -2,7 +2,7 @@
 import { vi } from "vitest";
 
 vi.mock(import("../../server/ports/worker-threads.ts"), async (original) => {
-  const { bundled } = await import("../integration/bundled.ts");
+  const { bundled } = await import("../support/bundled.ts");
   const folders = ["requests/intake-stage", "network/gateway/thread"];
   const sources = folders.map((folder) => new URL(`../../server/${folder}/worker.ts`, import.meta.url));
   const programs = new Map(

@@ -1,6 +1,6 @@
 /**
  * Scripted attacks on one rule each, for what random schedules would seldom reach. Each is seeded and must pass with
- * every seed; test/evaluation/planted-bugs/ shows which bugs they find.
+ * every seed; test/mutations/ shows which bugs they find.
  */
 import { clocksJumpBothWays, clocksSetBack, leaderPushesTime } from "./clocks.ts";
 import { crashMode } from "./crash-mode.ts";

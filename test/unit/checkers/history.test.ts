@@ -95,7 +95,7 @@ describe("saved", () => {
       const run = (text: string, ...rest: readonly string[]): { status: number | null; output: string } => {
         const file = join(folder, "history.jsonl");
         writeFileSync(file, text);
-        const command = join(import.meta.dirname, "../../evaluation/faults/check-history.ts");
+        const command = join(import.meta.dirname, "../../bench/faults/check-history.ts");
         const { status, stdout, stderr } = spawnSync(process.execPath, ["--import", "tsx", command, file, ...rest]);
         return { status, output: `${stdout}${stderr}` };
       };

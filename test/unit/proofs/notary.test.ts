@@ -32,7 +32,7 @@ import { Authenticity } from "../../../server/requests/authenticity.ts";
 import { Intake } from "../../../server/requests/intake.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
-import { searched } from "../../long.ts";
+import { searched } from "../../support/soak.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, TestClient, TestConnection } from "../requests/intake-requests.ts";
 import { ALICE, Bench, request } from "../service/fixtures.ts";

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { expect, test } from "vitest";
 import { buildProgram } from "../../../cli/program.ts";
-import { run } from "../../integration/programs.ts";
+import { run } from "../../support/programs.ts";
 import { testIo } from "../cli/streams.ts";
 
 const INTRODUCTION = `# Commands

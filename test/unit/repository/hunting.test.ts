@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { type Finding, howTestFailed } from "../../evaluation/planted-bugs/finding.ts";
-import { FoundLast } from "../../evaluation/planted-bugs/found-last.ts";
-import { Hunter } from "../../evaluation/planted-bugs/hunter.ts";
-import type { Mutation } from "../../evaluation/planted-bugs/mutation.ts";
-import { inChangedFiles, placesOf } from "../../evaluation/planted-bugs/plan.ts";
-import { summaryOf } from "../../evaluation/planted-bugs/summary.ts";
+import { type Finding, howTestFailed } from "../../mutations/finding.ts";
+import { FoundLast } from "../../mutations/found-last.ts";
+import { Hunter } from "../../mutations/hunter.ts";
+import type { Mutation } from "../../mutations/mutation.ts";
+import { inChangedFiles, placesOf } from "../../mutations/plan.ts";
+import { summaryOf } from "../../mutations/summary.ts";
 
 function bug(name: string, file = "a.ts", change = { find: "a", replace: "b" }): Mutation {
   return { name, rule: `rule of ${name}`, suite: "unit", tests: ["a.test.ts"], changes: [{ file, ...change }] };
@@ -84,12 +84,12 @@ describe("how a bug ends", () => {
   it("in a real hunt, and no bug stays behind for the next one", async () => {
     const hunter = new Hunter();
     onTestFinished(() => hunter.close());
-    const places = [{ file: "test/unit/evaluation/timeline-figures.test.ts", test: "" }];
+    const places = [{ file: "test/unit/bench/timeline-figures.test.ts", test: "" }];
     const hunt = async (replace: string | null, silenceMs = 100_000) => {
       const mutation =
         replace === null
           ? undefined
-          : bug("a", "test/evaluation/timeline/timeline-figures.ts", { find: ".sort((a, b) => a - b)", replace });
+          : bug("a", "test/bench/timeline/timeline-figures.ts", { find: ".sort((a, b) => a - b)", replace });
       return (await hunter.hunt({ suite: "unit", places, silenceMs }, mutation))?.how;
     };
     expect(await hunt(".slice(1)")).toBe("test");

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
 import { describe, expect, it } from "vitest";
-import { PLANTED_BUGS } from "../../evaluation/planted-bugs/all.ts";
-import { changed } from "../../evaluation/planted-bugs/mutation.ts";
+import { PLANTED_BUGS } from "../../mutations/all.ts";
+import { changed } from "../../mutations/mutation.ts";
 
 const root = join(import.meta.dirname, "../../..");
 

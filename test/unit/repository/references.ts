@@ -1,7 +1,7 @@
 /** Finds references in the docs and the code that lead nowhere: links, anchors, paths, decisions, protocol sections and npm scripts. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
-import { BENCHMARKS } from "../../evaluation/benchmarks.ts";
+import { BENCHMARKS } from "../../bench/benchmarks.ts";
 
 /** The text of each file by its path from the root. Files that are not text have an empty one. */
 export type Files = ReadonlyMap<string, string>;

@@ -9,7 +9,7 @@ import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type Request, SESSION_END } from "../../../protocol/ordering/request.ts";
 import { type Command, encodeCommand } from "../../../protocol/store/commands.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
-import { searched } from "../../long.ts";
+import { searched } from "../../support/soak.ts";
 import { ALICE, Bench, BOB, CAROL, dump, request, resolutionOf, resolve } from "./fixtures.ts";
 import { Model, type ModelAnswer } from "./model.ts";
 

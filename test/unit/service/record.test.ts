@@ -11,7 +11,7 @@ import { decodeListingPage } from "../../../protocol/ordering/grants.ts";
 import { DEFAULT_RETENTION, encodeRetention } from "../../../protocol/ordering/settings.ts";
 import { Names } from "../../../server/service/names.ts";
 import { numberName } from "../../../server/service/state.ts";
-import { searched } from "../../long.ts";
+import { searched } from "../../support/soak.ts";
 import { ALICE, BOB, dump } from "./fixtures.ts";
 import {
   ADMINISTRATOR,

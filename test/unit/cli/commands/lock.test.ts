@@ -9,7 +9,7 @@ import { Lease } from "../../../../client/base/lease.ts";
 import { Lock } from "../../../../client/locking/lock.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
-import { isRunning } from "../../../integration/programs.ts";
+import { isRunning } from "../../../support/programs.ts";
 import { temporaryFolder, testIo } from "../streams.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;

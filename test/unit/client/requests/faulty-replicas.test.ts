@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { REPLY_STATUSES } from "../../../../protocol/gateway/client-frames.ts";
 import { encodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { type Answer, type Behaviour, behaviours, crypto, type FakeCluster } from "../fake-replicas.ts";
 import { answerOf, connected, outcomeOf } from "../fixture.ts";
 

@@ -8,7 +8,7 @@ import type { Kv } from "../../../../client/kv/kv.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { COLLECTOR } from "../../../../protocol/ordering/request.ts";
 import { encodeCommand } from "../../../../protocol/store/commands.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { behaviours, type Collected, type FakeClock, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
 import { answerOf, connected, errorOf, type Fixture } from "../fixture.ts";
 import { LARGE } from "../received.ts";

@@ -10,7 +10,7 @@ import type { ClientConnection } from "../../../../server/network/base/contract.
 import { ReadPauses } from "../../../../server/requests/read-pauses.ts";
 import { Watches } from "../../../../server/requests/watches/watches.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { ModelStore } from "../../service/store/model-store.ts";
 import { behaviours, crypto, type FakeClock, type Unordered } from "../fake-replicas.ts";
 import { connected } from "../fixture.ts";

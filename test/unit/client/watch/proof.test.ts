@@ -9,7 +9,7 @@ import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { faultsTolerated, type Mode, type View, viewOf } from "../../../../protocol/ordering/view.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
 import { encodeStoreResult, type WireChange } from "../../../../protocol/store/store-commands.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { crypto } from "../fake-replicas.ts";
 
 const NEWEST = 40;

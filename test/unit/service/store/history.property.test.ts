@@ -4,7 +4,7 @@
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { dump } from "../fixtures.ts";
 import { StoreBench, write } from "./store-bench.ts";
 

@@ -9,7 +9,7 @@ import { type Command, encodeCommand } from "../../../../protocol/store/commands
 import { decodeStoreResult, encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Service } from "../../../../server/service/contract.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { Bench, command, dump, get, only, put, request, resultsOf } from "../fixtures.ts";
 import { batchOf, NOW, statement, upgrade, VIEW } from "../upgrade-fixture.ts";
 

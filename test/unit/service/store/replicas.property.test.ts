@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { ALICE, Bench, BOB, dump, request } from "../fixtures.ts";
 import { compare, count, deleteRange, get, getAt, put, rangeAt, remove, set, txn } from "./fixture.ts";
 

@@ -15,7 +15,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import { accessOf } from "../../../../server/service/store/commands.ts";
 import type { KeyCommand } from "../../../../server/service/store/key-commands.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { Bench, lease, type Plain, set, txn } from "./fixture.ts";
 import { Interpreter, type Leaf, type Tree } from "./interpreter.ts";
 import { ModelStore } from "./model-store.ts";

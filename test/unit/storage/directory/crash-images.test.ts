@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import type { InstanceRecord } from "../../../../storage/base/contract.ts";
 import { openStorage, prepareDirectory } from "../../../../storage/directory/on-disk.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { CLUSTER_ID, changesAt, expectPrefix, fill, generator, temporary } from "../directories.ts";
 import { asAppend, FOUNDING, historyOf } from "../history.ts";
 

@@ -12,7 +12,7 @@ import { QuietStore } from "../../../../storage/leveldb/quiet-store.ts";
 import { SplitStore } from "../../../../storage/leveldb/split-store.ts";
 import { LevelStore } from "../../../../storage/leveldb/store.ts";
 import { ValueFiles, valueFileName } from "../../../../storage/leveldb/value-files.ts";
-import { searched } from "../../../long.ts";
+import { searched } from "../../../support/soak.ts";
 import { generator, temporary } from "../directories.ts";
 import { codeOf } from "../history.ts";
 

@@ -1,0 +1,44 @@
+/** `npm run bench`: lists the benchmarks, or builds the package and runs one of them. */
+import { once } from "node:events";
+import { fileURLToPath } from "node:url";
+import { BENCHMARKS, commandOf, helpOf, startProgram } from "./benchmarks.ts";
+import { sitesIn } from "./harness/sites.ts";
+
+const USAGE = `npm run bench -- NAME [options]   runs a benchmark on clusters of its own; NAME --help describes it
+npm run bench -- NAME --rtt 50    the same with round trips of 50 ms between all hosts, through a proxy
+npm run bench -- NAME --sites F   the same with a table of round trips; test/bench/sites.txt is an example
+npm run bench -- --clients 100    options without a name: kv bench, on a cluster that runs`;
+
+const inRoot = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+const isHelp = (word: string): boolean => word === "--help" || word === "-h";
+
+async function exitCodeOf(command: readonly [string, ...string[]]): Promise<number> {
+  const [code] = (await once(startProgram(command, "inherit"), "exit")) as [number | null];
+  return code ?? 1;
+}
+
+async function builtAndRun(command: readonly [string, ...string[]]): Promise<number> {
+  return (await exitCodeOf([inRoot("build/bundle.ts")])) || exitCodeOf(command);
+}
+
+async function main([name, ...options]: readonly string[]): Promise<number> {
+  if (name === undefined || isHelp(name)) {
+    const width = Math.max(...[...BENCHMARKS.keys()].map(({ length }) => length));
+    const lines = [...BENCHMARKS].map(([known, [, about]]) => `  ${known.padEnd(width)}  ${about}`);
+    console.log(`${USAGE}\n\n${lines.join("\n")}`);
+    return 0;
+  }
+  if (name.startsWith("-")) return builtAndRun([inRoot("dist/cli/main.js"), "bench", name, ...options]);
+  if (options.some(isHelp)) {
+    console.log(helpOf(name));
+    return 0;
+  }
+  const { sites, rest } = sitesIn(options);
+  sites?.choose();
+  return builtAndRun([...commandOf(name), ...rest]);
+}
+
+process.exitCode = await main(process.argv.slice(2)).catch((error: Error) => {
+  console.error(`bench: ${error.message}`);
+  return 2;
+});

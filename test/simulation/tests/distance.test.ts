@@ -1,0 +1,78 @@
+/** The message delays of puts and gets over distance, in virtual time (protocol section 4, "Distance"). */
+import { expect, it } from "vitest";
+import type { Kv } from "../../../client/kv/kv.ts";
+import { runSeed } from "../run.ts";
+import { type Distances, DistantWorld } from "../service/distant-world.ts";
+import { judgeService, SHARES, serviceWorld } from "../service/judge.ts";
+
+type Load = (world: DistantWorld, sessions: Kv<string>[]) => Promise<number>;
+
+async function roundTrips(distances: Distances, sessions: number, load: Load): Promise<number> {
+  const world = new DistantWorld(distances);
+  const result = await world.play(60, async () => load(world, await world.sessions(sessions)));
+  expect(world.highestRegency).toBe(0);
+  return result;
+}
+
+const closed: Load = (world, sessions) => world.closedLoop(sessions, 16);
+
+it.each([
+  { mode: "bft", clients: 1, least: 2.5 },
+  { mode: "bft", clients: 10, least: 2.5 },
+  { mode: "cft", clients: 10, least: 1.5 },
+] as const)("$clients in a closed loop need hardly more than $least round trips in mode $mode", async (row) => {
+  expect(await roundTrips({ mode: row.mode, rttMs: 50 }, row.clients, closed)).toBeLessThan(row.least + 0.15);
+});
+
+it("so do ten callers that share a session", async () => {
+  const shared: Load = (world, [kv]) => closed(world, Array(10).fill(kv));
+  expect(await roundTrips({ rttMs: 50 }, 1, shared)).toBeLessThan(2.65);
+});
+
+it("callers that fill three batches need three instances, and no wait", async () => {
+  expect(await roundTrips({ rttMs: 50, consensus: { batchRequestsMax: 4 } }, 12, closed)).toBeLessThan(4.75);
+});
+
+it("callers that cannot be back within the longest wait are hardly waited for", async () => {
+  expect(await roundTrips({ rttMs: 300 }, 10, closed)).toBeLessThan(3.3);
+});
+
+it("a put at a random time waits about half a round trip for the next proposal", async () => {
+  const random: Load = (world, sessions) => world.randomArrivals(sessions, { perSecond: 100, count: 300 });
+  expect(await roundTrips({ rttMs: 50 }, 4, random)).toBeLessThan(3.15);
+});
+
+it.each([
+  { rttMs: 50, direct: true },
+  { rttMs: 0.5, direct: false },
+])("with $rttMs ms between the members, far clients are advised to ask all: $direct", async ({ rttMs, direct }) => {
+  await roundTrips({ rttMs, clientRttMs: () => 50 }, 2, async (world, sessions) => {
+    const taken = await world.closedLoop(sessions, 4);
+    expect(world.machines[0]?.replica?.collector).toMatchObject({ collects: true, direct });
+    return taken;
+  });
+});
+
+it("the leader measures an instance that ends between a timer and its turn", async () => {
+  // An instance takes as long as the interval of the timers.
+  const random: Load = (world, sessions) => world.randomArrivals(sessions, { perSecond: 5, count: 100 });
+  expect(await roundTrips({ mode: "cft", rttMs: 50 }, 10, random)).toBeLessThan(1.8);
+});
+
+it("the first get of a session takes one round trip, however long that is", async () => {
+  const first: Load = (world, [kv]) => world.roundTrips(async () => kv?.get("a"));
+  expect(await roundTrips({ rttMs: 200 }, 1, first)).toBeLessThan(1.05);
+});
+
+it.each(["writes now and then", "counts, ordered"] as const)(
+  "others keep their share beside a client that %s",
+  async (client) => {
+    const plan = { seed: 1, n: 4, f: 1, mode: "bft", rotation: 0, delayUs: 25_000, sessions: 1 } as const;
+    const odd = { ...plan, followers: [], leader: null, client };
+    expect(await judgeService(serviceWorld(odd), odd)).toBeGreaterThan(SHARES.one);
+  },
+);
+
+it("two followers that are nearer to the leader than to each other stop forwarding an executed request", async () => {
+  expect((await runSeed({ seed: 900_174, distant: true })).failure).toBeNull();
+}, 120_000);

@@ -1,0 +1,116 @@
+/** Administrators move the leader of whole replicas, with the SDK and in virtual time (protocol section 5). */
+import { expect, test } from "vitest";
+import type { Administration } from "../../../client/admin/administration.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { encodeMove } from "../../../protocol/ordering/move.ts";
+import { Administrator } from "../administration.ts";
+import type { Machine } from "../machine.ts";
+import { administrationIn } from "../registrar.ts";
+import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import type { WorldOptions } from "../world.ts";
+
+function played(options: Partial<WorldOptions>, program: (world: CalmWorld, admin: Administration) => Promise<void>) {
+  const world = new CalmWorld(options);
+  return world.play(120, async () => {
+    await world.scheduler.sleep(SECOND_US);
+    await program(world, await administrationIn(world, 0));
+  });
+}
+
+const POWER_OFF = { keep: "none", linger: false } as const;
+const machineOf = (world: CalmWorld, id: number): Machine => world.machines[id] as Machine;
+
+/** The regencies that the running replicas have installed or want, after some calm seconds. */
+async function regencies(world: CalmWorld): Promise<number[]> {
+  await world.scheduler.sleep(3 * SECOND_US);
+  const states = world.machines.flatMap(({ replica }) => replica?.core.state ?? []);
+  return [...new Set(states.flatMap(({ regency, wantedRegency }) => [regency, wantedRegency]))];
+}
+
+test.each([
+  { n: 4, f: 1, mode: "bft" },
+  { n: 7, f: 2, mode: "bft" },
+  { n: 3, f: 1, mode: "cft" },
+] as const)("$n replicas in mode $mode hand over to any member in one change, while no put waits", (sizes) =>
+  played(sizes, async (world, admin) => {
+    const writers = await Promise.all([1, 2, 3].map((endpoint) => world.connect(`writer ${endpoint}`, endpoint)));
+    let [moving, longestUs, puts, changes] = [true, 0, 0, 0];
+    world.effectWatchers.push(({ self }, { type }) => void (type === "regency" && self === 0 && changes++));
+    const writing = writers.map(async (kv) => {
+      for (; moving; puts++) {
+        const sinceUs = world.nowUs;
+        await kv.put("k", "v");
+        longestUs = Math.max(longestUs, world.nowUs - sinceUs);
+      }
+    });
+    const last = sizes.n - 1;
+    let previous = 0;
+    for (const leader of [last, 1, 1, 0, 1, last]) {
+      expect(await admin.moveLeader(leader)).toEqual({ previous, leader });
+      previous = leader;
+    }
+    moving = false;
+    await Promise.all(writing);
+    expect(longestUs).toBeLessThan(100_000);
+    expect(await regencies(world)).toEqual([2 * sizes.n + last]);
+    expect([changes, machineOf(world, 0).executor?.revision]).toEqual([5, puts]);
+  }),
+);
+
+test("a leader that executes the MOVE before the others does not pull them into the next regency", () =>
+  played({}, async (world, admin) => {
+    const stops: number[] = [];
+    world.effectWatchers.push(({ self }, effect) => {
+      if (effect.type === "broadcast" && effect.message.type === "STOP") stops.push(self);
+      if (self !== 0 || effect.type !== "move") return;
+      expect(machineOf(world, 0).replica?.core.state.wantedRegency).toBe(0);
+    });
+    await admin.moveLeader(3);
+    expect(stops.sort()).toEqual([0, 1, 2, 3]);
+  }));
+
+test("the leader stays if the chosen member is down, and a move works beside it", () =>
+  played({}, async (world, admin) => {
+    machineOf(world, 2).crash(POWER_OFF);
+    await world.scheduler.sleep(2 * SECOND_US);
+    const message = expect.stringContaining("replica 2 has not taken over, and replica 0 leads");
+    await expect(admin.moveLeader(2)).rejects.toMatchObject({ code: "TIMEOUT", message });
+    expect(await regencies(world)).toEqual([0]);
+    expect(await admin.moveLeader(3)).toEqual({ previous: 0, leader: 3 });
+  }));
+
+test("a chosen member that fails is replaced for good, also when all replay the MOVE after a restart", () =>
+  played({}, async (world, admin) => {
+    const kv = await world.connect("writer", 1);
+    const down = machineOf(world, 3);
+    down.crash(POWER_OFF);
+    await admin.moveLeader(1);
+    await admin.moveLeader(2);
+    down.start();
+    await regencies(world);
+    machineOf(world, 2).crash(POWER_OFF);
+    await kv.put("k", "v");
+    machineOf(world, 2).start();
+    expect(await regencies(world)).toEqual([3]);
+    expect(world.trace.counts.get("moves: followed")).toBe(6);
+  }));
+
+test("an order that is sent again moves nothing", () =>
+  played({}, async (world, admin) => {
+    const nowMs = Math.floor(world.clock.wallMs());
+    const order = { type: "move", number: nowMs * 1_000, notAfterMs: nowMs + 3_600_000, body: encodeMove(2) } as const;
+    const send = (): void => new Administrator(world).send(order, world.crypto.sha256(utf8("carrier")));
+    send();
+    expect(await regencies(world)).toEqual([2]);
+    await admin.moveLeader(3);
+    send();
+    expect(await regencies(world)).toEqual([3]);
+  }));
+
+test("a stranger cannot be chosen, and nobody where leaders take turns", async () => {
+  await played({}, async (_, admin) => {
+    await expect(admin.moveLeader(4)).rejects.toThrow("replica 4 is not a member; the members are 0, 1, 2, 3");
+    await expect(admin.moveLeader(0.5)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  });
+  await played({ rotation: 100 }, (_, admin) => expect(admin.moveLeader(1)).rejects.toThrow("lead in turn"));
+});

@@ -1,0 +1,65 @@
+/** Receipts, heads and evidence in whole simulated worlds (protocol section 12). */
+import { expect, test } from "vitest";
+import { attackerOf } from "../byzantine/attacker.ts";
+import { Guild } from "../byzantine/guild.ts";
+import { NAMED_BY_NOTES, NAMED_BY_VOTES } from "../checkers/accusations.ts";
+import { HEADS_JUDGED, NOTES_JUDGED } from "../checkers/notes.ts";
+import { CALM } from "../network.ts";
+import { drawOddPlan, drawPlan, type Plan } from "../plan.ts";
+import { runSeed } from "../run.ts";
+import { Totals } from "../totals.ts";
+import type { AttackerParts } from "../world.ts";
+
+test("most worlds in the mode bft have clients that ask for notes, and no kept seed has", () => {
+  const seeds = Array.from({ length: 1_000 }, (_, seed) => seed);
+  const plans = seeds.map(drawPlan).filter(({ mode }) => mode === "bft");
+  expect(plans.filter(({ proofs }) => proofs).length / plans.length).toBeGreaterThan(0.55);
+  expect(seeds.map(drawOddPlan).filter(({ proofs }) => proofs)).toEqual([]);
+});
+
+test("stamps of a revision from before level 6 are judged when the log reaches that level", {
+  timeout: 120_000,
+}, async () => {
+  expect((await runSeed({ seed: 801_723 })).failure).toBeNull();
+});
+
+/** Proposes two batches, and votes for whatever it hears of. */
+function doubleVoter({ self, cluster, identity, crypto, random }: AttackerParts) {
+  const rates = new Map([
+    ["equivocation", 1],
+    ["favours", 1],
+  ] as const);
+  const guild = new Guild(cluster.view, crypto);
+  return attackerOf({
+    self,
+    sign: crypto.signer(identity.signSeed),
+    guild,
+    random,
+    character: { rates, consistency: 1 },
+  });
+}
+
+test("beside a liar, receipts and heads arrive, and its notes and its votes name it", {
+  timeout: 120_000,
+}, async () => {
+  const plan: Plan = {
+    ...drawOddPlan(5),
+    ...{ released: true, mode: "bft", n: 4, f: 1, byzantine: 1, leaderLies: true, storeUs: 0, safetyUs: 5_000_000 },
+    ...{ everyUs: new Map(), profile: CALM, clockJumps: null, joining: 0, mallory: false, strangers: false },
+    proofs: { seed: 1, lieShare: 1, setBackMs: 2_000 },
+  };
+  const report = await runSeed({ seed: 5, plan, attackers: [doubleVoter] });
+  expect(report.failure).toBeNull();
+  expect(report.counts).toMatchObject({
+    [NAMED_BY_NOTES]: 1,
+    [NAMED_BY_VOTES]: 1,
+    "proofs: receipt after healing arrived": 1,
+    "proofs: head after healing arrived": 1,
+  });
+  for (const judged of [NOTES_JUDGED, HEADS_JUDGED]) expect(report.counts[judged]).toBeGreaterThanOrEqual(3);
+  const totals = new Totals();
+  totals.add(report);
+  expect(totals.lines(1).join("\n")).toMatch(
+    /\n1 seeds with notes: \d+ notes and \d+ heads .*\nliars named: 1 by their votes, 1 by/,
+  );
+});

@@ -1,0 +1,48 @@
+/** The shares of service that docs/concepts/guarantees.md promises, beside each faulty member and odd client that the search draws. */
+import { expect, it } from "vitest";
+import { MEMBER_FAULTS, type MemberFault } from "../service/faulty-members.ts";
+import { judgeService, type ServicePlan, SHARES, serviceWorld } from "../service/judge.ts";
+import { ODD_CLIENTS, type OddClientKind } from "../service/odd-clients.ts";
+
+const HEALTHY: ServicePlan = {
+  ...{ seed: 2, n: 4, f: 1, mode: "bft", rotation: 0, delayUs: 2_000, sessions: 1 },
+  ...{ followers: [], leader: null, client: null },
+};
+
+function share(faults: Partial<ServicePlan>): Promise<number> {
+  const plan = { ...HEALTHY, ...faults };
+  return judgeService(serviceWorld(plan), plan);
+}
+
+it.each(Object.keys(MEMBER_FAULTS) as MemberFault[])("beside a follower: %s", async (fault) => {
+  expect(await share({ followers: [fault] })).toBeGreaterThan(SHARES.one);
+});
+
+it.each(Object.keys(ODD_CLIENTS) as OddClientKind[])("beside a client that %s", async (client) => {
+  expect(await share({ client })).toBeGreaterThan(SHARES.one);
+});
+
+it("beside a client that cannot reach the leader, where leaders take turns", async () => {
+  expect(await share({ client: "cannot reach the leader", rotation: 1_000 })).toBeGreaterThan(SHARES.one);
+});
+
+const DISTANT = { delayUs: 25_000, slowness: [2, 1, 0.5, 2] };
+
+it.each<Partial<ServicePlan>>([
+  { client: "shows a backlog to the leader" },
+  { client: "shows a backlog to all" },
+  { client: "shows a large request to the leader" },
+  { client: "shows a backlog to the leader and a follower", delayUs: 10_000 },
+  { client: "lists, ordered", rotation: 1_000, delayUs: 10_000 },
+  { followers: ["replays"], delayUs: 10_000 },
+])("over distance, with unequal replicas: %j", async (faults) => {
+  expect(await share({ ...DISTANT, ...faults })).toBeGreaterThan(SHARES.one);
+});
+
+it("after a silent leader was replaced", async () => {
+  expect(await share({ leader: "silent" })).toBeGreaterThan(SHARES.one);
+});
+
+it("the judge objects when more than f members are slow", async () => {
+  await expect(share({ followers: ["slow", "slow"] })).rejects.toThrow(/of the writes remain|changes of the leader/);
+});

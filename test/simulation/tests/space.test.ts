@@ -1,0 +1,64 @@
+/** Space reports in whole clusters (protocol section 8, "Space"). */
+import { expect, test } from "vitest";
+import { decodeClientFrame } from "../../../protocol/gateway/client-frames.ts";
+import { altered } from "../altered-transport.ts";
+import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+
+async function setLow(world: CalmWorld, low: readonly number[]) {
+  for (const [id, { replica }] of world.machines.entries()) if (replica) replica.space.diskLow = low.includes(id);
+  await world.scheduler.sleep(SECOND_US);
+}
+
+test.each([
+  ["bft", {}],
+  ["cft", { mode: "cft", n: 3 }],
+  ["rotating leaders", { rotation: 4 }],
+] as const)("%s: f low members stop nothing; f+1 stop growth until one has space again", async (_, options) => {
+  const world = new CalmWorld(options);
+  await world.play(30, async () => {
+    const kv = await world.connect("writer", 0);
+    await setLow(world, [0]);
+    expect(world.machines[0]?.replica?.space.refusesSome).toBe(false);
+    await kv.put("old", "v");
+    await setLow(world, [1, 2]);
+    await expect(kv.put("new", "v")).rejects.toMatchObject({
+      detail: { reason: "STORAGE_FULL", outcome: "not-executed" },
+    });
+    await kv.delete("old");
+    expect(await kv.count({ prefix: "" })).toBe(0);
+    await setLow(world, [2]);
+    await kv.put("new", "v");
+    await kv.close();
+  });
+  expect(world.highestRegency).toBe(0);
+});
+
+test.each([
+  ["the leader", 0],
+  ["a follower", 3],
+])("nothing is stored when %s admits a put regardless", async (_, liar) => {
+  const world = new CalmWorld({});
+  await world.play(30, async () => {
+    const withheld = (frame: Uint8Array, to: number) =>
+      to !== liar && (decodeClientFrame(frame) as { type?: string }).type === "REQUEST";
+    const transport = altered(world.transport(0), (frame, { id }) => (withheld(frame, id) ? [] : [frame]));
+    const [writer, reader] = await Promise.all([world.connect("writer", 0, transport), world.connect("reader", 1)]);
+    await setLow(world, [1, 2]);
+    Object.assign(world.machines[liar]?.executor as object, { refusal: () => null });
+    await expect(writer.put("new", "v", { timeoutMs: 5_000 })).rejects.toThrow();
+    expect(await reader.count({ prefix: "" })).toBe(0);
+  });
+  expect(world.highestRegency).toBe(0);
+});
+
+test("a leader that ignores reports is replaced", async () => {
+  const world = new CalmWorld({});
+  await world.play(30, async () => {
+    const kv = await world.connect("writer", 0);
+    Object.assign(world.machines[0]?.executor as object, { proven: () => false, settled: () => true });
+    await setLow(world, [1, 2]);
+    await world.scheduler.sleep(5 * SECOND_US);
+    expect(world.highestRegency).toBe(1);
+    await expect(kv.put("new", "v")).rejects.toMatchObject({ detail: { reason: "STORAGE_FULL" } });
+  });
+});

@@ -1,0 +1,75 @@
+/** A full heap (protocol section 8): keys are refused before it is full, and every replica starts again with what it holds. */
+import { expect, test } from "vitest";
+import { QuorateError } from "../../../client/index.ts";
+import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { rob, votes } from "../../support/lost-data.ts";
+
+const HEAP_MIB = 96;
+/** Keys of nearly 4 KiB: some 3,000 of them fill the heap. */
+const PADDING = "k".repeat(4_000);
+const KEYS_MAX = 100_000;
+const KEYS_AT_ONCE = 100;
+
+const keyOf = (index: number): string => `${PADDING}/${index}`;
+
+/** Puts new keys until they are refused; returns how many were written, and why no more. */
+async function fill(kv: Awaited<ReturnType<TestCluster["connect"]>>): Promise<{ written: number; refusal: unknown }> {
+  for (let from = 0; from < KEYS_MAX; from += KEYS_AT_ONCE) {
+    const puts = Array.from({ length: KEYS_AT_ONCE }, (_, index) => kv.put(keyOf(from + index), `${from + index}`));
+    const refused = (await Promise.allSettled(puts)).find((put) => put.status === "rejected");
+    if (refused) return { written: from, refusal: refused.reason };
+  }
+  throw new Error("the heap never filled up");
+}
+
+/** How many replicas refuse new keys, and say so. */
+async function alarmed(cluster: TestCluster): Promise<number> {
+  const statuses = await Promise.all(cluster.ids.map((replica) => cluster.status(replica)));
+  return statuses.filter(({ alarms }) => alarms.some(({ code }) => code === "MEMORY_LOW")).length;
+}
+
+test("new keys are refused before the heap is full; reads, updates, deletes and a start go on", async () => {
+  const cluster = await TestCluster.start({ ...PATIENT, heapMib: HEAP_MIB });
+  const kv = await cluster.connect();
+  const { written, refusal } = await fill(kv);
+  expect(refusal).toBeInstanceOf(QuorateError);
+  expect(refusal).toMatchObject({ code: "REFUSED", detail: { reason: "MEMORY_FULL" } });
+  expect(written).toBeGreaterThan(1_000);
+  // The reports of f+1 replicas stop the growth, so the other two may never become low.
+  expect(await alarmed(cluster)).toBeGreaterThanOrEqual(2);
+  await kv.put(keyOf(0), "changed");
+  expect((await kv.get(keyOf(written - 1)))?.value).toBe(`${written - 1}`);
+
+  // All at once, without a clean stop: the state is loaded and the journal executed again.
+  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.startAll();
+  const again = await cluster.connect();
+  expect((await again.get(keyOf(0)))?.value).toBe("changed");
+  for (let index = 1; index < written; index += 97) expect((await again.get(keyOf(index)))?.value).toBe(`${index}`);
+
+  // One that lost its disk has to load as much; and large values arrive.
+  const filled = { cluster, together: 1, records: 0 };
+  await rob(filled, 3);
+  await cluster.startOne(3);
+  await votes(filled, 3);
+  await Promise.all(Array.from({ length: 20 }, (_, index) => again.put(keyOf(index), "x".repeat(1_000_000))));
+
+  // Deletes make room once the history does not contain the keys any more, whether V8 has collected them or not.
+  for (let from = 0; from < written / 2; from += KEYS_AT_ONCE) {
+    await Promise.all(Array.from({ length: KEYS_AT_ONCE }, (_, index) => again.delete(keyOf(from + index))));
+  }
+  const { revision } = await again.put(keyOf(written - 1), "the newest change");
+  await again.compact(revision);
+  await until(async () => ((await alarmed(cluster)) > 0 ? null : true), {
+    timeoutMs: 120_000,
+    what: "all replicas to have room again",
+  });
+  await until(
+    () =>
+      again.put("new", "key").then(
+        () => true,
+        () => null,
+      ),
+    { timeoutMs: 60_000, what: "a new key to be taken" },
+  );
+}, 300_000);

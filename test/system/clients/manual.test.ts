@@ -1,0 +1,65 @@
+/** The commands and programs of the README, the tour and the SDK guide run as printed, and print what the pages show. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { transform } from "esbuild";
+import { expect, onTestFinished, test } from "vitest";
+import { freeBasePort, temporaryFolder } from "../../support/cluster.ts";
+import { PROGRAM_PAGES, programOf, type Step, stepsOf } from "../../support/pages.ts";
+import { compiled, Program, run } from "../../support/programs.ts";
+
+const RUNS_UNTIL_CTRL_C = /^npx (kv watch|kv-server) /;
+/** What replicas report lags behind what they do. */
+const MAY_LAG = /^npx kv status/;
+
+function start(command: string, cwd: string): Program {
+  const exec = (program: URL): string => `exec "${process.execPath}" "${fileURLToPath(program)}" `;
+  const script = command
+    .replace(/^npx kv /, exec(compiled("cli/main")))
+    .replace(/^npx kv-server /, exec(compiled("server/main")));
+  const program = new Program("sh", ["-c", script], { cwd, env: { KV_TIMEOUT: "60s" } });
+  onTestFinished(async () => void (await program.kill("SIGTERM")));
+  return program;
+}
+
+async function follow({ command, output }: Omit<Step, "prompt">, cwd: string): Promise<void> {
+  const toEnd = async (): Promise<object> => {
+    const program = start(command, cwd);
+    return { ...(await program.exited), stdout: program.stdout, stderr: program.stderr };
+  };
+  const shown = { code: 0, stdout: expect.stringMatching(output) };
+  if (RUNS_UNTIL_CTRL_C.test(command)) {
+    const program = start(command, cwd);
+    await expect.poll(() => program.stdout, { message: command }).toMatch(output);
+  } else if (MAY_LAG.test(command)) await expect.poll(toEnd, { message: command, interval: 500 }).toMatchObject(shown);
+  else expect(await toEnd(), command).toMatchObject(shown);
+}
+
+/** A comment behind a call of `console.log` is the line that it prints. */
+async function runProgram(page: string, cwd: string): Promise<void> {
+  const printed = programOf(page);
+  const promised = [...printed.matchAll(/console\.log\(.*\); \/\/ (.+)$/gm)].map(([, line]) => `${line}\n`);
+  expect(promised, page).not.toEqual([]);
+  const source = printed
+    .replace('"quorate/client"', JSON.stringify(compiled("client/index").href))
+    .replace("connect({", "connect({ timeoutMs: 60_000,");
+  const file = join(cwd, "example.mjs");
+  writeFileSync(file, (await transform(source, { loader: "ts", target: "node20" })).code);
+  expect(await run(pathToFileURL(file), [], { cwd }), page).toMatchObject({
+    code: 0,
+    stdout: promised.join(""),
+    stderr: "",
+  });
+}
+
+test("a reader follows the README, the tour and the SDK guide on one cluster", { timeout: 300_000 }, async () => {
+  const [readme, tour] = [stepsOf("README.md"), stepsOf("docs/start.md")];
+  expect(tour.slice(0, readme.length), "the tour begins with the README's commands").toEqual(readme);
+
+  const folder = temporaryFolder();
+  const dev = start(`npx kv dev --base-port ${await freeBasePort(4)}`, folder);
+  await dev.line((line) => line.includes("Ctrl-C stops"), 60_000);
+  const [, pid = ""] = /^replica 3 +ready +pid (\d+)/m.exec(dev.stdout) ?? [];
+  for (const { command, output } of tour) await follow({ command: command.replace("PID", pid), output }, folder);
+  for (const page of PROGRAM_PAGES) await runProgram(page, folder);
+});

@@ -1,0 +1,168 @@
+/** `kv etcd` over HTTP/1.1, HTTP/2, WebSocket and TLS (docs/reference/etcd.md). */
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { connect as connectHttp2, constants, type SecureClientSessionOptions } from "node:http2";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { json } from "node:stream/consumers";
+import { Etcd3 } from "etcd3";
+import { expect, onTestFinished, test } from "vitest";
+import { WebSocket } from "ws";
+import { loadDefinitions } from "../../../cli/etcd/definitions/load.ts";
+import { frameOf } from "../../../cli/etcd/grpc-frames.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { connectEtcd3, issueCertificate, startApiServer } from "../../support/etcd-api-server.ts";
+
+const key = Buffer.from("a").toString("base64");
+
+function sessionWith(url: string, options: SecureClientSessionOptions = {}) {
+  const session = connectHttp2(url, options).on("error", () => undefined);
+  onTestFinished(() => session.destroy());
+  return session;
+}
+
+test("JSON in all its forms, but not for web pages", async () => {
+  const cluster = await TestCluster.start();
+  const { address } = await startApiServer(cluster);
+  const ask = async (path: string, body: object, headers: Record<string, string> = {}) => {
+    const response = await fetch(`http://${address}${path}`, { method: "POST", body: JSON.stringify(body), headers });
+    return { status: response.status, body: await response.json() };
+  };
+  expect((await ask("/v3/kv/range", { key })).body).toMatchObject({ header: { revision: "1" } });
+  await ask("/v3/kv/put", { key, value: key });
+  const entry = { key, value: key, create_revision: "2", mod_revision: "2", version: "1" };
+  expect((await ask("/v3beta/kv/range", { key, comment: 1 })).body).toMatchObject({ count: "1", kvs: [entry] });
+  const noKey = { status: 400, body: { message: "etcdserver: key is not provided" } };
+  expect(await ask("/v3/kv/range", {})).toMatchObject(noKey);
+  expect(await ask("/v3/kv/range", { key }, { origin: "http://example.test" })).toMatchObject({ status: 403 });
+  expect(await ask("/v3/kv/other", {})).toMatchObject({ status: 404 });
+  const unserved = { status: 501, body: { message: expect.stringContaining("kv client grant") } };
+  expect(await ask("/v3/auth/user/list", {})).toMatchObject(unserved);
+  const urls = [`http://${address}`];
+  expect((await ask("/v3/cluster/member/list", {})).body).toMatchObject({
+    members: [{ peerURLs: urls, clientURLs: urls }],
+  });
+  for (const path of ["/health", "/version", "/livez", "/readyz", "/metrics"]) {
+    expect((await fetch(`http://${address}${path}`)).status, path).toBe(200);
+  }
+
+  const create = JSON.stringify({ create_request: { key, start_revision: 1 } });
+  const answers = [{ result: { created: true } }, { result: { events: [{ kv: entry }] } }];
+  const watch = await fetch(`http://${address}/v3/watch`, { method: "POST", body: `${create}\n${create}` });
+  let text = "";
+  for await (const chunk of watch.body ?? []) {
+    text += Buffer.from(chunk).toString();
+    if (text.match(/events/g)?.length === 2) break;
+  }
+  expect(text.match(/created/g)).toHaveLength(2);
+
+  const webSocket = new WebSocket(`ws://${address}/v3/watch`);
+  onTestFinished(() => webSocket.terminate());
+  const messages: unknown[] = [];
+  webSocket.on("open", () => webSocket.send(create)).on("message", (data) => messages.push(JSON.parse(`${data}`)));
+  await expect.poll(() => messages).toMatchObject(answers);
+  const [refusal] = await once(new WebSocket(`ws://${address}/v3/watch`, { origin: "http://example.test" }), "error");
+  expect(refusal.message).toContain("403");
+
+  // The body of this request stays open.
+  const headers = { ":method": "POST", ":path": "/v3/watch", "grpc-metadata-hasleader": "true" };
+  const open = sessionWith(`http://${address}`).request(headers);
+  const lines: unknown[] = [];
+  createInterface(open).on("line", (line) => lines.push(JSON.parse(line)));
+  open.write(create);
+  await expect.poll(() => lines).toMatchObject(answers);
+  await Promise.all([cluster.kill(0, "SIGKILL"), cluster.kill(1, "SIGKILL")]);
+  await once(open, "end");
+  expect(lines.at(-1)).toMatchObject({ error: { message: "etcdserver: no leader", code: 14, grpc_code: 14 } });
+});
+
+test("large requests and answers pass, and clients that leave in the middle of a call leave nothing behind", async () => {
+  const apiServer = await startApiServer(await TestCluster.start());
+  const { kv } = connectEtcd3(apiServer, { grpcOptions: { "grpc.max_receive_message_length": -1 } });
+  const keys = Array.from({ length: 128 }, (_, at) => Buffer.from(`k/${at}`));
+  const all = { key: Buffer.from("k/"), range_end: Buffer.from("k0") };
+  for (const half of [keys.slice(0, 64), keys.slice(64)]) {
+    await kv.txn({ success: half.map((each) => ({ request_put: { key: each, value: Buffer.alloc(20_000) } })) });
+  }
+  await kv.put({ key: Buffer.from("large"), value: Buffer.alloc(1_572_000) });
+  await expect(kv.put({ key: all.key, value: Buffer.alloc(1_600_000) })).rejects.toThrow("request is too large");
+  const reads = await kv.txn({ success: Array(9).fill({ request_range: all }) });
+  expect(reads.responses.map(({ response_range }) => response_range.kvs.length)).toEqual(Array(9).fill(128));
+
+  const url = `http://${apiServer.address}`;
+  const frame = (name: string, message: object) => frameOf(loadDefinitions().lookupType(name).encode(message).finish());
+  const everything = JSON.stringify({ key: "AA==", range_end: "AA==" });
+  for (const [path, type, body] of [
+    ["/etcdserverpb.KV/Range", "grpc", frame("RangeRequest", all)],
+    ["/etcdserverpb.KV/RangeStream", "grpc", frame("RangeRequest", all)],
+    ["/etcdserverpb.Watch/Watch", "grpc", frame("WatchRequest", { create_request: { ...all, start_revision: 1 } })],
+    ["/etcdserverpb.Lease/LeaseKeepAlive", "grpc", frame("LeaseKeepAliveRequest", { ID: 1 })],
+    ["/v3/kv/range", "json", Buffer.from(everything)],
+    ["/v3/watch", "json", Buffer.from(`{"create_request":${everything}}`)],
+  ] as const) {
+    for (const moment of ["in the request", "after the request", "in the answer"]) {
+      const session = sessionWith(url);
+      const call = session.request({ ":method": "POST", ":path": path, "content-type": `application/${type}` });
+      call.on("error", () => undefined);
+      await new Promise((resolve) => call.write(moment === "in the request" ? body.subarray(0, 6) : body, resolve));
+      if (moment === "in the answer") await once(call, "response");
+      if (moment === "after the request") call.close(constants.NGHTTP2_CANCEL);
+      else session.destroy();
+    }
+  }
+  const running = async (): Promise<string[]> => {
+    const metrics = await (await fetch(`${url}/metrics`)).text();
+    const calls = new Map<string, number>();
+    for (const [, kind, name = "", count] of metrics.matchAll(/^grpc_server_(\w+)_total.*method="(\w+)\S+ (\d+)/gm)) {
+      calls.set(name, (calls.get(name) ?? 0) + (kind === "started" ? 1 : -1) * Number(count));
+    }
+    return [...calls].filter(([, count]) => count !== 0).map(([name]) => name);
+  };
+  await expect.poll(running).toEqual([]);
+  const deletions = await kv.txn({
+    success: keys.map((each) => ({ request_delete_range: { key: each, prev_kv: true } })),
+  });
+  expect(deletions.responses.flatMap(({ response_delete_range }) => response_delete_range.prev_kvs)).toHaveLength(128);
+  await expect(kv.put({ key: all.key, value: Buffer.alloc(3_000_000) })).rejects.toThrow("larger than max");
+  // On a busy machine the cluster may not be ready when the API server starts.
+  expect(apiServer.program.stderr.replace(/^kv: (?:waiting for the cluster|the cluster answers now).*\n/gm, "")).toBe(
+    "",
+  );
+});
+
+test("other machines can connect only if the user allows it; TLS can demand a certificate, and follows its files", async () => {
+  const cluster = await TestCluster.start();
+  const refused = await cluster.kv(["etcd", "--listen", "0.0.0.0:0"]);
+  expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("--allow-remote") });
+
+  const folder = temporaryFolder();
+  const files = { key: join(folder, "key.pem"), cert: join(folder, "cert.pem") };
+  const issued = (name: string) => {
+    issueCertificate(files, name);
+    return { key: readFileSync(files.key), cert: readFileSync(files.cert), ca: readFileSync(files.cert) };
+  };
+  const first = issued("first");
+  const options = ["--tls-cert", files.cert, "--tls-key", files.key, "--tls-client-ca", files.cert];
+  const { address, program } = await startApiServer(cluster, 0, options);
+  const credentials = { rootCertificate: first.ca, privateKey: first.key, certChain: first.cert };
+  const etcd = new Etcd3({ hosts: `https://${address}`, credentials });
+  onTestFinished(() => etcd.close());
+  await etcd.put("a").value("1");
+  const count = async (tls: SecureClientSessionOptions): Promise<unknown> => {
+    const request = sessionWith(`https://${address}`, tls).request({ ":method": "POST", ":path": "/v3/kv/range" });
+    return ((await json(request.end(JSON.stringify({ key })))) as { count: string }).count;
+  };
+  expect(await count(first)).toBe("1");
+  await expect(count({ ca: first.ca })).rejects.toThrow();
+
+  const renewed = issued("renewed");
+  expect(await count(renewed)).toBe("1");
+  await expect(count({ ...first, ca: renewed.ca })).rejects.toThrow();
+  expect(await etcd.get("a").string()).toBe("1");
+  // A program that renews certificates has written only one of the two files.
+  for (const content of [first.key, ""]) {
+    writeFileSync(files.key, content);
+    expect(await count(renewed)).toBe("1");
+  }
+  await expect.poll(() => program.stderr).toContain("the former ones stay in use");
+});

@@ -1,0 +1,71 @@
+/** A lock that programs for etcd took through `kv etcd` holds while replicas are killed, the leader first, and another replica lies. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { EtcdLockFailedError } from "etcd3";
+import { expect, onTestFinished, test } from "vitest";
+import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { connectEtcd3, ETCDCTL_MISSING, startApiServer, startEtcdctl } from "../../support/etcd-api-server.ts";
+import { isBack } from "../../support/leadership.ts";
+
+const LIAR = new URL("../../support/lying-replica.ts", import.meta.url);
+const TTL_SECONDS = 60;
+const TEST_MS_MAX = 400_000;
+
+test(
+  "a lock holds while replicas are killed and one lies",
+  async () => {
+    const cluster = await TestCluster.create({ ...PATIENT, replicas: 7 });
+    const liar = 5;
+    await Promise.all(cluster.ids.map((id) => cluster.startOne(id, id === liar ? { program: LIAR } : {})));
+    const apiServer = await startApiServer(cluster);
+    const etcd = connectEtcd3(apiServer);
+    const lock = await etcd.lock("reports").ttl(TTL_SECONDS).acquire();
+
+    // etcd's own library, where it is installed: the second program waits for the first.
+    const hasEtcdctl = ETCDCTL_MISSING === null;
+    const end = join(cluster.folder, "end");
+    const holding = `echo locked; until [ -e ${end} ]; do sleep 0.2; done; echo done`;
+    const options = ["lock", "own", "--ttl", String(TTL_SECONDS), "--"];
+    const first = hasEtcdctl ? startEtcdctl(apiServer, [...options, "sh", "-c", holding]) : null;
+    await first?.line((line) => line === "locked", 60_000);
+    const second = hasEtcdctl ? startEtcdctl(apiServer, [...options, "echo", "locked"]) : null;
+
+    let tries = 0;
+    let going = true;
+    onTestFinished(() => {
+      going = false;
+    });
+    const others = (async () => {
+      const other = connectEtcd3(apiServer);
+      while (going) {
+        const outcome = await other
+          .lock("reports")
+          .ttl(TTL_SECONDS)
+          .acquire()
+          .catch((error: unknown) => error);
+        if (outcome instanceof EtcdLockFailedError) tries++;
+        // While a leader is replaced, a call may time out. Only a second holder would be wrong.
+        else expect(outcome).toBeInstanceOf(Error);
+      }
+    })();
+    others.catch(() => undefined);
+    for (const replica of [0, 2]) {
+      await cluster.kill(replica, "SIGKILL");
+      const target = tries + 3;
+      await until(() => (tries >= target ? true : null), { what: `refused locks without replica ${replica}` });
+      await cluster.startOne(replica);
+      await isBack(cluster, replica);
+    }
+    going = false;
+    await others;
+    expect(second?.stdout ?? "").toBe("");
+
+    await lock.release();
+    await (await etcd.lock("reports").ttl(TTL_SECONDS).acquire()).release();
+    expect(first?.stdout ?? "locked\n").toBe("locked\n");
+    writeFileSync(end, "");
+    await second?.line((line) => line === "locked", 60_000);
+    expect(first?.stdout ?? "locked\ndone\n").toBe("locked\ndone\n");
+  },
+  TEST_MS_MAX,
+);

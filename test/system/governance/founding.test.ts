@@ -1,0 +1,108 @@
+/** Clusters that parties have founded, with real processes (protocol section 11, "Founding"). */
+import { copyFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { freeBasePort, PATIENT, TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { releasedPrograms } from "../../support/released.ts";
+import { MISSING, RELEASES } from "../../support/released-package.ts";
+import { kv } from "../../unit/cli/streams.ts";
+
+const TIMEOUT_MS = 300_000;
+
+async function ok(...args: string[]): Promise<string> {
+  const { code, out, err } = await kv(["--timeout", "60s", ...args]);
+  expect(code, err).toBe(0);
+  return out;
+}
+
+function initParty(name: string, at: { dir: string; port: number }, ...options: string[]): Promise<string> {
+  return ok("party", "init", name, "--host", "127.0.0.1", "--base-port", `${at.port}`, "--dir", at.dir, ...options);
+}
+
+/** `names` are sorted. Clients use the key of the first party. Nothing runs yet. */
+async function founded(names: readonly string[], ...options: string[]) {
+  const folder = temporaryFolder();
+  const port = await freeBasePort(names.length + 1);
+  const home = (id: number): string => join(folder, "cluster", `replica-${id}`);
+  for (const [id, name] of names.entries()) await initParty(name, { dir: home(id), port: port + 10 * id });
+  const files = names.map((name, id) => join(home(id), `${name}.party.json`));
+  for (const id of names.keys()) await ok("party", "found", "--dir", home(id), ...files, ...options);
+  for (const name of ["cluster.json", "client.key"]) copyFileSync(join(home(0), name), join(folder, "cluster", name));
+  const cluster = TestCluster.over(folder, PATIENT.settings);
+  return { cluster, port, run: (...args: string[]) => ok("--cluster", cluster.clusterPath, ...args) };
+}
+
+async function voting(cluster: TestCluster, id: number): Promise<void> {
+  const votes = async () => (await cluster.status(id)).state === "voting" || null;
+  await until(votes, { what: `the votes of replica ${id}`, timeoutMs: 120_000 });
+  await cluster.agreement();
+}
+
+test(
+  "four parties: idle start, lost files and disks, released clients, and a new founding",
+  async () => {
+    const { cluster, run } = await founded(["alice", "bob", "carol", "dave"]);
+    rmSync(join(cluster.home(3), "charter.json"));
+    await cluster.startAll();
+    // Nobody has written anything, and yet there is a checkpoint for dave and for a snapshot.
+    await voting(cluster, 3);
+    const snapshot = join(cluster.folder, "s.qsnap");
+    expect(JSON.parse(await run("snapshot", "save", snapshot, "-o", "json"))).toMatchObject({ revision: "0" });
+
+    expect((await run("put", "alice/a", "1", "-o", "raw")).trim()).toBe("1");
+    await run("put", "alice/a", "2");
+    expect(await run("get", "alice/a", "--revision", "1", "-o", "raw")).toBe("1");
+    await run("put", "alice/leased", "x", "--lease", (await run("lease", "grant", "600", "-o", "raw")).trim());
+    expect((await kv(["--cluster", cluster.clusterPath, "put", "bob/a", "1"])).err).toContain("NOT_PERMITTED");
+    for (const release of MISSING ? [] : RELEASES) {
+      const program = releasedPrograms(release).kv;
+      const put = await cluster.kv(["put", `alice/${release}`, "v", "--timeout", "60s"], { program });
+      expect(put, put.stderr).toMatchObject({ code: 0 });
+      expect((await cluster.kv(["get", "alice/a", "--timeout", "60s"], { program })).stdout).toContain("2");
+    }
+
+    await cluster.kill(2, "SIGKILL");
+    rmSync(join(cluster.home(2), "data"), { recursive: true });
+    await cluster.startOne(2);
+    await voting(cluster, 2);
+    await cluster.kill(1, "SIGTERM");
+    await run("recover", "--replica", "1", "--yes");
+    await cluster.startOne(1);
+    await voting(cluster, 1);
+    await run("status");
+
+    rmSync(snapshot);
+    await run("snapshot", "save", snapshot);
+    await cluster.close();
+    const from = ["--from-snapshot", snapshot, "--cluster", cluster.clusterPath, "--keep"];
+    const next = await founded(["alice", "bob", "erin"], ...from, "--mode", "cft", "--threshold", "2");
+    await next.cluster.startAll();
+    const oldClient = ["--identity", join(cluster.home(1), "client.key")];
+    expect(await next.run("get", "alice/a", "-o", "raw", ...oldClient)).toBe("2");
+    expect(Number(await next.run("put", "bob/b", "1", "-o", "raw", ...oldClient))).toBeGreaterThan(2 ** 32);
+    expect((await kv(["--cluster", next.cluster.clusterPath, "get", "alice/leased"])).code).toBe(1);
+    await next.run("snapshot", "save", join(next.cluster.folder, "s.qsnap"));
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "a party joins a cluster that nobody has written to",
+  async () => {
+    const { cluster, port, run } = await founded(["alice"], "--fault-model", "malicious");
+    await cluster.startAll();
+    await initParty("bob", { dir: cluster.home(1), port: port + 10 }, "--join", "--cluster", cluster.clusterPath);
+    await cluster.startOne(1);
+    await run(
+      "view",
+      "add",
+      join(cluster.home(1), "join.json"),
+      "--admin-key",
+      join(cluster.home(0), "admin.key"),
+      "--yes",
+    );
+    expect((await run("put", "alice/a", "1", "-o", "raw")).trim()).toBe("1");
+    expect(await cluster.status(0)).toMatchObject({ view: 1 });
+  },
+  TIMEOUT_MS,
+);

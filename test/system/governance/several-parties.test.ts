@@ -1,0 +1,191 @@
+/**
+ * The guide "Run a cluster with several parties", command by command and under load. Parties share nothing but the public files that the
+ * guide tells them to send.
+ */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { connect, type Kv } from "../../../client/index.ts";
+import { freeBasePort, temporaryFolder } from "../../support/cluster.ts";
+import { Load } from "../../support/load.ts";
+import { type Step, stepsOf } from "../../support/pages.ts";
+import { canChangeUser, Party } from "../../support/parties.ts";
+import type { Program } from "../../support/programs.ts";
+import { ReleasedClient, releasedPrograms } from "../../support/released.ts";
+import { MISSING, RELEASES } from "../../support/released-package.ts";
+
+const NAMES = ["alice", "bob", "carol", "dave", "erin", "offline"] as const;
+type Name = (typeof NAMES)[number];
+const ENV = { KV_CLUSTER: "q/cluster.json" };
+
+/** Runs the guide's commands in their order. Only hosts, ports and ids differ, and `--yes` stands for the answer at a terminal. */
+class Reader {
+  /** Whom the prompt "all" means. */
+  all: readonly Party[];
+  readonly commands = new Map<string, number>();
+  readonly servers = new Map<string, Program>();
+  readonly #parties: Record<Name, Party>;
+  readonly #basePort: number;
+  readonly #steps = stepsOf("docs/guides/several-parties.md");
+  readonly #ids = new Map<string, string>();
+
+  constructor(parties: Record<Name, Party>, basePort: number) {
+    this.#parties = parties;
+    this.#basePort = basePort;
+    this.all = [parties.alice, parties.bob, parties.carol, parties.dave];
+  }
+
+  get left(): number {
+    return this.#steps.length;
+  }
+
+  /** Up to the next command that begins so. Returns what each party's run of it printed. */
+  async through(start: string): Promise<string[]> {
+    for (;;) {
+      const step = this.#steps.shift();
+      if (!step) throw new Error(`the guide has no further "${start}"`);
+      const who = step.prompt === "all" ? this.all : [this.#parties[step.prompt as Name]];
+      const printed = await Promise.all(who.map((party) => this.#run(party, step)));
+      if (step.command.startsWith(start)) return printed;
+    }
+  }
+
+  portOf(party: Party): number {
+    return this.#basePort + 10 * NAMES.indexOf(party.name as Name);
+  }
+
+  async #run(party: Party, { command, output }: Step): Promise<string> {
+    this.commands.set(party.name, (this.commands.get(party.name) ?? 0) + 1);
+    const line = command
+      .replace(/--host \S+/, `--host ${party.host} --base-port ${this.portOf(party)}`)
+      .replace(/[A-Z]+_ID/, (name) => this.#ids.get(name) ?? name)
+      .replace(/^kv (proposal approve|sign) .*/, "$& --yes");
+    if (line.startsWith("kv-server")) {
+      const server = party.start(line);
+      this.servers.set(party.name, server);
+      await expect.poll(() => server.stdout, { message: `${party.name}$ ${line}` }).toMatch(output);
+      return server.stdout;
+    }
+    const { code, stdout, stderr } = await party.run(line, ENV);
+    const message = `${party.name}$ ${line}\n${stdout}${stderr}`;
+    expect(code, message).toBe(0);
+    const [name] = /[A-Z]+_ID/.exec(output.source) ?? [];
+    if (name && !this.#ids.has(name)) this.#ids.set(name, /[0-9a-f]{64}/.exec(stdout)?.[0] ?? "");
+    const shown = output.source.replace(/[A-Z]+_ID/g, (each) => this.#ids.get(each)?.slice(0, 8) ?? each);
+    expect(stdout, message).toMatch(new RegExp(shown));
+    return stdout;
+  }
+}
+
+/** Four equal fingerprints. */
+function expectOneFingerprint(printed: readonly string[]): void {
+  const fingerprints = printed.map((text) => /^fingerprint +(.{49})$/m.exec(text)?.[1]);
+  expect(fingerprints).toEqual(Array(4).fill(fingerprints[0] ?? "a fingerprint"));
+}
+
+function secretsOf(party: Party): string[] {
+  const texts = [...party.files()].filter(([path]) => path.endsWith(".key")).map(([, bytes]) => bytes.toString());
+  return texts.flatMap((text) =>
+    [...text.matchAll(/"(?:signSeed|boxSecret)": "(\w+)"/g)].map(([, secret = ""]) => secret),
+  );
+}
+
+/** In no file of another party, neither as text nor as bytes. */
+function expectSecretsStay(parties: readonly Party[]): void {
+  for (const owner of parties) {
+    const secrets = secretsOf(owner);
+    expect(secrets.length, owner.name).toBeGreaterThan(0);
+    for (const [path, bytes] of parties.filter((party) => party !== owner).flatMap((party) => [...party.files()])) {
+      const found = secrets.filter((secret) => bytes.includes(secret) || bytes.includes(secret, 0, "hex"));
+      expect(found, `secrets of ${owner.name} in ${path}`).toEqual([]);
+    }
+  }
+}
+
+async function clientOf(party: Party, directory: string): Promise<Kv<string>> {
+  const home = join(party.home, directory);
+  const options = { cluster: join(home, "cluster.json"), identity: join(home, "client.key") };
+  const kv = await connect({ ...options, timeoutMs: 60_000 });
+  onTestFinished(() => kv.close());
+  return kv;
+}
+
+test.skipIf(process.platform !== "linux")(
+  "four parties found a cluster, grant rights, replace a party with one key offline, lose two disks, and found it again",
+  { timeout: 900_000 },
+  async ({ annotate }) => {
+    const folder = temporaryFolder();
+    const ownUser = canChangeUser();
+    await annotate(ownUser ? "each party is a Unix user" : "the parties are folders of one user");
+    const made = NAMES.map((name, index) => [name, new Party(name, { folder, index, ownUser })]);
+    const parties = Object.fromEntries(made) as Record<Name, Party>;
+    const { alice, bob, carol, dave, erin, offline } = parties;
+    const reader = new Reader(parties, await freeBasePort(NAMES.length));
+
+    await reader.through("kv party init");
+    for (const party of reader.all) party.send(`q/${party.name}.party.json`, reader.all);
+    expectOneFingerprint(await reader.through("kv party found"));
+    await reader.through("kv-server");
+    expect([...reader.commands.values()], "commands to found").toEqual([3, 3, 3, 3]);
+    if (ownUser) expect((await bob.run(`cat ${alice.home}/q/cluster.json`)).stderr).toContain("Permission denied");
+    for (const party of reader.all) {
+      await expect(fetch(`http://${party.host}:${reader.portOf(party) + 2}/livez`)).rejects.toThrow();
+    }
+
+    const kv = await clientOf(alice, "q");
+    const load = new Load({
+      connections: [kv],
+      name: "alice/load",
+      writers: 4,
+      readers: 1,
+      pauseMs: 100,
+      putTimeoutMs: 60_000,
+    });
+    const clusterPath = join(bob.home, "q/cluster.json");
+    const released = (MISSING === null ? RELEASES : []).map(
+      (release) => new ReleasedClient(releasedPrograms(release), { clusterPath }, `bob/${release}`),
+    );
+    await reader.through("kv proposal approve GRANT_ID");
+    carol.send("q/admin.key", [offline], 0o600);
+    carol.send("q/cluster.json", [offline, erin]);
+    rmSync(join(carol.home, "q/admin.key"));
+    await reader.through("kv-server");
+    erin.send("q/erin.party.json", [alice]);
+    await reader.through("kv proposal export");
+    carol.send("p.json", [offline]);
+    await reader.through("kv sign");
+    offline.send("p.json", [carol]);
+    // Released clients cannot follow a join by proposal.
+    for (const client of released) expect(await client.stop()).toMatchObject({ errors: [], lost: [] });
+    await load.progress(5);
+    await reader.through("kv proposal import");
+    expect(await reader.servers.get("dave")?.exited).toEqual({ code: 0, signal: null });
+    expect((await dave.run("kv get alice/contact", ENV)).code, "dave's client is revoked").not.toBe(0);
+    await load.progress(5);
+    await reader.through("kv snapshot verify");
+    await load.progress(5);
+    await load.stop();
+    await load.verify(kv);
+    expectSecretsStay([alice, bob, carol, dave, erin, offline]);
+
+    for (const party of [carol, erin]) {
+      await reader.servers.get(party.name)?.kill("SIGKILL");
+      for (const lost of ["q/data", "q/replica.key"]) rmSync(join(party.home, lost), { recursive: true });
+    }
+    await reader.through("kv snapshot save");
+    reader.all = [alice, bob, carol, erin];
+    bob.send("last.qsnap", reader.all);
+    for (const party of [alice, bob]) await reader.servers.get(party.name)?.kill("SIGTERM");
+    await reader.through("kv party init");
+    for (const party of reader.all) {
+      rmSync(join(party.home, "dave.party.json"), { force: true });
+      party.send(`q2/${party.name}.party.json`, reader.all);
+    }
+    expectOneFingerprint(await reader.through("kv party found"));
+    await reader.through("kv get");
+    expect(reader.left).toBe(0);
+    await load.verify(await clientOf(erin, "q2"));
+    expectSecretsStay([alice, bob, carol, dave, erin, offline]);
+    await annotate(`commands: ${[...reader.commands].map((entry) => entry.join(" ")).join(", ")}`);
+  },
+);

@@ -1,0 +1,59 @@
+/** All addresses change at once, and the cluster comes back by what docs/operating/members.md says, command by command (protocol section 7). */
+import { existsSync, readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { connect } from "../../../client/index.ts";
+import { PROXY_WORKS, TestCluster, until } from "../../support/cluster.ts";
+
+const MANUAL = new URL("../../../docs/operating/members.md", import.meta.url);
+const SECTION = "## Change all addresses";
+
+/** The `kv` commands of the section, in order. @throws Error when there are none */
+function commands(text: string): string[][] {
+  const [, section = ""] = text.split(`\n${SECTION}\n`);
+  const blocks = [...(section.split("\n## ")[0] ?? "").matchAll(/^```sh\n(.*?)^```$/gms)].map(
+    ([, block = ""]) => block,
+  );
+  const lines = blocks.join("").split("\n");
+  const found = lines.filter((line) => line.startsWith("kv ")).map((line) => line.replace(/ +#.*$/, ""));
+  if (found.length === 0) throw new Error(`docs/operating/members.md has no commands in "${SECTION}"`);
+  return found.map((line) => line.split(" ").slice(1));
+}
+
+/** The manual's new network, on this machine. */
+const here = (word: string): string => word.replaceAll("10.1.0.", "127.0.1.");
+
+test.skipIf(!PROXY_WORKS)(
+  "a new network: the manual's commands bring the cluster back, with its data",
+  async () => {
+    const cluster = await TestCluster.start();
+    expect(await cluster.kv(["put", "kept", "yes"])).toMatchObject({ code: 0 });
+    await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGTERM")));
+
+    const [sign, ...afterwards] = commands(readFileSync(MANUAL, "utf8"));
+    expect(sign?.slice(0, 2)).toEqual(["view", "set-addresses"]);
+    expect(await cluster.kv((sign ?? []).map(here))).toMatchObject({ code: 0, stderr: "" });
+    expect(existsSync(`${cluster.clusterPath}.addresses`)).toBe(true);
+    const ready = await Promise.all(
+      cluster.ids.map((id) => cluster.launch(id).line((line) => line.startsWith(`ready replica=${id} `), 60_000)),
+    );
+    ready.forEach((line, id) => {
+      expect(line).toContain(`clients=ws://127.0.1.${id + 1}:`);
+    });
+    const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: 30_000 });
+    expect(await kv.get("kept")).toMatchObject({ value: "yes" });
+    expect(kv.view.id).toBe(0);
+
+    for (const words of afterwards) {
+      const args = words.map(here);
+      const confirmed = args[0] === "view" && args[1] === "set-address" ? ["--yes"] : [];
+      const ended = await cluster.kv([...args, ...confirmed, "--timeout", "30s"], { timeoutMs: 90_000 });
+      expect(ended, `${args.join(" ")}: ${ended.stderr}`).toMatchObject({ code: 0 });
+    }
+    const show = await cluster.kv(["view", "show", "-o", "json", "--timeout", "30s"]);
+    const { view, members } = JSON.parse(show.stdout) as { view: number; members: { host: string }[] };
+    expect([view, members.map(({ host }) => host)]).toEqual([4, [1, 2, 3, 4].map((last) => `127.0.1.${last}`)]);
+    await until(async () => ((await kv.put("after", "moved")) ? true : null), { what: "a write in the last view" });
+    await kv.close();
+  },
+  240_000,
+);

@@ -1,0 +1,75 @@
+/** Administrators are replaced on real processes (protocol section 7): the old key opens nothing, the new ones everything. */
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { freeBasePort, TestCluster } from "../../support/cluster.ts";
+import { compiled, Program } from "../../support/programs.ts";
+
+/** A new administrator's key file, and what its owner hands to the others. */
+async function administrator(cluster: TestCluster, name: string): Promise<{ key: string; pub: string }> {
+  const [key, pub] = [join(cluster.folder, `${name}.key`), join(cluster.folder, `${name}.pub`)];
+  const made = await cluster.kv(["admin-key", key, "-o", "json"]);
+  expect(made, made.stderr).toMatchObject({ code: 0 });
+  writeFileSync(pub, made.stdout);
+  return { key, pub };
+}
+
+test("a stolen key is replaced: it has no say from then on, after restarts and for clients of the first view alike", async () => {
+  const cluster = await TestCluster.start({ clients: "listed" });
+  const stolen = join(cluster.directory, "admin.key");
+  const [alice, bob, carol] = await Promise.all(["alice", "bob", "carol"].map((name) => administrator(cluster, name)));
+  if (!alice || !bob || !carol) throw new Error("three administrators");
+  const as = (keys: readonly string[], ...args: string[]) =>
+    cluster.kv([...args, "--timeout", "20s", "--admin-key", ...keys], { timeoutMs: 90_000 });
+  const accepted = async (keys: readonly string[], ...args: string[]): Promise<void> => {
+    const ended = await as(keys, ...args);
+    expect(ended, ended.stderr).toMatchObject({ code: 0 });
+  };
+  const refused = async (keys: readonly string[], ...more: string[][]): Promise<void> => {
+    for (const args of [...more, ["client", "limit", "5000"], ["view", "set-f", "0", "--yes"]]) {
+      const ended = await as(keys, ...args);
+      expect(ended.stderr).toMatch(/\[NOT_ADMINISTRATOR\]\n$/);
+      expect(ended.code).toBe(4);
+    }
+  };
+
+  const pubs = [alice, bob, carol].map(({ pub }) => pub);
+  await accepted([stolen], "view", "set-administrators", ...pubs, "--threshold", "2", "--yes");
+  const checked = async (): Promise<void> => {
+    await refused([stolen], ["client", "list"]);
+    await refused([alice.key]);
+    await accepted([alice.key], "client", "list");
+  };
+  await checked();
+
+  // Two sign, each with a key that the other never sees.
+  const order = join(cluster.folder, "order.json");
+  const client = JSON.parse((await cluster.kv(["client-key", join(cluster.folder, "dora.key"), "-o", "json"])).stdout);
+  await accepted([alice.key], "client", "grant", "--keys", client.keys, "--read", "a/", "--sign-only", order);
+  const listed = () => as([alice.key, bob.key], "client", "list", "-o", "json").then(({ stdout }) => stdout);
+  expect(await listed()).not.toContain(client.id);
+  await accepted([bob.key], "sign", order, "--yes");
+  expect(await listed()).toContain(client.id);
+
+  // All start again; and the client knows the first view alone, which names the stolen key.
+  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.startAll();
+  rmSync(`${cluster.clusterPath}.views`);
+  await accepted([bob.key, carol.key], "client", "list");
+  rmSync(`${cluster.clusterPath}.views`);
+  await checked();
+
+  // Who joins is invited, and added, by the new ones.
+  const folder = join(cluster.folder, "joining");
+  const init = ["init", "--join", "--dir", folder, "--base-port", `${await freeBasePort(1)}`];
+  expect(await cluster.kv(init)).toMatchObject({ code: 0 });
+  const env = { QUORATE_STOP_ON_STDIN_END: "1" };
+  const joining = new Program(compiled("server/main"), ["--config", join(folder, "node.yaml")], { env });
+  onTestFinished(async () => {
+    await joining.kill("SIGKILL");
+  });
+  await joining.line((line) => line.startsWith("ready replica=4 "), 30_000);
+  await accepted([alice.key, bob.key], "view", "add", join(folder, "join.json"), "--yes");
+  await cluster.kill(0, "SIGKILL");
+  await checked();
+}, 300_000);

@@ -1,0 +1,133 @@
+/** Clocks that jump by minutes, hours and years while replicas run (protocol section 4, "Agreed time"). */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { TestCluster, until } from "../../support/cluster.ts";
+import { compiled, run } from "../../support/programs.ts";
+import { CLOCK } from "../../support/shifted-clock.ts";
+
+const MINUTE_S = 60;
+const HOUR_S = 3_600;
+const DAY_S = 86_400;
+const YEAR_S = 365 * DAY_S;
+
+class Clocks {
+  readonly #cluster: TestCluster;
+
+  constructor(cluster: TestCluster) {
+    this.#cluster = cluster;
+    writeFileSync(join(cluster.folder, "clock.cjs"), CLOCK);
+  }
+
+  #file(replica: number): string {
+    return join(this.#cluster.folder, `clock-${replica}`);
+  }
+
+  set(aheadS: number, replicas = this.#cluster.ids): void {
+    for (const replica of replicas) writeFileSync(this.#file(replica), String(aheadS));
+  }
+
+  async startAll(): Promise<void> {
+    const start = (replica: number) => this.#cluster.startOne(replica, { env: this.#environment(this.#file(replica)) });
+    await Promise.all(this.#cluster.ids.map(start));
+  }
+
+  /** For a program that ends soon: its clock is ahead by so much. */
+  environment(aheadS: number): NodeJS.ProcessEnv {
+    const file = join(this.#cluster.folder, "clock-of-a-client");
+    writeFileSync(file, String(aheadS));
+    return this.#environment(file);
+  }
+
+  #environment(CLOCK_FILE: string): NodeJS.ProcessEnv {
+    return { NODE_OPTIONS: `--require=${join(this.#cluster.folder, "clock.cjs")}`, CLOCK_FILE };
+  }
+}
+
+test("kv on a machine whose clock is wrong by hours or years, both ways", async () => {
+  const cluster = await TestCluster.start({ clients: "listed" });
+  const clocks = new Clocks(cluster);
+  const keys = (await cluster.kv(["id", "-o", "json"])).stdout;
+  const { keys: hexKeys } = JSON.parse(keys) as { keys: string };
+  for (const aheadS of [5 * YEAR_S, -2 * HOUR_S, 2 * HOUR_S, -50 * YEAR_S]) {
+    const kv = (...args: string[]) =>
+      run(compiled("cli/main"), ["--cluster", cluster.clusterPath, ...args], { env: clocks.environment(aheadS) });
+    expect(await kv("put", "a", String(aheadS)), `${aheadS} s ahead`).toMatchObject({ code: 0 });
+    expect((await kv("get", "a")).stdout).toContain(String(aheadS));
+    const rights = ["--read", "", "--write", "", "--expires", "1h"];
+    const granted = await kv("client", "grant", "--keys", hexKeys, ...rights, "-o", "json");
+    expect(granted).toMatchObject({ code: 0, stderr: "" });
+    const { expires } = JSON.parse(granted.stdout) as { expires: string };
+    expect(Math.abs(Date.parse(expires) - Date.now() - HOUR_S * 1_000)).toBeLessThan(10 * MINUTE_S * 1_000);
+  }
+});
+
+async function alarmsOf(cluster: TestCluster, replica: number): Promise<string[]> {
+  return (await cluster.status(replica)).alarms.map(({ code }) => code);
+}
+
+test("clocks that were ahead everywhere are set right: writes go on, and an alarm says how far the cluster's time is ahead", async () => {
+  const cluster = await TestCluster.create();
+  const clocks = new Clocks(cluster);
+  clocks.set(10 * MINUTE_S);
+  await clocks.startAll();
+  const kv = await cluster.connect();
+  await kv.put("a", "1");
+  clocks.set(0);
+  const alarm = await until(
+    async () => {
+      await kv.put("a", "2");
+      return (await cluster.status(1)).alarms.find(({ code }) => code === "TIME_AHEAD") ?? null;
+    },
+    { what: "the alarm TIME_AHEAD" },
+  );
+  expect(alarm.detail).toMatch(/ 10 min ahead of the clocks/);
+  for (let count = 0; count < 20; count++) await kv.put("a", String(count));
+  expect((await cluster.kv(["status"])).stdout).toMatch(/ALARM TIME_AHEAD/);
+});
+
+test("the clock of one machine jumps by a day, both ways: writes go on, and that replica says that its clock is wrong", async () => {
+  const cluster = await TestCluster.create();
+  const clocks = new Clocks(cluster);
+  clocks.set(0);
+  await clocks.startAll();
+  const kv = await cluster.connect();
+  await kv.put("a", "1");
+  const { leader } = await cluster.status(0);
+  for (const aheadS of [DAY_S, -DAY_S]) {
+    clocks.set(aheadS, [leader]);
+    await until(
+      async () => {
+        await kv.put("a", String(aheadS));
+        return (await alarmsOf(cluster, leader)).includes("CLOCK_WRONG") ? true : null;
+      },
+      { timeoutMs: 60_000, what: "the alarm CLOCK_WRONG" },
+    );
+  }
+  const others = cluster.ids.filter((replica) => replica !== leader);
+  expect((await Promise.all(others.map((replica) => alarmsOf(cluster, replica)))).flat()).toEqual([]);
+});
+
+test.each([
+  ["years ahead", 5 * YEAR_S],
+  ["at its beginning", -50 * YEAR_S],
+  ["two hours behind", -2 * HOUR_S],
+])(
+  "the first leader starts with its clock %s: writes go on at the right time, and it says that its clock is wrong",
+  async (_how, aheadS) => {
+    const cluster = await TestCluster.create();
+    const clocks = new Clocks(cluster);
+    clocks.set(0);
+    clocks.set(aheadS, [0]);
+    await clocks.startAll();
+    const kv = await cluster.connect();
+    for (let count = 0; count < 20; count++) await kv.put("a", String(count));
+    await until(async () => ((await alarmsOf(cluster, 0)).includes("CLOCK_WRONG") ? true : null), {
+      timeoutMs: 60_000,
+      what: "the alarm CLOCK_WRONG",
+    });
+    const others = [1, 2, 3].map((replica) => alarmsOf(cluster, replica));
+    expect((await Promise.all(others)).flat(), "agreed time is not ahead").toEqual([]);
+    expect((await cluster.status(0)).regency, "nobody is replaced for a clock").toBe(0);
+  },
+);

@@ -1,0 +1,95 @@
+/**
+ * The admin ports of real replicas, asked from another machine (protocol section 2, "The admin port"). Everything runs on loopback,
+ * but the programs are made to take no address for one of their own machine (server/ports/this-machine.ts).
+ */
+import { appendFileSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { freeBasePort, PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { prepared } from "../../support/joining.ts";
+import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
+import { MISSING } from "../../support/released-package.ts";
+
+/** The level of warnings in the log. */
+const WARN = 40;
+const OPEN_TO_ALL = /^everybody who reaches the admin port can read the status/;
+
+const NO_OWN_ADDRESS = `
+import { syncBuiltinESMExports } from "node:module";
+import { BlockList } from "node:net";
+import os from "node:os";
+BlockList.prototype.check = () => false;
+os.networkInterfaces = () => ({});
+syncBuiltinESMExports();
+`;
+
+/** For every program that the test starts from now on, 127.0.0.1 is the address of another machine. */
+function moveApart(): void {
+  const file = join(temporaryFolder(), "no-own-address.mjs");
+  writeFileSync(file, NO_OWN_ADDRESS);
+  vi.stubEnv("NODE_OPTIONS", `--import=${pathToFileURL(file).href}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
+
+test("kv status, kv view and kv snapshot save work from afar with a key, and nobody reads the status without one", async () => {
+  moveApart();
+  const cluster = await TestCluster.start({ ...PATIENT, clients: "listed" });
+  // kv would find the keys beside the cluster file by itself.
+  const [client, admin, stranger] = ["client.key", "admin.key", "stranger.key"].map((name) =>
+    join(cluster.folder, name),
+  ) as [string, string, string];
+  renameSync(join(cluster.directory, "client.key"), client);
+  renameSync(join(cluster.directory, "admin.key"), admin);
+  const kv = (...args: string[]) => cluster.kv(["--timeout", "60s", ...args], { timeoutMs: 120_000 });
+  const succeeds = async (...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await kv(...args);
+    expect(code, `kv ${args.join(" ")}: ${stdout}${stderr}`).toBe(0);
+    return stdout;
+  };
+
+  for (const path of ["/status", "/metrics"]) expect((await cluster.http(0, path)).code, path).toBe(403);
+  expect(await kv("status")).toMatchObject({ code: 4, stdout: expect.stringContaining("answers only with a key") });
+  await succeeds("client-key", stranger);
+  expect(await kv("status", "--identity", stranger)).toMatchObject({
+    code: 4,
+    stdout: expect.stringContaining("this key is of no client or administrator"),
+  });
+
+  for (const key of [client, admin]) {
+    // kv learns the level only from the admin ports.
+    expect(await succeeds("view", "show", "--identity", key)).toMatch(/, level \d+\n/);
+    expect(await succeeds("status", "--identity", key)).toContain("reachable=4");
+  }
+  expect(await succeeds("view", "upgrade", "--yes", "--admin-key", admin)).toContain("is in force");
+  await succeeds("put", "key", "value", "--identity", client);
+  await succeeds("snapshot", "save", join(cluster.folder, "saved.qsnap"), "--identity", client);
+  const { folder } = await prepared(cluster, 4);
+  expect(await succeeds("view", "add", join(folder, "join.json"), "--yes", "--admin-key", admin)).toContain("n=5");
+}, 300_000);
+
+test.skipIf(MISSING !== null)(
+  `with a node.yaml of the released package everybody reads the status, and the replica warns of that${MISSING ? ` (skipped: ${MISSING})` : ""}`,
+  async () => {
+    const basePort = await freeBasePort(1);
+    const cluster = await clusterMadeBy(releasedPrograms(), {
+      mode: "cft",
+      replicas: 1,
+      basePort,
+      checkpointPeriod: 128,
+    });
+    const oneRun = async (): Promise<{ status: number; warnings: number }> => {
+      await cluster.startOne(0);
+      const { code: status } = await cluster.http(0, "/status");
+      await cluster.kill(0, "SIGTERM");
+      const warnings = cluster.log(0).filter(({ level, msg }) => level === WARN && OPEN_TO_ALL.test(String(msg)));
+      return { status, warnings: warnings.length };
+    };
+    // No other machine reaches a port on loopback.
+    expect(await oneRun()).toEqual({ status: 200, warnings: 0 });
+    moveApart();
+    expect(await oneRun()).toEqual({ status: 200, warnings: 1 });
+    appendFileSync(join(cluster.home(0), "node.yaml"), "admin: { access: all }\n");
+    expect(await oneRun()).toEqual({ status: 200, warnings: 0 });
+  },
+);

@@ -1,0 +1,63 @@
+/** docs/monitoring/: the dashboard and the alert rules ask only for metrics and labels that a running replica really has. */
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { parse } from "yaml";
+import { TestCluster } from "../../support/cluster.ts";
+
+const read = (name: string): string =>
+  readFileSync(new URL(`../../../docs/monitoring/${name}`, import.meta.url), "utf8");
+
+interface Rule {
+  readonly alert: string;
+  readonly expr: string;
+  readonly labels: { readonly severity: string };
+  readonly annotations: { readonly summary: string; readonly todo: string };
+}
+interface Panel {
+  readonly title: string;
+  readonly targets: readonly { readonly expr: string }[];
+}
+
+const { groups } = parse(read("alerts.yml")) as { groups: { rules: Rule[] }[] };
+const rules = groups.flatMap((group) => group.rules);
+const { panels } = JSON.parse(read("grafana.json")) as { panels: Panel[] };
+
+/** Labels that Prometheus adds itself. */
+const OF_PROMETHEUS = ["job", "instance", "le"];
+
+/** Each metric in an expression, with the labels by which the expression selects. */
+function wantedBy(expr: string): { name: string; labels: string[] }[] {
+  return [...expr.matchAll(/\b(quorate_\w+)(?:\{([^}]*)\})?/g)].map(([, name = "", matchers = ""]) => ({
+    name,
+    labels: [...matchers.matchAll(/(\w+)\s*(?:=~|!=|!~|=)/g)].map(([, label = ""]) => label),
+  }));
+}
+
+test("every metric and label of the dashboard and of the alert rules exists in a running replica", async () => {
+  const cluster = await TestCluster.start();
+  const kv = await cluster.connect();
+  await kv.put("a", "1");
+  const { text } = await cluster.http(0, "/metrics");
+  const types = new Map([...text.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name = "", type = ""]) => [name, type]));
+  const exprs = [...rules.map(({ expr }) => expr), ...panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))];
+  const wanted = exprs.flatMap(wantedBy);
+  expect(wanted.length).toBeGreaterThan(20);
+  for (const { name, labels } of wanted) {
+    const isHistogram = types.get(name.replace(/_bucket$/, "")) === "histogram";
+    expect(isHistogram ? name.endsWith("_bucket") : types.has(name), name).toBe(true);
+    const [, sample] = new RegExp(`^${name}\\{([^}]*)\\}`, "m").exec(text) ?? [];
+    // A counter of faults has no sample before the first fault.
+    if (sample === undefined) continue;
+    const known = [...OF_PROMETHEUS, ...[...sample.matchAll(/(\w+)=/g)].map(([, label]) => label)];
+    expect(known, name).toEqual(expect.arrayContaining(labels));
+  }
+});
+
+test("every alert says what has happened and what to do", () => {
+  expect(new Set(rules.map(({ alert }) => alert)).size).toBe(rules.length);
+  for (const { alert, labels, annotations } of rules) {
+    expect(["warning", "critical"], alert).toContain(labels.severity);
+    expect(annotations.summary.length, alert).toBeGreaterThan(10);
+    expect(annotations.todo, alert).toMatch(/^\S.*\.$/);
+  }
+});

@@ -1,0 +1,142 @@
+/** The files in deploy/, as their own tools and a real API server judge them. `npm run test:deploy` runs them. */
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { parse, parseAllDocuments } from "yaml";
+import { writeCluster } from "../../../cli/local/write-cluster.ts";
+import { writeMember } from "../../../cli/local/write-member.ts";
+import { unknownVariables } from "../../../protocol/config/setting-variables.ts";
+import { SETTINGS } from "../../../server/config.ts";
+import { ControlPlane, lacks } from "../../support/control-plane.ts";
+
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const CHART = "deploy/helm/quorate";
+const folder = mkdtempSync(join(tmpdir(), "quorate-deploy-"));
+const BASE = ["--set", "image=quorate:1,firstStartUntil=2020-01-01T00:00:00Z"];
+const WHOLE = [...BASE, "--set-file", `cluster=${folder}/pods/cluster.json`];
+const ELSEWHERE = [...BASE, "--set-file", `cluster=${folder}/hosts/cluster.json`];
+const EVERYTHING = [
+  "--set=backup.enabled=true,monitoring.tokenSecret=t,monitoring.serviceMonitor.enabled=true,tlsSecret=tls",
+  '--set-json={"env":{"QUORATE_DISK_RESERVE_BYTES":1000000000},"nodeSelector":{"a":"b"},"storage":{"className":"c"}}',
+];
+const MODES = {
+  whole: WHOLE,
+  "whole with everything": [...WHOLE, ...EVERYTHING],
+  party: [...ELSEWHERE, "--set=replica=0"],
+  "party with everything": [...ELSEWHERE, "--set=replica=2", ...EVERYTHING],
+  joining: [...ELSEWHERE, "--set-file", `join=${folder}/joins/join.json`, "--set=service.type=NodePort"],
+};
+
+const tool = (name: string, ...args: string[]) => spawnSync(name, args, { cwd: ROOT, encoding: "utf8" });
+
+interface Rendered {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly metadata: { readonly name: string };
+  readonly spec: {
+    readonly ports?: readonly { readonly port: number }[];
+    readonly template?: { spec: { containers: { env: { name: string; value?: string }[] }[] } };
+  };
+}
+
+function rendered(values: readonly string[]): Rendered[] {
+  const { status, stdout, stderr } = tool("helm", "template", "quorate", CHART, ...values);
+  expect(status, stderr).toBe(0);
+  return parseAllDocuments(stdout).map((document) => document.toJS());
+}
+
+beforeAll(async () => {
+  const common = { replicas: 4, basePort: 7_000, clients: "listed", signedRequests: false } as const;
+  const hosts = [0, 1, 2, 3].map((id) => `quorate-${id}.quorate.default.svc`);
+  await writeCluster({ directory: join(folder, "pods"), hosts, samePorts: true, ...common });
+  // The name that helm lint gives a release.
+  const linted = hosts.map((host) => host.replaceAll("quorate", "test-release"));
+  await writeCluster({ directory: join(folder, "linted"), hosts: linted, samePorts: true, ...common });
+  const clusterFile = await writeCluster({ directory: join(folder, "hosts"), hosts: ["q.example"], ...common });
+  const address = { host: "r.example", clientPort: 30_000, peerPort: 30_001, adminPort: 30_002 };
+  await writeMember({ directory: join(folder, "joins"), clusterFile, id: 4, address });
+  const text = readFileSync(join(folder, "pods/cluster.json"), "utf8");
+  writeFileSync(join(folder, "cut.json"), text.slice(0, 500));
+  writeFileSync(join(folder, "windows.json"), `\ufeff${text.replaceAll("\n", "\r\n")}`);
+});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+describe.skipIf(lacks("the chart", "helm"))("the chart", () => {
+  test("passes helm lint in both modes", () => {
+    const whole = [...BASE, "--set-file", `cluster=${folder}/linted/cluster.json`, ...EVERYTHING];
+    for (const values of [whole, MODES["party with everything"]]) {
+      expect(tool("helm", "lint", "--strict", CHART, ...values)).toMatchObject({ status: 0, stderr: "" });
+    }
+  });
+
+  test("shows other parties two ports of its member, and sets only variables that exist", () => {
+    const objects = rendered(MODES["party with everything"]);
+    const open = objects.find(({ metadata }) => metadata.name === "quorate-public");
+    expect(open?.spec.ports?.map(({ port }) => port)).toEqual([7_020, 7_021]);
+    const variables = objects.find(({ kind }) => kind === "StatefulSet")?.spec.template?.spec.containers[0]?.env ?? [];
+    const env = Object.fromEntries(variables.map(({ name, value }) => [name, value]));
+    expect(env).toMatchObject({ QUORATE_REPLICA: "2", QUORATE_DISK_RESERVE_BYTES: "1000000000" });
+    expect(unknownVariables(env, SETTINGS)).toEqual([]);
+  });
+
+  test("reads a cluster.json that Windows has saved", () => {
+    expect(rendered([...BASE, "--set-file", `cluster=${folder}/windows.json`])).toEqual(rendered(WHOLE));
+  });
+
+  test.each([
+    [/cluster must be the whole text/, [...BASE, "--set-file", `cluster=${folder}/cut.json`]],
+    [/kv init --replicas 4 --same-ports --host quorate-0\.quorate\.default\.svc,/, ELSEWHERE],
+    [/replica: 4 is not in cluster\.json/, [...ELSEWHERE, "--set=replica=4"]],
+    [/image must name/, [...WHOLE, "--set=image="]],
+    [/firstStartUntil must be set/, [...WHOLE, "--set=firstStartUntil="]],
+    [/more than a day ahead/, [...WHOLE, "--set=firstStartUntil=2999-01-01T00:00:00Z"]],
+    [/tolerates only f=1/, [...WHOLE, "--set=disruptionBudget.maxUnavailable=2"]],
+    [/needs monitoring\.tokenSecret/, [...WHOLE, "--set=monitoring.serviceMonitor.enabled=true"]],
+    [/replicas/, [...WHOLE, "--set=replicas=7"]],
+  ])("refuses with %s", (why, values) => {
+    const refused = tool("helm", "template", "quorate", CHART, ...values);
+    expect(refused).toMatchObject({ status: 1, stderr: expect.stringMatching(why) });
+  });
+
+  test.skipIf(lacks("the validation of the chart", "kube-apiserver", "etcd"))(
+    "renders objects that an API server accepts, with restricted pods",
+    async () => {
+      const plane = await ControlPlane.start();
+      const validate = (object: Rendered) => {
+        const group = object.apiVersion === "v1" ? "/api/v1" : `/apis/${object.apiVersion}`;
+        const path = `${group}/namespaces/default/${object.kind.toLowerCase()}s?dryRun=All&fieldValidation=Strict`;
+        return plane.ask("POST", path, object);
+      };
+      const objects = Object.values(MODES).flatMap(rendered);
+      expect(new Set(objects.map(({ kind }) => kind)).size).toBe(6);
+      for (const object of objects) {
+        const { status, warning, body } = await validate(object);
+        expect({ status, warning }, JSON.stringify(body)).toEqual({ status: 201, warning: undefined });
+      }
+      const asRoot = rendered([...WHOLE, "--set=podSecurityContext.runAsUser=0"]);
+      expect((await Promise.all(asRoot.map(validate))).map(({ warning }) => warning).join()).toContain("restricted");
+    },
+  );
+});
+
+test("the chart has the version of the package", () => {
+  const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+  expect(parse(readFileSync(join(ROOT, CHART, "Chart.yaml"), "utf8"))).toMatchObject({ version, appVersion: version });
+});
+
+test.skipIf(lacks("the compose file", "docker-compose"))("compose accepts its file", () => {
+  const { status, stdout, stderr } = tool("docker-compose", "-f", "deploy/compose.yaml", "config", "--services");
+  expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
+  expect(stdout.trim().split("\n").sort()).toEqual(["cluster", "replica-0", "replica-1", "replica-2", "replica-3"]);
+});
+
+test.skipIf(lacks("the check of the units", "systemd-analyze"))("systemd accepts the units", () => {
+  const units = ["service", "timer"].map((type) => `deploy/systemd/quorate-backup.${type}`);
+  const { status, stderr } = tool("systemd-analyze", "verify", "docs/quorate.service", ...units);
+  // It also reports on the units of this machine.
+  const ours = stderr.split("\n").filter((line) => line.includes("quorate"));
+  expect({ status, ours }).toEqual({ status: 0, ours: [] });
+});

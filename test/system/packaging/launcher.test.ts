@@ -1,0 +1,72 @@
+/** `kv-server` as package managers install it: a link, or a script that hands the file to its shell; in folders with spaces in their names. */
+import { chmodSync, cpSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { expect, test } from "vitest";
+import { TestCluster } from "../../support/cluster.ts";
+import { compiled, Program, run } from "../../support/programs.ts";
+
+const MIB = 1024 * 1024;
+const START_MS = 60_000;
+
+/** npm and yarn. */
+function link(command: string, program: string): void {
+  symlinkSync(program, command);
+}
+
+/** pnpm. */
+function script(command: string, program: string): void {
+  writeFileSync(command, `#!/bin/sh\nexec /bin/sh "${program}" "$@"\n`);
+  chmodSync(command, 0o755);
+}
+
+test("its first line needs nothing but a shell", () => {
+  const [first] = readFileSync(compiled("server/main"), "utf8").split("\n");
+  expect(first).toBe("#!/bin/sh");
+});
+
+test.each([
+  { install: link, env: { QUORATE_HEAP_MIB: "300" } },
+  { install: script, env: { NODE_OPTIONS: "--max-old-space-size=300" } },
+])("started by a $install.name it serves, takes signals and passes its exit code on", async ({ install, env }) => {
+  const cluster = await TestCluster.create({ replicas: 1 });
+  const command = join(cluster.folder, "my project", "node_modules", ".bin", "kv-server");
+  mkdirSync(dirname(command), { recursive: true });
+  install(command, fileURLToPath(compiled("server/main")));
+  const PATH = `${dirname(process.execPath)}:${process.env.PATH}`;
+  const config = join(cluster.home(0), "node.yaml");
+  const server = new Program(command, ["--config", config], { env: { PATH, ...env } });
+  await server.line((line) => line.startsWith("ready "), START_MS);
+  const kv = await cluster.connect();
+  await kv.put("a", "1");
+  expect((await cluster.status(0)).memory).toMatchObject({ heapBytesMax: 300 * MIB });
+  expect(await server.kill("SIGTERM")).toEqual({ code: 0, signal: null });
+  expect(server.stderr).toContain('"msg":"stopped"');
+  const wrong = new Program(command, ["--config", `${config} of nobody`], { env: { PATH, ...env } });
+  expect(await wrong.exited).toEqual({ code: 2, signal: null });
+});
+
+test("the second run of a program uses the compiled code that the first run has stored", async () => {
+  const cluster = await TestCluster.create({ replicas: 1 });
+  // A copy, because other tests run the installed programs at the same time.
+  const dist = join(cluster.folder, "dist");
+  for (const path of ["cli/main", "server/main"] as const) {
+    const program = fileURLToPath(compiled(path));
+    for (const file of [program, program.replace(/js$/, "cjs")])
+      cpSync(file, join(dist, `${path}${file.match(/\.c?js$/)}`));
+  }
+  for (const name of ["node_modules", "package.json"]) {
+    symlinkSync(fileURLToPath(new URL(`../../../${name}`, import.meta.url)), join(cluster.folder, name));
+  }
+  const storedAt = (path: string): number => statSync(join(dist, path, "main.cache")).mtimeMs;
+  const args = ["--cluster", cluster.clusterPath, "bench", "--seconds", "1", "--warmup", "0"];
+  const stored: number[][] = [];
+  for (let time = 0; time < 2; time++) {
+    const server = new Program(join(dist, "server/main.js"), ["--config", join(cluster.home(0), "node.yaml")]);
+    await server.line((line) => line.startsWith("ready "), START_MS);
+    expect(await run(pathToFileURL(join(dist, "cli/main.js")), args)).toMatchObject({ code: 0 });
+    expect(await server.kill("SIGTERM")).toMatchObject({ code: 0 });
+    stored.push([storedAt("cli"), storedAt("server")]);
+  }
+  expect(stored[1]).toEqual(stored[0]);
+});

@@ -1,0 +1,224 @@
+/** The package as its users get it: what package.json exports is built, packed, runs and has types (docs/guides/own-service.md). */
+
+import { execFileSync } from "node:child_process";
+import { hash } from "node:crypto";
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { isBuiltin } from "node:module";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { beforeAll, expect, test } from "vitest";
+import { commitOf } from "../../../build/commit.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { blocksOf, PROGRAM_PAGES, programOf } from "../../support/pages.ts";
+import { compiled, type Ended, run } from "../../support/programs.ts";
+
+const COMPILE_MS_MAX = 240_000;
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+const tsc = pathToFileURL(join(root, "node_modules/typescript/bin/tsc"));
+
+const PROGRAM = `
+import { connectService, newIdentity, type OrderedInvocation, ServiceProxy } from "quorate/client";
+import { Replica, serve, type Service, type ServiceFactory, snapshotted, utf8 } from "quorate/server";
+
+class Echo implements Service {
+  load(): void {}
+  execute(command: Uint8Array): Uint8Array { return command; }
+  query(command: Uint8Array): Uint8Array | null { return command; }
+}
+const service: ServiceFactory = () => new Echo();
+const started: Promise<Replica> | null = process.argv[2] ? Replica.start({ config: process.argv[2], service, replier: () => "send" }) : null;
+const invoke = (proxy: ServiceProxy): OrderedInvocation => proxy.invokeOrderedAsync(utf8("x"), { hashed: true });
+console.log(started, [connectService, invoke, newIdentity, serve, snapshotted, Replica.start].every((one) => typeof one === "function"));
+`;
+
+const PAGE = `
+import { connect, newIdentity } from "quorate/client";
+
+await using kv = await connect({ cluster: await (await fetch("cluster.json")).json(), identity: newIdentity() });
+document.body.textContent = (await kv.get("greeting"))?.value ?? "";
+`;
+/** As docs/guides/browser.md says. A page has no types of Node.js. */
+const FOR_BROWSERS = {
+  module: "ESNext",
+  moduleResolution: "bundler",
+  customConditions: ["browser"],
+  lib: ["ES2022", "DOM"],
+  types: [],
+};
+
+/** The whole programs in the documents about the package. */
+function documented(): string[] {
+  const documents = ["guides/own-service.md", "reference/client.md", "reference/server.md"];
+  const blocks = documents.flatMap((name) => blocksOf(`docs/${name}`, "ts"));
+  return [...blocks.filter((code) => code.startsWith("import ")), ...PROGRAM_PAGES.map(programOf)];
+}
+
+/** What `npm pack` takes: paths from the root of the package. */
+async function packed(): Promise<string[]> {
+  const npm = process.env.npm_execpath ?? join(process.execPath, "../../lib/node_modules/npm/bin/npm-cli.js");
+  const args = ["pack", "--dry-run", "--json", "--ignore-scripts"];
+  const { code, stdout, stderr } = await run(pathToFileURL(npm), args, { cwd: root });
+  expect(code, stderr).toBe(0);
+  const [{ files }] = Object.values(JSON.parse(stdout)) as [{ files: { path: string }[] }];
+  return files.map(({ path }) => path);
+}
+
+/** A project that has the package among its modules, as npm installs it, and nothing else of this repository. */
+async function project(programs: readonly string[], compilerOptions: { skipLibCheck: boolean }): Promise<string> {
+  const folder = temporaryFolder();
+  const names = programs.map((_, index) => `program${index}.ts`);
+  for (const path of await packed()) cpSync(join(root, path), join(folder, "node_modules/quorate", path));
+  mkdirSync(join(folder, "node_modules/@types"));
+  for (const name of ["@types/node", ...Object.keys(manifest().dependencies)]) {
+    symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name));
+  }
+  const options = { target: "ES2023", module: "NodeNext", strict: true, types: ["node"], ...compilerOptions };
+  writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module" }));
+  writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions: options, files: names }));
+  programs.forEach((program, index) => {
+    writeFileSync(join(folder, names[index] as string), program);
+  });
+  return folder;
+}
+
+function manifest(): { exports: object; dependencies: object } {
+  return JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+}
+
+const compile = (folder: string): Promise<Ended> =>
+  run(tsc, ["-p", folder], { cwd: folder, timeoutMs: COMPILE_MS_MAX });
+
+beforeAll(() => {
+  compiled("server/main");
+});
+
+test("a project that imports the package is typed, compiles and runs; the programs in the documents compile, too", async () => {
+  const examples = documented();
+  expect(examples).toHaveLength(6);
+  const folder = await project([PROGRAM, ...examples], { skipLibCheck: false });
+  expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
+  const { code, stdout, stderr } = await run(pathToFileURL(join(folder, "program0.js")), [], { cwd: folder });
+  expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: "null true\n", stderr: "" });
+}, 300_000);
+
+test("a page is typed without the types of Node.js", async () => {
+  const folder = await project([PAGE], { skipLibCheck: false, ...FOR_BROWSERS });
+  expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
+}, 300_000);
+
+test("the types refuse a service that is none: the check above can fail", async () => {
+  const folder = await project(
+    [PROGRAM.replace("execute(command: Uint8Array): Uint8Array", "execute(command: string): string")],
+    { skipLibCheck: true },
+  );
+  const { code, stdout } = await compile(folder);
+  expect(code).not.toBe(0);
+  expect(stdout).toContain("Echo");
+}, 300_000);
+
+test("both programs name the package's version, and in a checkout the commit of their build", async () => {
+  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  const commit = commitOf(root) === null ? "" : "\\+[0-9a-f]{8,}(\\.dirty)?";
+  for (const program of ["cli/main", "server/main"] as const) {
+    expect((await run(compiled(program), ["--version"])).stdout).toMatch(new RegExp(`^${version}${commit}\n$`));
+  }
+});
+
+test("every file that package.json exports is in the package", async () => {
+  const { exports } = manifest();
+  const targetsOf = (target: string | object): string[] =>
+    typeof target === "string" ? [target] : Object.values(target).flatMap(targetsOf);
+  expect(Object.keys(exports)).toEqual(["./client", "./verify", "./server", "./package.json"]);
+  const paths = (await packed()).map((path) => `./${path}`);
+  expect(paths).toEqual(expect.arrayContaining(targetsOf(exports)));
+  expect(paths).toEqual(expect.arrayContaining(["./examples/counter/counter.ts", "./dist/LICENSES.txt"]));
+});
+
+test("beside node itself the compiled files need native packages alone", async () => {
+  const needed = new Set<string>();
+  for (const path of await packed()) {
+    if (!/\.c?js$/.test(path)) continue;
+    const text = readFileSync(join(root, path), "utf8");
+    const asked = text.matchAll(
+      /^(?:import|export|\}) ?(?:.* from )?"([^"\n]+)";$|\b(?:import|require)\("([^"\n]+)"\)/gm,
+    );
+    for (const [, imported, loaded] of asked) {
+      const specifier = imported ?? loaded ?? "";
+      if (!specifier.startsWith(".") && !isBuiltin(specifier)) needed.add(specifier);
+    }
+  }
+  // The last two are native, too, and optional in ws: nobody installs them here.
+  const optional = ["uWebSockets.js", "bufferutil", "utf-8-validate"];
+  expect([...Object.keys(manifest().dependencies), ...optional]).toEqual(expect.arrayContaining([...needed]));
+  expect(needed).toContain("classic-level");
+});
+
+interface Listed {
+  readonly name: string;
+  readonly version?: string;
+  readonly properties?: readonly { readonly name: string; readonly value: string }[];
+  readonly components?: readonly Listed[];
+}
+
+/** The names in the CycloneDX list of a package. Each must have its notice. */
+function declared(dist: string): Map<string, Listed> {
+  const list = JSON.parse(readFileSync(join(dist, "sbom.cdx.json"), "utf8")) as Listed & { bomFormat: string };
+  expect(list.bomFormat).toBe("CycloneDX");
+  const all = ({ components = [] }: Listed): Listed[] => components.flatMap((each) => [each, ...all(each)]);
+  const notices = `\n\n${readFileSync(join(dist, "LICENSES.txt"), "utf8")}`;
+  for (const { name, version } of all(list)) expect(notices).toContain(`\n\n${name} ${version ? `${version} ` : ""}(`);
+  return new Map(all(list).map((each) => [each.name, each]));
+}
+
+test("the package declares what is bundled, and nothing native", async () => {
+  const names = [...declared(join(root, "dist")).keys()];
+  expect(names).toEqual(expect.arrayContaining(["ws", "zod", "@noble/hashes", "protobufjs"]));
+  expect(names).not.toContain("BoringSSL");
+  expect(await packed()).toContain("dist/sbom.cdx.json");
+});
+
+test("the package for servers takes uWebSockets.js from a named folder, says so, and declares what is in its binaries", async () => {
+  const cwd = temporaryFolder();
+  const pack = (...args: string[]) =>
+    run(pathToFileURL(join(root, "build/pack-server.ts")), ["linux-x64", ...args], {
+      cwd,
+      env: { INIT_CWD: cwd },
+      timeoutMs: COMPILE_MS_MAX,
+    });
+  mkdirSync(join(cwd, "release"));
+  expect(await pack("--uws", "release")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("has no uws_linux_x64"),
+  });
+  writeFileSync(join(cwd, "release/package.json"), '{"name":"uWebSockets.js","version":"20.99.0"}');
+  for (const node of [127, 137]) writeFileSync(join(cwd, `release/uws_linux_x64_${node}.node`), "stand-in");
+  const { code, stdout, stderr } = await pack("--uws", "release");
+  expect(code, stderr).toBe(0);
+  expect(stderr).toMatch(/the makers' release 20\.99\.0.*\n.*_115\.node is missing/);
+  execFileSync("tar", ["-xzf", stdout.trim()], { cwd });
+  expect(readFileSync(join(cwd, "package/dist/uws/uws_linux_x64_137.node"), "utf8")).toBe("stand-in");
+  const parts = declared(join(cwd, "package/dist"));
+  expect([...parts.keys()]).toEqual(expect.arrayContaining(["ws", "BoringSSL", "lsquic", "libsodium"]));
+  expect(parts.get("uWebSockets.js")?.properties).toContainEqual({
+    name: "quorate:sha256:uws_linux_x64_137.node",
+    value: hash("sha256", "stand-in"),
+  });
+}, 300_000);
+
+test("npx uses the build that is there, and everything else that prepares the package builds", async () => {
+  const cwd = temporaryFolder();
+  const { prepare } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).scripts;
+  cpSync(join(root, "build/is-built.mjs"), join(cwd, "build/is-built.mjs"));
+  const scripts = { prepare, build: "mkdir -p dist && echo built >>dist/LICENSES.txt" };
+  writeFileSync(
+    join(cwd, "package.json"),
+    JSON.stringify({ name: "stand-in", version: "1.0.0", bin: { kv: "kv.js" }, scripts }),
+  );
+  writeFileSync(join(cwd, "kv.js"), "#!/usr/bin/env node\n", { mode: 0o755 });
+  const buildsAfter = (...args: string[]): number => {
+    const env = { PATH: process.env.PATH, HOME: temporaryFolder() };
+    execFileSync("npm", ["--offline", "--no-audit", ...args], { cwd, env, stdio: "pipe" });
+    return readFileSync(join(cwd, "dist/LICENSES.txt"), "utf8").split("built").length - 1;
+  };
+  expect([["install"], ["exec", "--", "kv"], ["pack"]].map((args) => buildsAfter(...args))).toEqual([1, 1, 2]);
+}, 300_000);

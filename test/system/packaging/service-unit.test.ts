@@ -1,0 +1,152 @@
+/**
+ * docs/quorate.service without systemd: the same user, limits, mounts and filters of system calls. What a replica has to write outside its data,
+ * its keys when they are changed and erased, must be possible there.
+ */
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { compiled, Program, run } from "../../support/programs.ts";
+
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const NOBODY = 65_534;
+const FILTER = "test/system/packaging/system-call-filter.py";
+const TRIED = [
+  "ip",
+  "link",
+  "set",
+  "lo",
+  "up",
+  "&&",
+  "setpriv",
+  "--reuid",
+  NOBODY,
+  "true",
+  "&&",
+  "/usr/bin/python3",
+  FILTER,
+  "''",
+  "true",
+];
+const possible = spawnSync("unshare", ["--mount", "--net", "sh", "-c", TRIED.join(" ")], { cwd: ROOT }).status === 0;
+if (!possible)
+  console.warn("skipped: the restrictions of docs/quorate.service need root, iproute2, python3 and libseccomp");
+
+/** The settings of the unit; a list where one stands more than once. */
+function unit(): ReadonlyMap<string, readonly string[]> {
+  const text = readFileSync(join(ROOT, "docs/quorate.service"), "utf8");
+  const settings = new Map<string, string[]>();
+  for (const [, name = "", value = ""] of text.matchAll(/^(\w+)=(.*)$/gm)) {
+    settings.set(name, [...(settings.get(name) ?? []), value]);
+  }
+  return settings;
+}
+
+/** What systemd does for the unit before it starts the program; `home` is the folder that its head tells to copy to /var/lib/quorate. */
+function script(home: string): string {
+  const settings = unit();
+  const one = (name: string): string => settings.get(name)?.join("\n") ?? "";
+  expect([one("ProtectSystem"), one("ProtectHome"), one("PrivateTmp")]).toEqual(["strict", "yes", "yes"]);
+  const state = `/var/lib/${one("StateDirectory")}`;
+  return `
+set -e
+mount --make-rprivate /
+mount -t tmpfs tmpfs /opt
+mkdir /opt/package /opt/bin /opt/home
+mount --bind "${ROOT}" /opt/package
+mount --bind "${dirname(process.execPath)}" /opt/bin
+mount --bind "${home}" /opt/home
+mount -t tmpfs tmpfs /var/lib
+mkdir "${state}"
+mount --move /opt/home "${state}"
+for hidden in /home /root /run /tmp /var/tmp; do mount -t tmpfs -o mode=1777 tmpfs $hidden; done
+for place in / /opt /opt/package /opt/bin /var/lib /home /root /run; do mount -o remount,bind,ro $place; done
+mkdir /tmp/dev
+for device in null zero full random urandom tty; do cp -a /dev/$device /tmp/dev/; done
+mount --bind /tmp/dev /dev
+mount --bind /proc/sys /proc/sys
+for place in /proc/sys /sys $(grep -o ' /sys/fs/cgroup[^ ]*' /proc/mounts); do mount -o remount,bind,ro $place; done
+cd /
+ulimit -n ${one("LimitNOFILE")} 2>/dev/null || true
+mkdir /tmp/bin
+ln -s /opt/package/dist/server/main.js /tmp/bin/kv-server
+export PATH=/tmp/bin:/opt/bin:/usr/bin:/bin ${settings.get("Environment")?.join(" ")}
+umask ${one("UMask")}
+exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups --no-new-privs --bounding-set=-all --inh-caps=-all \\
+  /usr/bin/python3 /opt/package/${FILTER} "${one("RestrictAddressFamilies")}" ${one("ExecStart")}
+`;
+}
+
+test.skipIf(!possible)("a replica under the unit changes its keys, and erases them when it is removed", async () => {
+  compiled("server/main");
+  const cluster = await TestCluster.create({ replicas: 2 });
+  execFileSync("chown", ["-R", `${NOBODY}:${NOBODY}`, cluster.directory]);
+  const server = new Program("unshare", ["--mount", "sh", "-c", script(cluster.directory)]);
+  onTestFinished(() => void server.kill("SIGKILL"));
+  await cluster.startOne(1);
+  await server.line((line) => line.startsWith("ready replica=0 "), 30_000);
+
+  const key = join(cluster.home(0), "replica.key");
+  const before = readFileSync(key, "utf8");
+  const rotated = await cluster.kv(["init", "--rotate-key", join(cluster.home(0), "node.yaml")]);
+  expect(rotated.code, rotated.stderr).toBe(0);
+  expect(statSync(`${key}.next`).uid).toBe(NOBODY);
+  const change = await cluster.kv(["view", "rotate-key", join(cluster.home(0), "rotate.json"), "--yes"]);
+  expect(change.code, change.stderr).toBe(0);
+  await until(() => (existsSync(`${key}.next`) ? null : true), {
+    what: "the next keys to take the place of the first",
+  });
+  expect(readFileSync(key, "utf8")).not.toBe(before);
+
+  const removed = await cluster.kv(["view", "remove", "0", "--yes"]);
+  expect(removed.code, removed.stderr).toBe(0);
+  expect(await server.exited, server.stderr).toEqual({ code: 0, signal: null });
+  expect(server.stdout).toContain("its secret keys are erased");
+  expect([existsSync(key), existsSync(`${key}.retired`)]).toEqual([false, true]);
+});
+
+test("the unit has no restriction that these tests leave out", () => {
+  const restrictions = [...unit().keys()].filter((name) =>
+    /^(Protect|Restrict|Private|Lock|SystemCall|Memory|IPAddress|Proc|Device)/.test(name),
+  );
+  expect(restrictions.join(" ")).toBe(
+    "ProtectSystem ProtectHome PrivateTmp PrivateDevices ProtectKernelTunables ProtectKernelModules ProtectControlGroups RestrictAddressFamilies RestrictNamespaces RestrictSUIDSGID LockPersonality",
+  );
+});
+
+test.skipIf(!possible).each([
+  ["192.0.2.1", "192.0.2.1"],
+  ["2001:db8::1", "[2001:db8::1]"],
+])("under the unit, %s is an address of this machine, and is printed as %s", async (host, printed) => {
+  const directory = join(temporaryFolder(), "cluster");
+  const made = await run(compiled("cli/main"), ["init", "--replicas", "1", "--dir", directory, "--host", host]);
+  expect(made.code, made.stderr).toBe(0);
+  execFileSync("chown", ["-R", `${NOBODY}:${NOBODY}`, directory]);
+  // The replica has a network of its own.
+  const network = `ip link set lo up; ip address add ${host} dev lo`;
+  const server = new Program("unshare", ["--mount", "--net", "sh", "-c", network + script(directory)]);
+  onTestFinished(() => void server.kill("SIGKILL"));
+  expect(await server.line((line) => line.startsWith("ready "), 30_000)).toBe(
+    `ready replica=0 clients=ws://${printed}:7000/ peers=${printed}:7001 http=http://${printed}:7002/`,
+  );
+  const there = async (...args: string[]): Promise<string> => {
+    const program = new Program("nsenter", ["--target", `${server.pid}`, "--net", process.execPath, ...args]);
+    expect((await program.exited).code, program.stderr).toBe(0);
+    return program.stdout;
+  };
+  const kv = (...args: string[]) =>
+    there(
+      fileURLToPath(compiled("cli/main")),
+      "--cluster",
+      join(directory, "cluster.json"),
+      "--timeout",
+      "20s",
+      ...args,
+    );
+  expect(
+    await there("-e", `fetch("http://${printed}:7002/metrics").then(({ status }) => console.log(String(status)))`),
+  ).toBe("200\n");
+  expect(await kv("status")).toContain("reachable=1");
+});

@@ -1,0 +1,73 @@
+/** Data deleted under a running replica is noticed and made good like other damage (protocol section 6): real processes. */
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { type Status, TestCluster, until } from "../../support/cluster.ts";
+import {
+  dataOf,
+  deleteInUse,
+  expectRecords,
+  type Filled,
+  filledCluster,
+  robUntilTransfers,
+  votes,
+  write,
+} from "../../support/lost-data.ts";
+
+/** What the alarm says, by what the replica missed first: the directory, a file that it needed, or the whole store at its next start. */
+const GONE = /are not where they were opened any more|its files are gone|is missing/;
+
+const tellsLoss = ({ code, detail }: Status["alarms"][number]) => code === "REPAIRED" && GONE.test(detail);
+
+/** Until the replica says that it lost this store and began it anew; nobody else does anything meanwhile. */
+async function notices({ cluster }: Filled, replica: number, store: "journal" | "state"): Promise<void> {
+  const named = async () => {
+    const { alarms } = await cluster.status(replica);
+    return alarms.some((alarm) => tellsLoss(alarm) && alarm.detail.startsWith(`the ${store} store`)) || null;
+  };
+  await until(named, {
+    what: `replica ${replica} to notice that its ${store} is gone`,
+  });
+}
+
+test("the data directory deleted under load: the replica votes again in the same process, and nothing is lost", async () => {
+  const filled = await filledCluster();
+  const { cluster } = filled;
+  const { pid } = await cluster.status(3);
+  const writing = write(filled, 4_000);
+  deleteInUse(dataOf(filled, 3));
+  await notices(filled, 3, "journal");
+  await writing;
+  await write(filled, 100);
+  const { pid: now, alarms } = await votes(filled, 3);
+  expect(now).toBe(pid);
+  expect(alarms.filter((alarm) => !tellsLoss(alarm))).toEqual([]);
+  await expect.poll(() => cluster.metric(3, "quorate_repairs_total")).toBeGreaterThan(0);
+  await cluster.agreement();
+  await expectRecords(filled, { recovered: 3, down: [0] });
+});
+
+test("the state alone deleted in an idle cluster is noticed without a request", async () => {
+  const filled = await filledCluster();
+  const { cluster } = filled;
+  deleteInUse(join(dataOf(filled, 3), "state"));
+  await notices(filled, 3, "state");
+  await votes(filled, 3);
+  await cluster.agreement();
+  await expectRecords(filled, { recovered: 3, down: [0] });
+});
+
+test("the data directory deleted while a state is fetched into it: that is noticed at the latest when it is to be installed", async () => {
+  const filled = await filledCluster({ records: 6_000, together: 20 });
+  const { pid } = await robUntilTransfers(filled, 3);
+  deleteInUse(dataOf(filled, 3));
+  expect((await votes(filled, 3)).pid).toBe(pid);
+  await write(filled, 100);
+  await expectRecords(filled, { recovered: 3, down: [0] });
+});
+
+test("the data of the only replica: nobody could give it back, so it halts and says what an operator finds it by", async () => {
+  const cluster = await TestCluster.start({ replicas: 1 });
+  deleteInUse(join(cluster.home(0), "data"));
+  expect(await cluster.server(0).exited).toMatchObject({ code: 1 });
+  expect(cluster.log(0).at(-1)).toMatchObject({ msg: expect.stringMatching(/^halted: /), code: "STORAGE_UNFOUNDED" });
+});

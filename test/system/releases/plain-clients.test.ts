@@ -1,0 +1,55 @@
+/** Clients of the released package, which cannot encrypt, until administrators forbid them (docs/operating/upgrading.md). */
+
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
+import { clientIdOf, parseKeyFile } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { TestCluster, until } from "../../support/cluster.ts";
+import { isBack } from "../../support/leadership.ts";
+import { releasedPrograms } from "../../support/released.ts";
+import { MISSING } from "../../support/released-package.ts";
+
+const PATIENCE = ["--timeout", "60s"];
+
+test.skipIf(MISSING !== null)(
+  `released clients work, are named, and are refused for good once clients must encrypt${MISSING ? ` (skipped: ${MISSING})` : ""}`,
+  async () => {
+    const released = releasedPrograms();
+    const cluster = await TestCluster.start();
+    const old = (...args: string[]) => cluster.kv([...PATIENCE, ...args], { program: released.kv });
+    const today = async (...args: string[]): Promise<string> => {
+      const { code, stdout, stderr } = await cluster.kv([...PATIENCE, ...args]);
+      expect(code, stderr).toBe(0);
+      return stdout;
+    };
+    expect(await old("put", "key", "in plain")).toMatchObject({ code: 0 });
+    const { identity } = parseKeyFile(readFileSync(join(cluster.folder, "cluster", "client.key"), "utf8"), "");
+    const client = hex(bytesOf(clientIdOf(nodeCrypto, identity)));
+    expect(await today("view", "show")).toContain(`1 client connected without encryption in the last 7 days`);
+    expect(await today("view", "show")).toContain(client);
+
+    await today("client", "encryption", "required", "--yes");
+    const refused = async (): Promise<void> => {
+      const { code, stderr } = await old("get", "key");
+      expect(code).toBe(4);
+      expect(stderr).toContain("accepts only encrypted connections");
+    };
+    await until(async () => ((await cluster.status(3)).clientsMustEncrypt ? true : null), {
+      what: "replica 3 knows it",
+    });
+    await refused();
+    expect(await today("get", "key")).toBe("in plain\n");
+    // The rule is in the state, also of a replica that starts again.
+    for (const id of cluster.ids) {
+      await cluster.kill(id, "SIGTERM");
+      await cluster.startOne(id);
+      await isBack(cluster, id);
+    }
+    await refused();
+    await today("client", "encryption", "optional");
+    await until(async () => ((await old("get", "key")).code === 0 ? true : null), { what: "old clients are served" });
+  },
+  300_000,
+);

@@ -1,0 +1,24 @@
+/** Level 6 protects the leases of the SDK of ec15e44a (docs/internals/store.md, "Ids of leases"). */
+import { expect, onTestFinished, test } from "vitest";
+import type { connect } from "../../../client/index.ts";
+import { fromHex } from "../../../protocol/base/bytes.ts";
+import { decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { releasedPrograms } from "../../support/released.ts";
+import { MISSING, SKIPPED } from "../../support/released-package.ts";
+
+test.skipIf(MISSING)(`nobody takes over the lock of a released client${SKIPPED}`, async () => {
+  const cluster = await TestCluster.start();
+  const sdk = (await import(releasedPrograms("ec15e44a").sdk.href)) as { connect: typeof connect };
+  const holder = await sdk.connect({ cluster: cluster.clusterPath });
+  onTestFinished(() => holder.close());
+  const other = await cluster.connect();
+  const lease = await holder.lease(60);
+  await holder.lock("report", { lease });
+  expect(await holder.renewLease(lease)).toBe(60);
+  await other.revokeLease(lease.id);
+  const grant = encodeStoreCommand({ type: "grantLease", id: fromHex(lease.id), seconds: 3_600 });
+  expect(decodeStoreResult(await other.service.invokeOrderedHashed(grant))).toMatchObject({ code: "LEASE_EXISTS" });
+  await expect(holder.renewLease(lease)).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
+  await expect(holder.put("secret", "x", { lease })).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
+});

@@ -1,0 +1,32 @@
+/** A removed member of a released package retires beside members of today (protocol section 7, "Removed members"). */
+import { expect, test } from "vitest";
+import { freeBasePort } from "../../support/cluster.ts";
+import { change } from "../../support/joining.ts";
+import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
+import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+
+const CASES = RELEASES.flatMap((release) =>
+  (release === "b39d6f0e" ? [2] : [0, 2]).map((views) => [release, views] as const),
+);
+
+test.skipIf(MISSING).each(CASES)(
+  `a replica of %s that was down at its removal retires, after %i further views${SKIPPED}`,
+  async (release, furtherViews) => {
+    const released = releasedPrograms(release);
+    const sizes = { mode: "bft", replicas: 5, basePort: await freeBasePort(5), checkpointPeriod: 1_000 } as const;
+    const cluster = await clusterMadeBy(released, sizes);
+    await Promise.all(cluster.ids.map((id) => cluster.startOne(id, id === 4 ? { program: released.server } : {})));
+    const put = async () => expect(await cluster.kv(["put", "k", "v", "--timeout", "60s"])).toMatchObject({ code: 0 });
+    await put();
+    await cluster.kill(4, "SIGTERM");
+    await put();
+    await change(cluster, ["remove", "4"]);
+    for (let view = 0; view < furtherViews; view++) {
+      await change(cluster, ["set-address", "3", "--admin-port", `${await freeBasePort(1)}`]);
+    }
+    await put();
+    expect(await cluster.launch(4, { program: released.server }).exited).toMatchObject({ code: 0 });
+    expect(cluster.log(4).some(({ msg }) => String(msg).startsWith("removed from the cluster"))).toBe(true);
+  },
+  180_000,
+);

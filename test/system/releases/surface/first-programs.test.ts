@@ -1,0 +1,82 @@
+/** Programs as they were written for the first release (3b6550c) compile and run. */
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { connectService, Kv, utf8 } from "../../../../client/index.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { decodeResult, encodeCommand } from "../../../../protocol/store/commands.ts";
+import {
+  bytesOf,
+  type Digest,
+  type ExecutionContext,
+  KvService,
+  kvService,
+  Replica,
+  type Service,
+  type ServiceFactory,
+  type ServiceState,
+} from "../../../../server/index.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+
+const SILENT = { info: () => undefined, warn: () => undefined, error: () => undefined };
+
+/** Passes on the calls that the first release knew. */
+function around(inner: Service): Service {
+  return {
+    load: (key, value) => inner.load(key, value),
+    execute: (command, { instance, timestampMs, client, replyFull }) =>
+      inner.execute(command, { instance, timestampMs, client, replyFull }),
+    query: (command) => inner.query(command),
+    accessRules: inner.accessRules,
+  };
+}
+
+class Counting extends KvService {
+  batches = 0;
+
+  override endBatch(): void {
+    this.batches++;
+  }
+}
+
+test.each<[string, ServiceFactory, number]>([
+  ["new KvService(state)", (state) => new KvService(state), LEVEL_NEWEST],
+  ["kvService(state)", (state) => kvService(state), LEVEL_NEWEST],
+  ["a service around KvService", (state) => around(new KvService(state)), 0],
+  ["a subclass with its own endBatch", (state) => new Counting(state), 0],
+])("%s serves a new Kv(service, codec, defaults), also after a restart", async (_, service, level) => {
+  const cluster = await TestCluster.create({ replicas: 1 });
+  const start = () => Replica.start({ config: join(cluster.home(0), "node.yaml"), service, logger: SILENT });
+  let replica = await start();
+  onTestFinished(() => replica.stop());
+  const proxy = await connectService({ cluster: cluster.clusterPath, timeoutMs: 60_000 });
+  const kv = new Kv(proxy, utf8, { orderedReads: true, consistency: "linearizable" });
+  onTestFinished(() => kv.close());
+  await kv.put("a", "1");
+  const { revision } = await kv.put("a", "2");
+  await replica.stop();
+  replica = await start();
+  expect(await kv.get("a")).toMatchObject({ value: "2", modRevision: revision });
+  expect(await kv.level()).toBe(level);
+});
+
+test("a KvService on a state and with a context of the program's own", () => {
+  const entries = new Map<string, Uint8Array>();
+  const state: ServiceState = {
+    get: (key) => entries.get(key),
+    set: (key, value) => void entries.set(key, Uint8Array.from(value)),
+    delete: (key) => void entries.delete(key),
+  };
+  const context: ExecutionContext = { instance: 1, timestampMs: 0, client: "client" as Digest, replyFull: false };
+  const put = encodeCommand({ type: "put", key: bytesOf("a"), value: bytesOf("1"), ifRevision: null });
+  expect(decodeResult(new KvService(state).execute(put, context))).toMatchObject({ type: "written", modRevision: 1 });
+  const again = kvService(state);
+  for (const key of [...entries.keys()].sort()) again.load(key, entries.get(key) as Uint8Array);
+  const found = again.execute(encodeCommand({ type: "get", key: bytesOf("a") }), context);
+  expect(decodeResult(found)).toMatchObject({ type: "found", modRevision: 1 });
+});
+
+test("a service of ec15e44a reads allRights of the same type of context as a boolean", () => {
+  const mayDoAll = (context: ExecutionContext): boolean => context.allRights;
+  const context = { instance: 1, timestampMs: 0, client: "client" as Digest, replyFull: false };
+  expect(mayDoAll({ ...context, allRights: true })).toBe(true);
+});

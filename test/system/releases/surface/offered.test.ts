@@ -1,0 +1,50 @@
+/**
+ * Today's package offers everything that the released ones did. `COMMIT.txt` lists what that was; with `QUORATE_RECORD=1` and the released
+ * packages at hand, this file writes the lists.
+ */
+import { readFileSync, writeFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { compiled } from "../../../support/programs.ts";
+import { releasedPrograms } from "../../../support/released.ts";
+import { RELEASES, type Release } from "../../../support/released-package.ts";
+import { surfaceOf } from "./surface.ts";
+
+const TIMEOUT_MS = 600_000;
+/** Lines that are there only if something happens by chance, such as an alarm on a busy machine. */
+const BY_CHANCE =
+  /alarms\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\./;
+/** Lines that appear only after a replica has run for a while. */
+const BY_TIME = /(lastCompletedMs|[rR]oundTripMs): |leaderAdvice|roundTrips\[\]|round_trip_seconds \{/;
+/** A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only POST. */
+const ONLY_REFUSED = new Set(["route etcd GET /v3/maintenance/transfer-leadership"]);
+
+const recordOf = (release: Release): URL => new URL(`${release}.txt`, import.meta.url);
+
+if (process.env.QUORATE_RECORD === "1") {
+  test.each(RELEASES)("records what %s offers", { timeout: TIMEOUT_MS }, async (release) => {
+    // In ec15e44a, kv bench --limit always fails.
+    const lines = await surfaceOf(releasedPrograms(release), release === "ec15e44a" ? ["--limit"] : []);
+    const steady = lines.filter((line) => !BY_CHANCE.test(line) && !BY_TIME.test(line));
+    const isContinued = (line: string): boolean =>
+      steady.some((other) => [".", ":", "[]"].some((next) => other.startsWith(line + next)));
+    writeFileSync(recordOf(release), `${steady.filter((line) => !isContinued(line)).join("\n")}\n`);
+  });
+}
+
+test("exports, flags, JSON fields, routes and metrics of all releases are still there", {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const programs = { kv: compiled("cli/main"), server: compiled("server/main"), sdk: compiled("client/index") };
+  const today = new Set(await surfaceOf(programs));
+  for (const release of RELEASES) {
+    const offered = readFileSync(recordOf(release), "utf8").trimEnd().split("\n");
+    const kinds = new Set(offered.map((line) => line.split(" ")[0]));
+    expect([...kinds]).toEqual(["documented", "export", "field", "flag", "metric", "route", "variable", "verb"]);
+    expect
+      .soft(
+        offered.filter((line) => !today.has(line) && !ONLY_REFUSED.has(line)),
+        `gone since ${release}`,
+      )
+      .toEqual([]);
+  }
+});

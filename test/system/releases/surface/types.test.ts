@@ -1,0 +1,60 @@
+/** Programs that were written against the declarations of a released package compile with today's. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, test } from "vitest";
+import { temporaryFolder } from "../../../support/cluster.ts";
+import { compiled } from "../../../support/programs.ts";
+import { releasedPrograms } from "../../../support/released.ts";
+import { MISSING, RELEASES, type Release, SKIPPED } from "../../../support/released-package.ts";
+import { typeBreaks } from "./type-breaks.ts";
+
+const KNOWN: Readonly<Record<Release, readonly string[]>> = {
+  // Only `loadServerConfig` can make a configuration and the view in it, and it sets these.
+  "3b6550c": [
+    "ServerConfig.addresses is required",
+    "ServerConfig.admin is required",
+    "ServerConfig.tls is required",
+    "View.blocking is required",
+  ],
+  // Programs for 3b6550c make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
+  ec15e44a: ["ExecutionContext.allRights may be absent"],
+  b39d6f0e: [],
+};
+
+test.skipIf(MISSING !== null).each(RELEASES)(`the exports of %s and their types${SKIPPED}`, (release) => {
+  const { sdk } = releasedPrograms(release);
+  const breaks = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"].flatMap((entry) =>
+    typeBreaks(fileURLToPath(new URL(entry, sdk)), fileURLToPath(new URL(entry, compiled("client/index")))),
+  );
+  expect([...new Set(breaks)].sort()).toEqual(KNOWN[release]);
+});
+
+test("the comparison tells what breaks a program from what does not", () => {
+  const folder = temporaryFolder();
+  const declared = (name: string, text: string): string => {
+    writeFileSync(join(folder, name), text);
+    return join(folder, name);
+  };
+  const old = `
+    export interface Options { a: string; b?: number; c?: "x" | "y" }
+    export interface Result { a: string; b: number; c: "x"; d: string }
+    export declare class Made { #private; constructor(a: string); call(options: Options): Promise<Result[]> }
+    export declare function grown(a: string): void;
+    export declare const removed: number;`;
+  const now = `
+    export interface Options { a: string | number; b: number; c?: "x"; d: string; e?: string }
+    export interface Result { a: string | null; c: "x" | "y"; d: number; e: string }
+    export declare class Made { #private; constructor(a: string, b: number); call(options: Options): Promise<Result[]> }
+    export declare function grown(a: string, b?: number): void;`;
+  expect(typeBreaks(declared("old.d.ts", old), declared("now.d.ts", now))).toEqual([
+    "Made() needs more arguments",
+    "Options.b is required",
+    'Options.c was "x" | "y" | undefined, is "x" | undefined',
+    "Options.d is required",
+    "Result.a was string, is string | null",
+    "Result.b is gone",
+    "Result.d was string, is number",
+    "removed is gone",
+  ]);
+});

@@ -1,0 +1,85 @@
+/** A released cluster whose administrators are several parties reaches the newest level by a proposal. */
+import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import { freeBasePort, until } from "../../support/cluster.ts";
+import { Load } from "../../support/load.ts";
+import { compiled, run } from "../../support/programs.ts";
+import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
+import { MISSING, SKIPPED } from "../../support/released-package.ts";
+
+const NAMES = ["alice", "bob", "carol", "dave"] as const;
+
+test.skipIf(MISSING !== null).for([
+  { release: "3b6550c", level: 0 },
+  { release: "ec15e44a", level: 5 },
+] as const)(
+  `three of four administrators raise a cluster of $release from level $level${SKIPPED}`,
+  { timeout: 600_000 },
+  async ({ release, level }) => {
+    const released = releasedPrograms(release);
+    const basePort = await freeBasePort(4);
+    const cluster = await clusterMadeBy(released, {
+      mode: "bft",
+      replicas: 4,
+      basePort,
+      checkpointPeriod: 128,
+      clients: "listed",
+    });
+    /** Each administrator has a folder with the cluster file and only the own key. */
+    const kv = (name: string, args: readonly string[]) =>
+      run(compiled("cli/main"), ["--cluster", "cluster.json", "--timeout", "60s", ...args], {
+        cwd: join(cluster.folder, name),
+        timeoutMs: 120_000,
+      });
+    const succeeds = async (...call: Parameters<typeof kv>): Promise<string> => {
+      const { code, stdout, stderr } = await kv(...call);
+      expect(code, `${call[0]}$ kv ${call[1].join(" ")}\n${stdout}${stderr}`).toBe(0);
+      return stdout;
+    };
+    const publicFiles = NAMES.map((name) => join(cluster.folder, `${name}.pub`));
+    for (const name of NAMES) {
+      mkdirSync(join(cluster.folder, name));
+      copyFileSync(cluster.clusterPath, join(cluster.folder, name, "cluster.json"));
+      writeFileSync(
+        join(cluster.folder, `${name}.pub`),
+        await succeeds(name, ["admin-key", "admin.key", "-o", "json"]),
+      );
+    }
+    await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: released.server })));
+    const first = ["--admin-key", join(cluster.directory, "admin.key")];
+    const early = await kv("alice", ["view", "upgrade", "--propose", "--yes", ...first]);
+    expect(early.code, "released replicas keep no proposals").not.toBe(0);
+    expect(early.stderr).toMatch(/release/);
+
+    await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
+    await cluster.startAll();
+    await succeeds("alice", ["view", "set-administrators", ...publicFiles, "--threshold", "3", "--yes", ...first]);
+    const client = await cluster.connect({ timeoutMs: 60_000 });
+    expect(await client.level()).toBe(level);
+    const old = new ReleasedClient(released, cluster);
+    const load = new Load({ connections: [client], writers: 2, pauseMs: 100, putTimeoutMs: 60_000 });
+    const approved = async (args: readonly string[]): Promise<void> => {
+      const { id } = JSON.parse(await succeeds("alice", [...args, "--propose", "--yes", "-o", "json"])) as {
+        id: string;
+      };
+      expect(await succeeds("bob", ["proposal", "approve", id, "--yes"])).toContain("is pending");
+      expect(await succeeds("dave", ["proposal", "approve", id, "--yes"])).toContain("is done");
+    };
+
+    await approved(["view", "upgrade"]);
+    for (const id of cluster.ids) {
+      await until(async () => ((await cluster.status(id)).level === LEVEL_NEWEST ? true : null), {
+        what: `the level at replica ${id}`,
+      });
+    }
+    await approved(["client", "limit", "5000"]);
+    expect(await succeeds("carol", ["proposal", "log"])).toMatch(/5,?000.*\n +signed by: /);
+    await load.progress(5);
+    await load.stop();
+    await load.verify(client);
+    expect(await old.stop()).toMatchObject({ errors: [], lost: [] });
+    await cluster.agreement();
+  },
+);

@@ -1,0 +1,28 @@
+/** What `npm run bench` says without measuring anything. */
+import { spawnSync } from "node:child_process";
+import { fileURLToPath } from "node:url";
+import { expect, test } from "vitest";
+import { BENCHMARKS, commandOf, helpOf } from "../../bench/benchmarks.ts";
+
+const MAIN = fileURLToPath(new URL("../../bench/main.ts", import.meta.url));
+const run = (...args: string[]) => spawnSync(process.execPath, ["--import", "tsx", ...args], { encoding: "utf8" });
+
+test("the help of each benchmark shows its command", () => {
+  expect([...BENCHMARKS.keys()].filter((name) => !helpOf(name).includes(`npm run bench -- ${name}`))).toEqual([]);
+});
+
+test("without a name the names are listed, and an unknown name is refused", () => {
+  expect(run(MAIN)).toMatchObject({ status: 0, stdout: expect.stringMatching(/^ {2}leader-kill +how long/m) });
+  expect(run(MAIN, "leader")).toMatchObject({
+    status: 2,
+    stderr: 'bench: there is no benchmark "leader"; npm run bench lists the names\n',
+  });
+});
+
+test("the parts of `all` are benchmarks, and can be chosen", () => {
+  const parts = (...args: string[]): string[] =>
+    run(...commandOf("all"), "--list", ...args).stdout.match(/(?<=^npm run bench -- )\S+/gm) ?? [];
+  const all = parts();
+  expect(all.filter((name) => !BENCHMARKS.has(name))).toEqual([]);
+  expect(parts("--from", "reads", "modes", "transfer", "reads")).toEqual(["reads", "transfer"]);
+});

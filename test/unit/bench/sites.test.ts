@@ -1,0 +1,49 @@
+/** Tables of round-trip times, and the proxy that makes them real. */
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { buffer } from "node:stream/consumers";
+import { fileURLToPath } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { BACK_HOST, DelayProxy, FRONT_HOST } from "../../bench/harness/delay-proxy.ts";
+import { Sites, sitesIn } from "../../bench/harness/sites.ts";
+
+test("--rtt and --sites are taken out of a command line", () => {
+  const even = sitesIn(["--rounds", "1", "--rtt=50", "--json"]);
+  expect(even.rest).toEqual(["--rounds", "1", "--json"]);
+  expect([even.sites?.between(1, 3), even.sites?.toClients(0), even.sites?.usualMs]).toEqual([50, 50, 50]);
+  const { sites } = sitesIn(["--sites", fileURLToPath(new URL("../../bench/sites.txt", import.meta.url))]);
+  expect([sites?.between(1, 3), sites?.between(4, 2), sites?.toClients(3)]).toEqual([150, 20, 160]);
+  expect(sitesIn(["--json"]).sites).toBeNull();
+  expect(() => sitesIn(["--rtt", "50ms"])).toThrow("--rtt must be 0 to 10000 milliseconds");
+  expect(() => sitesIn(["--rtt", "5", "--sites", "x"])).toThrow("either");
+});
+
+test("a table may have commas and any line ends, and a wrong one is refused with its cause", () => {
+  expect(Sites.parse("a,1,30\r\nb,30,1\r\n").usualMs).toBe(30);
+  expect(() => Sites.parse("# nothing")).toThrow("no site");
+  expect(() => Sites.parse("a 1 30\nb 30")).toThrow("the site b has 1 times, but there are 2 sites");
+  expect(() => Sites.parse("a 1 30\nb 31 1")).toThrow("the times between a and b differ");
+});
+
+test.skipIf(process.platform !== "linux")(
+  "the proxy passes all bytes in order, and then the end",
+  async () => {
+    const sent = Buffer.from(Array.from({ length: 500_000 }, (_, at) => at).join());
+    const back = createServer((socket) => socket.once("data", () => socket.end(sent)));
+    const servers = [createServer(), createServer()];
+    await Promise.all(servers.map((server) => once(server.listen(0, FRONT_HOST), "listening")));
+    const [clientPort = 0, peerPort = 0] = servers.map((server) => (server.address() as AddressInfo).port);
+    await Promise.all(servers.map((server) => once(server.close(), "close")));
+    const proxy = new DelayProxy("quorate", Sites.even(20));
+    onTestFinished(async () => {
+      back.close();
+      await proxy.close();
+    });
+    await once(back.listen(clientPort, BACK_HOST), "listening");
+    await proxy.add([{ id: 0, clientPort, peerPort }]);
+    const socket = connect(clientPort, FRONT_HOST);
+    socket.write("hello");
+    expect((await buffer(socket)).equals(sent)).toBe(true);
+  },
+  60_000,
+);
