@@ -1,14 +1,24 @@
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
-import { SlowestFirst } from "./test/runner/order.ts";
 import { plainExports } from "./test/runner/plain-exports.ts";
-import { LONG } from "./test/support/soak.ts";
+import { SOAK } from "./test/support/soak.ts";
 
 /** The package by its own name, as examples import it, from its sources. */
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
 /** Set by CI: where the JSON report of the run goes. */
 const report = process.env.QUORATE_TEST_REPORT;
+
+const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
+
+/** Tiers run one after another, so that no search competes with a real cluster. Tests that often wait get a third worker. */
+const TIERS = [
+  { name: "unit", include: testsIn("unit", "scenario"), maxWorkers: 2 },
+  { name: "simulation", include: testsIn("simulation", "fuzz"), maxWorkers: 2 },
+  { name: "system", include: SOAK ? testsIn("system", "soak") : testsIn("system"), maxWorkers: 3 },
+  // `npm run test:deploy` builds the image for these, and gives them a network.
+  ...(process.env.QUORATE_TEST_IMAGE ? [{ name: "deploy", include: testsIn("deploy"), maxWorkers: 3 }] : []),
+];
 
 export default defineConfig({
   plugins: [plainExports],
@@ -20,21 +30,13 @@ export default defineConfig({
     },
   },
   test: {
-    include: ["test/**/*.test.ts"],
-    exclude: [
-      ...(LONG ? [] : ["test/**/*.long.test.ts"]),
-      // `npm run test:deploy` builds the image for these, and gives them a network.
-      ...(process.env.QUORATE_TEST_IMAGE ? [] : ["test/deploy/**"]),
-    ],
+    projects: TIERS.map((tier, at) => ({ extends: true, test: { ...tier, sequence: { groupOrder: at + 1 } } })),
     testTimeout: 120_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 60_000 } },
-    // A fourth worker keeps two cores busier, but slows the real processes of the other tests.
-    maxWorkers: 3,
     // Modules are loaded once for all files of a process: a fifth of the time.
     isolate: false,
-    sequence: { sequencer: SlowestFirst },
-    setupFiles: ["test/runner/threads.ts"],
+    setupFiles: ["test/runner/threads.ts", "test/runner/seeds.ts"],
     // Nearly all that tests allocate dies young, and no core is free for the threads of the garbage collector.
     execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32", "--single-threaded-gc"],
     // Node.js parses this file at each start, which doubles the time of one. Tests reach only loopback.

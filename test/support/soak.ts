@@ -1,9 +1,17 @@
-/** `npm test` runs a fifth of each random search and leaves out `*.long.test.ts`. `npm run test:long` and CI run everything. */
-export const LONG: boolean = process.env.QUORATE_LONG === "1";
+/** What differs between the gate (`npm test`, CI) and `npm run soak`. */
+export const SOAK: boolean = process.env.QUORATE_TEST_SOAK === "1";
 
-/** How many of so many cases of a search to run. */
-export function searched(cases: number): number {
-  return LONG ? cases : Math.ceil(cases / 5);
+/** The source of all random test input: fixed in the gate, fresh in the soak. */
+export const SEED: number = Number(process.env.QUORATE_TEST_SEED ?? 1);
+
+/** The number of cases of a search: all in the soak, by default a fifth in the gate. */
+export function searched(cases: number, inGate: number = Math.ceil(cases / 5)): number {
+  return SOAK ? cases : inGate;
+}
+
+/** The rows of a test table. The gate runs only the first list. */
+export function variants<const Gate, const Soak>(gate: readonly Gate[], soak: readonly Soak[]): (Gate | Soak)[] {
+  return SOAK ? [...gate, ...soak] : [...gate];
 }
 
 /** For a test that runs a whole search, also on a slow or busy machine. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LONG, SEARCH_MS_MAX, searched } from "../../support/soak.ts";
+import { SEARCH_MS_MAX, SOAK, searched } from "../../support/soak.ts";
 import { runCoreSchedule } from "../core-schedules.ts";
 import { scheduleName, scheduleOf } from "../schedule-random.ts";
 
@@ -31,7 +31,7 @@ describe("schedules of real cores: safe while anything fails, live once at most 
       if (report.rotation > 0 && report.handovers > 1) turns++;
       if (report.rotation === 0) expect(report.handovers).toBe(0);
     }
-    if (!LONG) return;
+    if (!SOAK) return;
     expect([...counts.keys()].sort()).toEqual([
       "ambush",
       "clean stop",

@@ -6,7 +6,7 @@ import { fork } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { LONG, SEARCH_MS_MAX, searched } from "../../support/soak.ts";
+import { SEARCH_MS_MAX, SOAK, searched } from "../../support/soak.ts";
 import { CALM } from "../network.ts";
 import { drawOddPlan, drawPlan, RECURRING } from "../plan.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
@@ -77,7 +77,7 @@ describe("seeds", () => {
       totals.add(report);
       for (const name of Object.keys(report.counts)) happened.add(name);
     }
-    if (LONG) expect(RECURRING.filter((kind) => !happened.has(`fault: ${kind}`))).toEqual([]);
+    if (SOAK) expect(RECURRING.filter((kind) => !happened.has(`fault: ${kind}`))).toEqual([]);
     expect(happened).toContain(`seeds by level: ${LEVEL_NEWEST} from the start`);
     expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
   });
