@@ -1,7 +1,7 @@
 /** The replicas' unproven reports, as the output of `kv status`. */
 
 import { versionText } from "../../files/version.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
@@ -221,7 +221,7 @@ function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
   const gains = present && estimates.some((each) => gainsEnough(present.milliseconds, each.milliseconds));
   const others = present ? `, ${times.get(present.leader)} with the present leader, replica ${leader}` : "";
   const stays = leader === quickest ? "; it leads" : present && !gains ? "; a move would gain little" : "";
-  const first = (levelOf(cluster) ?? HARDENING_LEVEL) < HARDENING_LEVEL ? " (after kv view upgrade)" : "";
+  const first = (levelOf(cluster) ?? SINCE.leaderMove) < SINCE.leaderMove ? " (after kv view upgrade)" : "";
   const doubt = moveTo === null ? `, if you trust replica ${quickest} not to fake slow links` : "";
   const command = `kv leader move ${moveTo ?? quickest}${cluster.needsProposals ? " --propose" : ""}`;
   return [

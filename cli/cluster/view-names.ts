@@ -5,7 +5,7 @@ import { systemClock } from "../../client/base/clock.ts";
 import { equalAnswer } from "../../client/governance/equal-answers.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { isName } from "../../protocol/governance/names.ts";
 import { VIEW_NAMES_READ } from "../../protocol/governance/reads.ts";
 import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
@@ -30,7 +30,7 @@ export async function viewNames(
 ): Promise<ReadonlyMap<string, string> | null> {
   const { id, quorum } = known.chain.newest;
   const able = reports.filter(
-    ({ status }) => status && status.view === id && (status.level ?? 0) >= HARDENING_LEVEL && isVoting(status),
+    ({ status }) => status && status.view === id && (status.level ?? 0) >= SINCE.names && isVoting(status),
   );
   if (!network.asker || able.length < quorum) return null;
   const askOne = askingOver(network);

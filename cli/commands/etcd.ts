@@ -4,7 +4,7 @@
  */
 import { Command, Option } from "commander";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { isLoopback } from "../../server/ports/this-machine.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, newestFile, openKv } from "../cluster/session.ts";
@@ -116,9 +116,9 @@ async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
 /** Runs until a signal. @throws QuorateError LEVEL_TOO_LOW, PORT_IN_USE */
 async function serve(kv: BytesKv, options: ApiServerOptions, io: Io, asked: AbortSignal): Promise<void> {
   const level = await kv.level();
-  if (level < STORE_LEVEL) {
-    const message = `the cluster is below level ${STORE_LEVEL}, which etcd's API needs; raise it with kv view upgrade`;
-    throw new QuorateError("LEVEL_TOO_LOW", message, { needed: STORE_LEVEL });
+  if (level < SINCE.store) {
+    const message = `the cluster is below level ${SINCE.store}, which etcd's API needs; raise it with kv view upgrade`;
+    throw new QuorateError("LEVEL_TOO_LOW", message, { needed: SINCE.store });
   }
   const { serveEtcd, collectLessOften } = await loadEtcd();
   collectLessOften();

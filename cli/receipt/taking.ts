@@ -3,7 +3,7 @@
 import { levelTooLow } from "../../client/base/results.ts";
 import { declinedError } from "../../client/proofs/declines.ts";
 import type { Receipt, ReceiptOptions } from "../../client/proofs/receipt-types.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import type { Globals } from "../input/globals.ts";
 import { CommandExit, EXIT, endingOf } from "../terminal/exit.ts";
@@ -60,7 +60,7 @@ export async function writeAndTake<T>(globals: Globals, io: Io, name: string, st
   await withKv(globals, io, async (kv) => {
     await beforeWrite(async () => {
       if (kv.view.mode === "cft") throw declinedError("CRASH_MODE");
-      if ((await kv.level()) < HARDENING_LEVEL) throw levelTooLow(HARDENING_LEVEL);
+      if ((await kv.level()) < SINCE.receipts) throw levelTooLow(SINCE.receipts);
     });
     const result = await steps.write(kv);
     await steps.report(result);

@@ -5,7 +5,7 @@
 
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { ENCRYPTION_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { CLIENTS_MAX, HISTORY_LIMITS, UPGRADE_VALID_MS } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
@@ -236,7 +236,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async limitHistory(limits: HistoryLimits, options: CallOptions = {}): Promise<void> {
-    await this.#orderNewer("history", { body: historyBody(limits), tooLow: levelTooLow(STORE_LEVEL) }, options);
+    await this.#orderNewer("history", { body: historyBody(limits), tooLow: levelTooLow(SINCE.store) }, options);
   }
 
   /**
@@ -268,7 +268,7 @@ export class Administration implements AsyncDisposable {
    */
   async requireEncryption(required: boolean, options: CallOptions = {}): Promise<void> {
     const body = encodeClientEncryption(required);
-    await this.#orderNewer("encryption", { body, tooLow: levelTooLow(ENCRYPTION_LEVEL) }, options);
+    await this.#orderNewer("encryption", { body, tooLow: levelTooLow(SINCE.encryption) }, options);
   }
 
   /**
@@ -281,7 +281,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async name(key: string, name: string, options: CallOptions = {}): Promise<void> {
-    await this.#orderNewer("name", { body: namingBody(key, name), tooLow: levelTooLow(HARDENING_LEVEL) }, options);
+    await this.#orderNewer("name", { body: namingBody(key, name), tooLow: levelTooLow(SINCE.names) }, options);
   }
 
   /**
@@ -301,7 +301,7 @@ export class Administration implements AsyncDisposable {
     const fault = moveFault(this.#session.chain.newest, replica);
     if (fault !== null) throw new QuorateError("REFUSED", fault);
     const previous = this.#session.leader;
-    await this.#order("move", body, options).catch(insteadOfNotAdministrator(levelTooLow(HARDENING_LEVEL)));
+    await this.#order("move", body, options).catch(insteadOfNotAdministrator(levelTooLow(SINCE.leaderMove)));
     const untilMs = this.#clock.monotonicMs() + timeoutMs;
     while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs && !signal?.aborted) {
       await pause(this.#clock, LOOK_MS, signal);

@@ -1,7 +1,7 @@
 /** Converts the results of the key-value service to values and errors for callers. */
 
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { EARLIER_LIMITS } from "../../protocol/base/limits.ts";
 import { encodeResult, NO_COMMAND } from "../../protocol/store/commands.ts";
 import { carriesLargeValue } from "../../protocol/store/large-values.ts";
@@ -55,7 +55,7 @@ export function atLevel(command: StoreCommand, result: StoreResult): StoreResult
   if (result.type !== "refused" || (result.message !== NO_COMMAND.message && result.message !== NO_OPERATION))
     return result;
   if (result.message === NO_OPERATION || carriesLargeValue(command)) {
-    const message = `below level ${HARDENING_LEVEL} a value has at most ${EARLIER_LIMITS.valueBytes} bytes; kv view upgrade raises the level`;
+    const message = `below level ${SINCE.largeValues} a value has at most ${EARLIER_LIMITS.valueBytes} bytes; kv view upgrade raises the level`;
     return { type: "refused", code: "VALUE_TOO_LARGE", message };
   }
   const level = levelOfCommand(command);

@@ -2,7 +2,7 @@
  * The proven changes for one call of `Kv.watch`. Below level 6 the replicas cannot send stamps, and no change has one. So a
  * watch that wants them begins without, and asks for the level before it passes changes on.
  */
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import type { Proven } from "../watch/proof.ts";
 import type { Wanted } from "../watch/stream.ts";
@@ -11,7 +11,7 @@ import type { Commands } from "./commands.ts";
 import { levelOf } from "./history.ts";
 
 export async function hasStamps(commands: Commands, options: CallOptions): Promise<boolean> {
-  return (await levelOf(commands, { ...options, consistency: "linearizable" })) >= HARDENING_LEVEL;
+  return (await levelOf(commands, { ...options, consistency: "linearizable" })) >= SINCE.stamps;
 }
 
 export class WatchSource {

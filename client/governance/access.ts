@@ -1,7 +1,7 @@
 /** What steps do to the access of clients, and how a removed party could keep some (protocol section 11, "Removing a party"). */
 import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
@@ -45,7 +45,7 @@ export function accessWarnings(crypto: Crypto, { steps, before, after, level, ot
   const changesIn = (list: readonly Step[]): AccessChange[] =>
     list.flatMap((step) => accessChangeOf(crypto, step) ?? []);
   const changes = changesIn(steps);
-  const isolates = (level ?? ISOLATION_LEVEL) >= ISOLATION_LEVEL;
+  const isolates = (level ?? SINCE.partyAccess) >= SINCE.partyAccess;
   const [revoked, granted] = [revokedParties(changes), grantedParties(changes, before)];
   const staying = partiesIn(after);
   const unrevoked = partiesIn(before).filter((party) => !staying.includes(party) && !revoked.includes(party));

@@ -7,7 +7,7 @@
 
 import { bytesOf, type Digest, hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { ISOLATION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
@@ -173,7 +173,7 @@ function upgradeWords(level: number): Words {
     title: `raise the level to ${level}`,
     notes: [
       "afterwards no replica can go back to a release that does not know this level",
-      ...(level === ISOLATION_LEVEL
+      ...(level === SINCE.partyAccess
         ? ["afterwards removing a party revokes every client that has its name; check kv name list"]
         : []),
     ],

@@ -1,7 +1,7 @@
 /** Proposals for one administrator, or for a client that may read everything (protocol section 11). */
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
@@ -172,7 +172,8 @@ export class Governance implements AsyncDisposable {
       const number = Math.max(nowMs * 1_000, highest + 1);
       const proposal: Proposal = { number, notAfterMs: nowMs + Math.floor(validMs), note, dropsOldClients, steps };
       const excess = excessOf(proposal);
-      const advice = ofParties && level < ISOLATION_LEVEL && steps.length > PROPOSAL_STEPS_MAX ? TOO_MANY_CLIENTS : "";
+      const advice =
+        ofParties && level < SINCE.partyAccess && steps.length > PROPOSAL_STEPS_MAX ? TOO_MANY_CLIENTS : "";
       if (excess !== null) throw new QuorateError("INVALID_ARGUMENT", excess + advice);
       return await this.#approve(survey, proposal, { ...options, ...wait });
     });

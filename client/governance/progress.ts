@@ -4,7 +4,7 @@
  */
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL, ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../protocol/governance/proposal.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
@@ -76,8 +76,8 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
       return voided(`the cluster refused it: ${quoted(outcome.message)}`);
     case "overtaken":
       // A later REVOKE of the same party has done its work.
-      if (facts.level >= ISOLATION_LEVEL && partyRevocationIn(step)) return DONE;
-      return voided(facts.level < HARDENING_LEVEL ? LATER_CHANGE : "a later change of the same thing came first");
+      if (facts.level >= SINCE.partyAccess && partyRevocationIn(step)) return DONE;
+      return voided(facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change of the same thing came first");
     case "forgotten":
       if (level !== null) return voided(LATER_CHANGE);
       return {

@@ -6,13 +6,7 @@
 
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import {
-  ENCRYPTION_LEVEL,
-  HARDENING_LEVEL,
-  ISOLATION_LEVEL,
-  REPAIRS_LEVEL,
-  STORE_LEVEL,
-} from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import {
   PROPOSAL_AHEAD_MS_MAX,
   PROPOSAL_VALID_MS_MAX,
@@ -88,11 +82,11 @@ export interface ReviewContext extends Omit<DescriptionContext, "later"> {
 }
 
 const LEVELS: Partial<Record<StatementType, number>> = {
-  limit: REPAIRS_LEVEL,
-  history: STORE_LEVEL,
-  encryption: ENCRYPTION_LEVEL,
-  name: HARDENING_LEVEL,
-  move: HARDENING_LEVEL,
+  limit: SINCE.clientEviction,
+  history: SINCE.store,
+  encryption: SINCE.encryption,
+  name: SINCE.names,
+  move: SINCE.leaderMove,
 };
 
 export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
@@ -110,7 +104,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const atAnyStage = (code: string, textsOf: (before: NamedView, after: NamedView) => string[]): Finding[] =>
     [...new Set(stages.flatMap((stage) => textsOf(before, stage)))].map((text) => ({ code, text }));
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
-  const canName = (course.level ?? HARDENING_LEVEL) >= HARDENING_LEVEL;
+  const canName = (course.level ?? SINCE.names) >= SINCE.names;
   const others = context.pending.filter((other) => other.id !== id);
   const access = accessWarnings(crypto, { steps: proposal.steps, before, after: course, level: context.level, others });
   return {
@@ -227,7 +221,7 @@ class Course implements NamedView {
     if (step.type === "upgrade") this.#upgrade(decodeUpgrade(step.body));
     const change = accessChangeOf(this.#context.crypto, step);
     if (change?.type === "revokeParty" || (change?.type === "grant" && change.name))
-      this.#requireLevel(ISOLATION_LEVEL);
+      this.#requireLevel(SINCE.partyAccess);
     if (change && "name" in change && change.name !== null) {
       const { key, name } = change;
       this.given.add(name || "(none)");
@@ -238,7 +232,7 @@ class Course implements NamedView {
 
   #reconfigure({ expected, resulting, change }: Reconfiguration): void {
     const { crypto, chain } = this.#context;
-    if (awaitsReady(change)) this.#requireLevel(HARDENING_LEVEL);
+    if (awaitsReady(change)) this.#requireLevel(SINCE.joinByProposal);
     if (expected === this.view.digest) {
       this.view = planOf(crypto, this.view, change).next;
       this.later.push(this.view);

@@ -1,7 +1,7 @@
 /** How a proposal and the pending ones affect each other (protocol section 11, "What an approver sees"). */
 
 import { sameBytes } from "../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
@@ -32,7 +32,7 @@ interface Contest {
 export const SHORT_ID_DIGITS = 12;
 
 export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Rivalry[] {
-  const global = level !== null && level < HARDENING_LEVEL;
+  const global = level !== null && level < SINCE.statementRecord;
   const own = numbered(crypto, proposal);
   return others.flatMap((other) => {
     const rival = numbered(crypto, other.proposal);

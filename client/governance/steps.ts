@@ -6,7 +6,7 @@
 
 import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
-import { ISOLATION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
@@ -170,7 +170,7 @@ function named(key: Uint8Array | string, name: string | undefined): Step[] {
 
 /** A NAME step still follows, because only that voids earlier NAMEs of the client. */
 function grantStep({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
-  return { type: "grant", body: name && level >= ISOLATION_LEVEL ? encodeNamedGrant(grant, name) : grant };
+  return { type: "grant", body: name && level >= SINCE.partyAccess ? encodeNamedGrant(grant, name) : grant };
 }
 
 function upgradeSteps(from: number, to: number): Step[] {
@@ -240,7 +240,7 @@ function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): 
 /** Below level 7, only the clients that the party has now can be revoked. */
 function revocationSteps({ level, names, clients }: StepContext, party: string, except: Digest | null): Step[] {
   if (clients.open) return [];
-  if (level >= ISOLATION_LEVEL) return [{ type: "revoke", body: encodePartyRevocation({ party, except }) }];
+  if (level >= SINCE.partyAccess) return [{ type: "revoke", body: encodePartyRevocation({ party, except }) }];
   return clients.clients
     .filter(({ id, state }) => partyOfKey(names, id) === party && state !== "revoked")
     .map(({ id }) => ({ type: "revoke", body: revocationBody(id) }));

@@ -1,6 +1,6 @@
 /** The reasons for which replicas do not sign: how many must give one, and the caller's error. No text comes from a replica. */
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX } from "../../protocol/proofs/note.ts";
 import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_LOOKS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
@@ -36,7 +36,7 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
       );
     case "BEFORE_STAMPS":
       return refused(
-        `the revision is from below level ${HARDENING_LEVEL} and has no time; ask for a later revision, or for the newest`,
+        `the revision is from below level ${SINCE.stamps} and has no time; ask for a later revision, or for the newest`,
       );
     case "NOTE_TOO_LARGE":
       return new QuorateError(
@@ -44,7 +44,7 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
         `a receipt has at most ${SIZES}, out of ${NOTE_LOOKS_MAX} keys or changes that are examined; ask for fewer keys or revisions at a time`,
       );
     case "LEVEL_TOO_LOW":
-      return levelTooLow(HARDENING_LEVEL);
+      return levelTooLow(SINCE.receipts);
     case "WRONG_TIME":
       return refused(
         "the revision was not the newest one at this time; ask for a revision and a time that belong together",

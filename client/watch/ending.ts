@@ -1,7 +1,7 @@
 /** Decides when a watch is over, and with which error (docs/internals/store.md, "Watches"). */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
@@ -32,7 +32,7 @@ export function endOfWatch(view: View, ends: readonly (StoreResult | null)[], sh
 function errorOf(end: StoreResult): QuorateError {
   if (end.type === "compacted") return compacted(null);
   if (end.type !== "refused") return unexpected(`"${end.type}" to a watch`);
-  return end.message === NO_COMMAND.message ? levelTooLow(STORE_LEVEL) : refusal(end);
+  return end.message === NO_COMMAND.message ? levelTooLow(SINCE.store) : refusal(end);
 }
 
 /** `oldest` is the oldest revision that can be read, or null if the client does not know it. */

@@ -2,32 +2,55 @@
  * The levels of the replicated state (protocol section 9). A level stands for all rules of execution: limits, codes and
  * texts of results, names and contents of entries, and what makes a proposal invalid for every replica. At each level
  * up to `LEVEL_NEWEST`, results equal those of the release that introduced it. Where levels differ, the code asks:
- * `level() >= REPAIRS_LEVEL ? new : old`.
+ * `level() >= SINCE.stamps ? new : old`.
  */
 import { QuorateError } from "./errors.ts";
 
 /** The rules of release 0.1.0. */
 export const FOUNDING_LEVEL = 0;
-/** Corrects errors in these rules. */
-export const REPAIRS_LEVEL = 1;
-/** Adds the history, transactions, watches and leases (docs/internals/store.md). */
-export const STORE_LEVEL = 2;
-/** Links are always encrypted, and administrators can forbid clients without encryption. */
-export const ENCRYPTION_LEVEL = 3;
-/**
- * Two more rules of etcd's transactions, larger deletions of ranges, lower bounds for the limits of the history, and
- * longer retention of young changes.
- */
-export const ETCD_LEVEL = 4;
-/**
- * Changes no result: large requests are hashed once, the checksum on disk is cheaper, and large values lie in files.
- */
-export const SPEED_LEVEL = 5;
-/** Limits what one faulty member or client can do to the others. */
-export const HARDENING_LEVEL = 6;
-/** Isolates parties from each other: replicated space limits, and revocations that leave no access behind. */
-export const ISOLATION_LEVEL = 7;
-export const LEVEL_NEWEST: number = ISOLATION_LEVEL;
+export const LEVEL_NEWEST: number = 7;
+
+/** The first level at which each rule applies. The rows of released levels never change. */
+export const SINCE = {
+  clientEviction: 1,
+  leaderMovesTime: 1,
+  levelQuery: 1,
+  /** History, transactions, watches and leases. */
+  store: 2,
+  encryption: 3,
+  etcdTransactions: 4,
+  historyMinimum: 4,
+  largeDeletions: 4,
+  /** `QBT3`: large requests are hashed once. */
+  outlinedBatches: 5,
+  valueFiles: 5,
+  allMembersVote: 6,
+  charter: 6,
+  earlyProposals: 6,
+  elapsedTime: 6,
+  idleCompaction: 6,
+  joinByProposal: 6,
+  largeValues: 6,
+  leaderMove: 6,
+  names: 6,
+  protectedLeases: 6,
+  raisedRevisions: 6,
+  receipts: 6,
+  savedIndex: 6,
+  sessionEnd: 6,
+  snapshotCopies: 6,
+  stamps: 6,
+  /** Statements are numbered by subject and recorded. */
+  statementRecord: 6,
+  metering: 7,
+  /** REVOKE of a party, and named GRANTs. */
+  partyAccess: 7,
+  /** Old statements and RESOLVEs are answered without ordering. */
+  replayLookups: 7,
+  requestRefusals: 7,
+  revocationEndsLeases: 7,
+  spaceReports: 7,
+} as const;
 
 /** The entry of the replicated state with the level in force. It does not exist at level 0. */
 export const LEVEL_ENTRY = "mlevel";

@@ -3,7 +3,7 @@
  * other.
  */
 import { assert } from "./errors.ts";
-import { HARDENING_LEVEL } from "./levels.ts";
+import { SINCE } from "./levels.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -123,7 +123,7 @@ export const EARLIER_LIMITS: StoreLimits = {
 };
 
 export function storeLimitsAt(level: number): StoreLimits {
-  return level >= HARDENING_LEVEL ? STORE_LIMITS : EARLIER_LIMITS;
+  return level >= SINCE.largeValues ? STORE_LIMITS : EARLIER_LIMITS;
 }
 
 /** Releases below level 6, replicas and clients alike, cannot decode a command or result with a longer value. */

@@ -7,7 +7,7 @@ import * as z from "zod/mini";
 import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { Writer } from "../base/layout.ts";
-import { HARDENING_LEVEL } from "../base/levels.ts";
+import { SINCE } from "../base/levels.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { clientIdOf, type Identity, type PublicKeys, publicKeysBytes, type Role } from "../crypto/identity.ts";
 import { keySchema, memberSchema, NO_CLUSTER } from "../membership/cluster.ts";
@@ -35,7 +35,7 @@ export const partyFileSchema = z.strictObject({
   format: z.literal(1),
   name: z.string().check(z.refine(isPartyName, PARTY_NAME_RULE)),
   /** The newest level of the party's release. */
-  level: z.int().check(z.minimum(HARDENING_LEVEL), z.maximum(LEVEL_MAX)),
+  level: z.int().check(z.minimum(SINCE.charter), z.maximum(LEVEL_MAX)),
   address: z.strictObject({ host, clientPort, peerPort, adminPort }),
   /** Only for a party that joins: the cluster, and the id that its replica will have there. */
   join: z.optional(z.strictObject({ clusterId: keySchema, replica: id })),

@@ -1,5 +1,5 @@
 /**
- * The commands and results from `STORE_LEVEL` on: reads of old revisions, transactions, leases and watches (protocol
+ * The commands and results from `SINCE.store` on: reads of old revisions, transactions, leases and watches (protocol
  * section 10).
  *
  * A read at revision 0 reads the newest. A range is from <= key < to, without an end if `to` is null; for a single key,
@@ -20,7 +20,7 @@ import {
   u53,
   union,
 } from "../base/codec.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, REPAIRS_LEVEL, STORE_LEVEL } from "../base/levels.ts";
+import { FOUNDING_LEVEL, SINCE } from "../base/levels.ts";
 import {
   FRAME_BYTES_MAX,
   LEASES_PER_COMMAND_MAX,
@@ -193,28 +193,28 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   range: FOUNDING_LEVEL,
   cas: FOUNDING_LEVEL,
   noop: FOUNDING_LEVEL,
-  level: REPAIRS_LEVEL,
-  getAt: STORE_LEVEL,
-  rangeAt: STORE_LEVEL,
-  count: STORE_LEVEL,
-  versions: STORE_LEVEL,
-  set: STORE_LEVEL,
-  deleteRange: STORE_LEVEL,
-  txn: STORE_LEVEL,
-  compact: STORE_LEVEL,
-  history: STORE_LEVEL,
-  grantLease: STORE_LEVEL,
-  keepLeases: STORE_LEVEL,
-  revokeLease: STORE_LEVEL,
-  lease: STORE_LEVEL,
-  leases: STORE_LEVEL,
-  watch: STORE_LEVEL,
-  unwatch: STORE_LEVEL,
-  revokeLeaseOf: HARDENING_LEVEL,
-  raiseRevision: HARDENING_LEVEL,
-  now: HARDENING_LEVEL,
-  name: HARDENING_LEVEL,
-  stamped: HARDENING_LEVEL,
+  level: SINCE.levelQuery,
+  getAt: SINCE.store,
+  rangeAt: SINCE.store,
+  count: SINCE.store,
+  versions: SINCE.store,
+  set: SINCE.store,
+  deleteRange: SINCE.store,
+  txn: SINCE.store,
+  compact: SINCE.store,
+  history: SINCE.store,
+  grantLease: SINCE.store,
+  keepLeases: SINCE.store,
+  revokeLease: SINCE.store,
+  lease: SINCE.store,
+  leases: SINCE.store,
+  watch: SINCE.store,
+  unwatch: SINCE.store,
+  revokeLeaseOf: SINCE.protectedLeases,
+  raiseRevision: SINCE.raisedRevisions,
+  now: SINCE.stamps,
+  name: SINCE.names,
+  stamped: SINCE.stamps,
 };
 
 /**
@@ -223,7 +223,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
  */
 export function levelOfCommand(command: StoreCommand): number {
   const level = LEVELS[command.type];
-  return carriesLargeValue(command) ? Math.max(level, HARDENING_LEVEL) : level;
+  return carriesLargeValue(command) ? Math.max(level, SINCE.largeValues) : level;
 }
 
 /** For an operation that cannot be decoded, or does not exist at the level in force. */

@@ -3,7 +3,7 @@
  * from the batches, not from stamps, so they exist at every level.
  */
 import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -115,7 +115,7 @@ export class Replay {
     const { executor } = this;
     const { instance, timestampMs: timeMs, requests } = batch;
     const statements = this.#newStatements(requests);
-    const stamped = executor.level >= HARDENING_LEVEL;
+    const stamped = executor.level >= SINCE.stamps;
     const indexes = new Map(
       statements.size === 0
         ? []

@@ -5,7 +5,7 @@
 import { bytesOf, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { decode } from "../../protocol/base/codec.ts";
 import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
@@ -86,7 +86,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
         entries.push(entry);
         bytes += entry.length;
       }
-      const late = level < HARDENING_LEVEL || statements.floor !== null;
+      const late = level < SINCE.statementRecord || statements.floor !== null;
       return { entries, position: position > record.first ? position : null, cut: record.first > 0, late };
     }),
     row(STANDING_READ, overseer, ({ statements, level }, asked) => ({

@@ -4,7 +4,7 @@
  */
 import { keepable } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
-import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { decodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -92,7 +92,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     transfer.onMessage(from, message);
   };
   // This read can find damage in the store, so it comes before the links are open.
-  const mustEncrypt = storedLevel(storage.state) >= ENCRYPTION_LEVEL;
+  const mustEncrypt = storedLevel(storage.state) >= SINCE.encryption;
   links = await openLinks(
     {
       onMessage: (from, payload) => {

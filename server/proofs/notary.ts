@@ -6,7 +6,7 @@
  */
 import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { REQUEST_COST } from "../../protocol/base/limits.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -81,7 +81,7 @@ export class Notary {
     const [command] = commands;
     if (!command || commands.length !== 1 || !hasSignTag(command)) return null;
     const { history, level } = this.#parts.executor;
-    if (!history?.timeOf || level < HARDENING_LEVEL) return null;
+    if (!history?.timeOf || level < SINCE.receipts) return null;
     const question = decoded(() => decodeSign(command));
     if (isRejection(question)) return null;
     const facts = new Facts(history, this.#parts.crypto);

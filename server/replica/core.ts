@@ -4,7 +4,7 @@
  */
 
 import { assert, assertNever, type Rejection, reject } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { STATUS_INSTANCES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import { holdsUpgrade } from "../../protocol/ordering/batch.ts";
@@ -488,7 +488,7 @@ export class Core {
     const { instance: decided, digest } = chain.lastDecided;
     // A leader of the level 5 release leaves members out of the votes unless one of them abstains. Instance 1 is decided, so abstaining in it
     // is true and has no other effect (decision 067).
-    const everybodyVotes = decided > 0 && this.#context.level() < HARDENING_LEVEL ? 1 : 0;
+    const everybodyVotes = decided > 0 && this.#context.level() < SINCE.allMembersVote ? 1 : 0;
     const abstainingUntil = Math.max(permission.abstainingUntil, everybodyVotes);
     const regency = this.#regency.durable;
     const last = this.#lastStatus;

@@ -9,7 +9,7 @@
  */
 import { type Digest, keepable } from "../../protocol/base/bytes.ts";
 import { assertNever, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { ENCRYPTION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import { decodeMessage, type Message, type MessageOf } from "../../protocol/ordering/messages.ts";
@@ -232,7 +232,7 @@ export class Driver {
   /** Closes unencrypted connections as soon as the executed state forbids them (section 2, "Encryption"). */
   #requireEncryption(): void {
     if (this.#links === null) return;
-    const links = this.#parts.executor.level >= ENCRYPTION_LEVEL;
+    const links = this.#parts.executor.level >= SINCE.encryption;
     const clients = this.clientsMustEncrypt;
     if (links && !this.#encrypts.links) this.#links.requireEncryption();
     if (clients && !this.#encrypts.clients) this.#gateway?.requireEncryption();

@@ -1,5 +1,5 @@
 /** Keeps this member's entry in the replicated space reports equal to what it measures (protocol section 8, "Space"). */
-import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
@@ -48,7 +48,7 @@ export class SpaceReporter {
     const replica = this.#replica;
     this.#logChange();
     const reported = executor.spaceReports.of(self);
-    if (reported.shortage === replica.space.shortage || executor.level < ISOLATION_LEVEL) return;
+    if (reported.shortage === replica.space.shortage || executor.level < SINCE.spaceReports) return;
     if (!replica.member || !replica.recovered || replica.space.diskFull) return;
     const sequence = reported.sequence + 1;
     if (sequence === this.#sent.sequence && clock.nowUs() < this.#sent.atUs + RESEND_US) return;

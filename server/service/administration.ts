@@ -21,7 +21,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
-import { HARDENING_LEVEL, ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Verdict } from "../../protocol/governance/reads.ts";
@@ -95,7 +95,9 @@ export class Administration {
   statementIn(request: Request): SignedStatement | null {
     const signed = statementOf(request);
     if (signed === null) return null;
-    return this.#options.level() < (signed.attached ? HARDENING_LEVEL : levelOfStatement(signed.type)) ? null : signed;
+    return this.#options.level() < (signed.attached ? SINCE.joinByProposal : levelOfStatement(signed.type))
+      ? null
+      : signed;
   }
 
   execute(request: Request, place: BatchPlace): Uint8Array {
@@ -120,11 +122,11 @@ export class Administration {
 
   #useUp(statement: SignedStatement, result: AdministrationResult, { instance, timestampMs }: BatchPlace): void {
     const { record, level } = this.#options;
-    if (level() < HARDENING_LEVEL) {
+    if (level() < SINCE.statementRecord) {
       this.#raiseFloor({ number: statement.number, digest: this.#digestOf(statement), result: answer(result) });
       // The state after the UPGRADE to level 6 is of that level, so its record can begin with this statement.
       const upgraded = statement.type === "upgrade" && result.type === "executed";
-      if (!upgraded || decodeUpgrade(statement.body) < HARDENING_LEVEL) return;
+      if (!upgraded || decodeUpgrade(statement.body) < SINCE.statementRecord) return;
     }
     for (const cut of record.append({ instance, timestampMs, statement, result })) this.#raiseFloor(cut);
   }
@@ -151,7 +153,7 @@ export class Administration {
   lookup(request: Request, nowMs = 0): Uint8Array | null {
     const signed = this.statementIn(request);
     if (signed === null) return null;
-    const expired = this.#options.level() >= ISOLATION_LEVEL && signed.notAfterMs < nowMs;
+    const expired = this.#options.level() >= SINCE.replayLookups && signed.notAfterMs < nowMs;
     return this.#settled(signed) ?? (expired ? answer(EXPIRED) : null);
   }
 
@@ -201,7 +203,7 @@ export class Administration {
  */
 function usesUpNumber({ type }: Statement, result: AdministrationResult, level: number): boolean {
   if (type === "list") return false;
-  return level < HARDENING_LEVEL || result.type === "executed" || (type !== "upgrade" && type !== "invite");
+  return level < SINCE.statementRecord || result.type === "executed" || (type !== "upgrade" && type !== "invite");
 }
 
 const answer = (result: AdministrationResult): Uint8Array => new Uint8Array(encodeAdministrationResult(result));

@@ -7,7 +7,7 @@
  * 3. A GRANT with a name gives the rights and the name, or neither. Only a later NAME takes precedence.
  */
 import { bytesOf, type Digest, latin1 } from "../../protocol/base/bytes.ts";
-import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { decodeNaming, encodeNaming, partyOf } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import { nameSubject } from "../../protocol/governance/record.ts";
@@ -34,7 +34,7 @@ export interface AccessParts {
 export function executeGrant(parts: AccessParts, { body, number }: Statement, place: BatchPlace): AdministrationResult {
   const { grants, names, record, level } = parts;
   const { grant, name } = splitGrant(body);
-  const client = level.inForce >= ISOLATION_LEVEL ? grants.clientOf(grant) : null;
+  const client = level.inForce >= SINCE.partyAccess ? grants.clientOf(grant) : null;
   if (client === null) return grants.grant(body, place.timestampMs);
   if ([name, names.get(client)].some((each) => isBarred(parts, { client, name: each, number }))) {
     return administrationRefused("REFUSED", "the client's party was removed after this grant was made");
@@ -47,7 +47,7 @@ export function executeGrant(parts: AccessParts, { body, number }: Statement, pl
 
 /** That of a party succeeds even if the party has no clients, because it also stops the grants that are pending. */
 export function executeRevoke(parts: AccessParts, statement: Statement, place: BatchPlace): AdministrationResult {
-  const revocation = parts.level.inForce >= ISOLATION_LEVEL ? partyRevocationIn(statement) : null;
+  const revocation = parts.level.inForce >= SINCE.partyAccess ? partyRevocationIn(statement) : null;
   if (revocation === null) return revokeClient(parts, statement.body, place);
   if (parts.grants.isOpen) return administrationRefused("INVALID_ARGUMENT", OPEN_CLUSTER);
   for (const key of parts.names.keysOf(revocation.party)) {

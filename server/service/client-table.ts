@@ -23,7 +23,7 @@
  */
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL, ISOLATION_LEVEL, REPAIRS_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import {
   CACHED_REPLIES_BYTES_MAX,
   CACHED_REPLY_BYTES_MAX,
@@ -197,7 +197,7 @@ export class ClientTable {
   }
 
   get #evictsClients(): boolean {
-    return this.#level() >= REPAIRS_LEVEL;
+    return this.#level() >= SINCE.clientEviction;
   }
 
   /** If the request is to be executed, the caller must then pass its result to `record`. */
@@ -256,7 +256,7 @@ export class ClientTable {
   resolve(request: Request, place: BatchPlace): Answer {
     const target = readTarget(request);
     const ends = target?.sequence === SESSION_END;
-    if (target === null || (ends && (target.session !== request.session || this.#level() < HARDENING_LEVEL))) {
+    if (target === null || (ends && (target.session !== request.session || this.#level() < SINCE.sessionEnd))) {
       return this.refusal("INVALID_ARGUMENT", place.instance);
     }
     if (pastDeadline(request, place)) return this.#answer("DEADLINE", place.instance, EMPTY);
@@ -298,7 +298,7 @@ export class ClientTable {
 
   /** The answer to a RESOLVE whose target has a large cached result; otherwise null. Changes nothing. */
   lookupResolution(request: Request, instance: number): Answer | null {
-    const target = this.#level() >= ISOLATION_LEVEL ? readTarget(request) : null;
+    const target = this.#level() >= SINCE.replayLookups ? readTarget(request) : null;
     const earlier = target && this.#store.session(request.client, target.session)?.executed.get(target.sequence);
     if (!earlier?.result || earlier.result.length <= LARGE_RESULT_BYTES) return null;
     const result = new Uint8Array(encodeResolution({ type: "replied", status: OK, results: earlier.result }));

@@ -3,7 +3,7 @@
  * replies are bounded and work is metered (protocol sections 2 and 8).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { countCommands, uncountedCommands } from "../../protocol/ordering/command-count.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
@@ -104,7 +104,7 @@ export class CommandRunner {
     context.allRights = rights === ALL_RIGHTS || mayDoAll(rights);
     context.readPrefixes = rights.read;
     // Older releases would blame a leader for waits that they do not compute.
-    const meters = this.#level() >= ISOLATION_LEVEL;
+    const meters = this.#level() >= SINCE.metering;
     const roomBytes = Math.min(batchRoomBytes, REQUEST_RESULTS_BYTES_MAX);
     const results: Uint8Array[] = [];
     let left = roomBytes;

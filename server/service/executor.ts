@@ -6,14 +6,7 @@
 
 import { type Digest, latin1Part, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, decoded, Malformed, QuorateError } from "../../protocol/base/errors.ts";
-import {
-  FOUNDING_LEVEL,
-  HARDENING_LEVEL,
-  ISOLATION_LEVEL,
-  LEVEL_ENTRY,
-  LEVEL_NEWEST,
-  STORE_LEVEL,
-} from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { BYTES_PER_COST, LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -184,7 +177,7 @@ export class Executor {
       keepsHistory: this.#service.retain !== undefined,
       revoked: (client, place) => {
         this.#clients.forget(client, place);
-        if (level() >= ISOLATION_LEVEL) this.#revoked.push(client);
+        if (level() >= SINCE.revocationEndsLeases) this.#revoked.push(client);
       },
       moveLeader: (leader) => {
         this.#move = leader;
@@ -196,7 +189,7 @@ export class Executor {
         (part) => [part.definition.entry, { level: part.definition.level, part }] as const,
       ),
       [VIEW_KEY, { level: FOUNDING_LEVEL, part: this.#membership }],
-      [SPACE_KEY, { level: ISOLATION_LEVEL, part: this.#space }],
+      [SPACE_KEY, { level: SINCE.spaceReports, part: this.#space }],
       [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.#level }],
     ]);
     this.#applied = options.applied;
@@ -221,7 +214,7 @@ export class Executor {
     try {
       if (key.startsWith(SERVICE_SPACE)) this.#service.load(latin1Part(key, SERVICE_SPACE.length), value);
       else if (key.startsWith(GRANT_SPACE)) this.#grants.load(key, value);
-      else if (this.#level.inForce >= STORE_LEVEL && isStoreEntry(key)) this.#loadNamed(key, value);
+      else if (this.#level.inForce >= SINCE.store && isStoreEntry(key)) this.#loadNamed(key, value);
       else this.#loadOwn(key, value);
     } catch (cause) {
       if (!(cause instanceof Malformed)) throw cause;
@@ -236,8 +229,8 @@ export class Executor {
     const level = this.#level.inForce;
     const single = this.#singles.get(key);
     if (single && level >= single.level) single.part.load(value);
-    else if (level >= HARDENING_LEVEL && key.startsWith(RECORD_SPACE)) this.#record.load(key, value);
-    else if (level >= HARDENING_LEVEL && key.startsWith(NAME_SPACE)) this.#names.load(key, value);
+    else if (level >= SINCE.statementRecord && key.startsWith(RECORD_SPACE)) this.#record.load(key, value);
+    else if (level >= SINCE.names && key.startsWith(NAME_SPACE)) this.#names.load(key, value);
     else this.#clients.load(key, value);
   }
 
@@ -407,13 +400,13 @@ export class Executor {
 
   /** Why execution would now refuse the whole request. Always null below level 7. */
   refusal(request: Request): Refusal | null {
-    if (this.level < ISOLATION_LEVEL || request.kind === "administer") return null;
+    if (this.level < SINCE.requestRefusals || request.kind === "administer") return null;
     const rights = this.rightsOf(request.client);
     return rights === null ? "NOT_PERMITTED" : this.#refusalWith(rights, request);
   }
 
   #refusalWith(rights: Rights, request: Request): Refusal | null {
-    if (this.level < ISOLATION_LEVEL || request.kind !== "ordered") return null;
+    if (this.level < SINCE.requestRefusals || request.kind !== "ordered") return null;
     return this.#commands.isForbidden(request, rights) ? "NOT_PERMITTED" : this.#space.refusal(request);
   }
 
@@ -428,7 +421,7 @@ export class Executor {
     if (request.kind === "resolve") return this.#clients.lookupResolution(request, instance);
     const result = reconfigures(request)
       ? (this.#membership.lookup(request) ??
-        (this.level >= ISOLATION_LEVEL ? this.#membership.obsolete(request, timestampMs) : null))
+        (this.level >= SINCE.replayLookups ? this.#membership.obsolete(request, timestampMs) : null))
       : this.#administration.lookup(request, timestampMs);
     return result && this.#clients.answerOf(result, instance);
   }
@@ -555,7 +548,7 @@ export class Executor {
   #chargeRepeatable({ request, result }: OrderedReply): void {
     const bytes = result?.length ?? 0;
     if (request.kind === "resolve" && bytes <= LARGE_RESULT_BYTES) return;
-    const cost = this.level >= ISOLATION_LEVEL ? bytes / BYTES_PER_COST : 0;
+    const cost = this.level >= SINCE.metering ? bytes / BYTES_PER_COST : 0;
     this.#charges.chargeOnce(this.#repeatableId(request), request.client, cost);
   }
 

@@ -4,7 +4,7 @@
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, LEVEL_ENTRY } from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY, SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { isName, NAMED_KEY_BYTES, type Naming } from "../../protocol/governance/names.ts";
@@ -41,7 +41,7 @@ export function foundingEntries(crypto: Crypto, first: FirstState): (readonly [k
   for (const grant of grants)
     entries.set(GRANT_SPACE + clientIdOf(crypto, publicKeysFrom(grant.keys)), storedGrant(grant));
   for (const { key, name } of names) {
-    assert(level >= HARDENING_LEVEL && key.length === NAMED_KEY_BYTES && isName(name), "a first state has valid names");
+    assert(level >= SINCE.names && key.length === NAMED_KEY_BYTES && isName(name), "a first state has valid names");
     entries.set(NAME_SPACE + latin1(key), bytesOf(name));
   }
   return [...entries].sort(([a], [b]) => (a < b ? -1 : 1));

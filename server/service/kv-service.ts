@@ -2,7 +2,7 @@
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL, ISOLATION_LEVEL, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
 import { STORE_WRITER } from "../../protocol/store/stamp.ts";
@@ -146,7 +146,7 @@ export class KvService implements Service {
     if (this.load !== load || this.loadNamed !== loadNamed || this.listen !== listen) return undefined;
     const { listener } = this.#store;
     if (listener && !listener.missed) return undefined;
-    return this.#level() < HARDENING_LEVEL ? undefined : this.#store.saved;
+    return this.#level() < SINCE.savedIndex ? undefined : this.#store.saved;
   }
 
   retain(retention: Retention): void {
@@ -155,11 +155,11 @@ export class KvService implements Service {
 
   /** The changes that clients can watch; undefined below level 2. */
   get history(): StoreHistory | undefined {
-    return this.#level() < STORE_LEVEL ? undefined : this.#store;
+    return this.#level() < SINCE.store ? undefined : this.#store;
   }
 
   get wakeMs(): number | null {
-    if (this.#level() < STORE_LEVEL) return null;
+    if (this.#level() < SINCE.store) return null;
     this.#indexLeases();
     const leasesMs = this.#leases.wakeMs;
     const storeMs = this.#store.wakeMs;
@@ -170,7 +170,7 @@ export class KvService implements Service {
     const { instance, timestampMs } = batch;
     this.#store.requireWhole();
     this.#batch = { instance, timestampMs };
-    if (this.#level() < STORE_LEVEL) return;
+    if (this.#level() < SINCE.store) return;
     this.#indexLeases();
     this.#store.beginBatch(timestampMs);
     this.#meter.beginBatch();
@@ -180,7 +180,7 @@ export class KvService implements Service {
   endBatch(): void {
     this.#store.stampWith(this.#batch.timestampMs, STORE_WRITER);
     // Leases first, because their end deletes keys.
-    if (this.#level() >= STORE_LEVEL) this.#leases.endBatch();
+    if (this.#level() >= SINCE.store) this.#leases.endBatch();
     this.#store.endBatch(this.#batch);
   }
 
@@ -194,7 +194,7 @@ export class KvService implements Service {
 
   /** Ends the leases of these clients that hold no keys. */
   onClientsRevoked(clients: ReadonlySet<Digest>): void {
-    if (this.#level() >= ISOLATION_LEVEL) this.#leases.endEmpty(clients);
+    if (this.#level() >= SINCE.revocationEndsLeases) this.#leases.endEmpty(clients);
   }
 
   query(bytes: Uint8Array): Uint8Array | null {

@@ -3,14 +3,7 @@
  * next request on. A setting has an entry only after its first change, and the entry holds the body of the statement.
  */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import {
-  ENCRYPTION_LEVEL,
-  ETCD_LEVEL,
-  FOUNDING_LEVEL,
-  HARDENING_LEVEL,
-  REPAIRS_LEVEL,
-  STORE_LEVEL,
-} from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, SINCE } from "../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import {
   type AdministrationResult,
@@ -45,7 +38,7 @@ export const SETTINGS = {
   /** The greatest number of clients (protocol section 3). */
   limit: {
     entry: `${META_SPACE}maxClients`,
-    level: REPAIRS_LEVEL,
+    level: SINCE.clientEviction,
     encode: encodeClientLimit,
     decode: decodeClientLimit,
     malformed: "the bytes are no limit",
@@ -53,7 +46,7 @@ export const SETTINGS = {
   /** How much history the service keeps (docs/internals/store.md, "History"). */
   history: {
     entry: `${META_SPACE}history`,
-    level: STORE_LEVEL,
+    level: SINCE.store,
     encode: encodeRetention,
     decode: decodeRetention,
     malformed: "the bytes say of no history how much to keep",
@@ -62,7 +55,7 @@ export const SETTINGS = {
   /** Whether clients must encrypt. Each replica's gateway enforces it (protocol section 2, "Encryption"). */
   encryption: {
     entry: `${META_SPACE}encryption`,
-    level: ENCRYPTION_LEVEL,
+    level: SINCE.encryption,
     encode: encodeClientEncryption,
     decode: decodeClientEncryption,
     malformed: "the bytes do not say whether clients must encrypt",
@@ -73,14 +66,14 @@ export const SETTINGS = {
 function retentionFault(retention: Retention, level: number): string | null {
   const { seconds, changes, bytes } = HISTORY_LIMITS;
   const isTooLow = retention.seconds < seconds.min || retention.changes < changes.min || retention.bytes < bytes.min;
-  if (level < ETCD_LEVEL || !isTooLow) return null;
+  if (level < SINCE.historyMinimum || !isTooLow) return null;
   return `the history must keep at least ${seconds.min} seconds, ${changes.min} changes and ${bytes.min} bytes`;
 }
 
 /** The level that introduced a type of statement. */
 export function levelOfStatement(type: StatementType): number {
-  if (type === "name") return HARDENING_LEVEL;
-  if (type === "move") return HARDENING_LEVEL;
+  if (type === "name") return SINCE.names;
+  if (type === "move") return SINCE.leaderMove;
   const definitions: Partial<Record<StatementType, { readonly level: number }>> = SETTINGS;
   return definitions[type]?.level ?? FOUNDING_LEVEL;
 }

@@ -8,7 +8,7 @@
 import { concat, sameBytes } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
-import { HARDENING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type {
   AccessRules,
   ExecutionContext,
@@ -139,7 +139,7 @@ class SnapshotKeeper implements Service {
 
   #store(given: Uint8Array): void {
     // `slice` does not copy a Buffer, so the lower levels miss changes that a service makes to one in place.
-    const copies = this.#level() >= HARDENING_LEVEL;
+    const copies = this.#level() >= SINCE.snapshotCopies;
     const snapshot = copies ? new Uint8Array(given) : given.slice();
     const before = this.#stored;
     const rewrites = copies && this.#shared;

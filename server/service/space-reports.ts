@@ -6,7 +6,7 @@
  * 2. A request is refused only if more than f members of the current view are low on a resource that it needs.
  */
 import { Reader, Writer } from "../../protocol/base/layout.ts";
-import { ISOLATION_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
@@ -49,7 +49,7 @@ export class SpaceReports {
   /** Null unless the request is a member's report. */
   senderOf(request: Request): ReplicaId | null {
     const { crypto, view, level } = this.#options;
-    if (spaceReportIn(request) === null || level() < ISOLATION_LEVEL) return null;
+    if (spaceReportIn(request) === null || level() < SINCE.spaceReports) return null;
     return view().members.find((member) => clientIdOf(crypto, member) === request.client)?.id ?? null;
   }
 

@@ -6,7 +6,7 @@
  */
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
-import { HARDENING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../protocol/base/levels.ts";
+import { LEVEL_ENTRY, SINCE } from "../../protocol/base/levels.ts";
 import { STAMP_BYTES } from "../../protocol/store/stamp.ts";
 import { isStoreEntry, numberName, SERVICE_SPACE } from "../service/state.ts";
 import { CountedEntries } from "../service/store/counted-entries.ts";
@@ -35,9 +35,9 @@ export async function* newestEntries(
   });
   const leases = new LeaseTable(unchanged);
   for await (const [name, value] of state.entries()) {
-    if (newLevel >= HARDENING_LEVEL && Leases.owns(name)) leases.load(name, value);
+    if (newLevel >= SINCE.protectedLeases && Leases.owns(name)) leases.load(name, value);
     if (name.startsWith(SERVICE_SPACE)) store.load(latin1Part(name, SERVICE_SPACE.length), value);
-    else if (level >= STORE_LEVEL && isStoreEntry(name)) store.loadNamed(name, value);
+    else if (level >= SINCE.store && isStoreEntry(name)) store.loadNamed(name, value);
   }
   const revision = store.revision + revisionOffset;
   const counted = new CountedEntries({ ...unchanged, get });
@@ -46,7 +46,7 @@ export async function* newestEntries(
   for (const [key, version] of store.scan({ from: "", to: null, reverse: false })) {
     if (version.lease !== "") continue;
     const value = version.value();
-    const stamp = newLevel >= HARDENING_LEVEL ? version.stamp?.() : null;
+    const stamp = newLevel >= SINCE.stamps ? version.stamp?.() : null;
     const writer = new Writer(BASE_HEADER_BYTES + (stamp ? STAMP_BYTES : 0) + value.length);
     counted.include(SERVICE_SPACE + key);
     yield [SERVICE_SPACE + key, writeBase(writer, version, value, stamp).finish()];

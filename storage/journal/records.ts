@@ -7,7 +7,7 @@ import { type Digest, latin1, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { decode, encode } from "../../protocol/base/codec.ts";
 import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
-import { SPEED_LEVEL } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { BATCH_BYTES_MAX, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { batchDigestOf, decodeBatch, holdsUpgrade, isOutlined } from "../../protocol/ordering/batch.ts";
@@ -73,7 +73,7 @@ export function formatFor(crypto: Crypto, batch: Uint8Array): number {
   if (!holdsUpgrade(batch)) return JOURNAL_FORMAT;
   const read = decoded(() => decodeBatch(crypto, batch));
   const level = isRejection(read) ? 0 : (read.upgrade ?? 0);
-  return level >= SPEED_LEVEL ? JOURNAL_FORMAT_FILES : JOURNAL_FORMAT_LEVELS;
+  return level >= SINCE.valueFiles ? JOURNAL_FORMAT_FILES : JOURNAL_FORMAT_LEVELS;
 }
 
 export function controlKey(write: number): Uint8Array {

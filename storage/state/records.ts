@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 import { bufferOver, latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader, readU32, Writer } from "../../protocol/base/layout.ts";
-import { LEVEL_ENTRY, SPEED_LEVEL } from "../../protocol/base/levels.ts";
+import { LEVEL_ENTRY, SINCE } from "../../protocol/base/levels.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -210,7 +210,7 @@ export async function readNamed(
 
 /** `level` is the value of the entry `mlevel`. */
 export function formatAt(level: Uint8Array): number {
-  return level.length === 4 && readU32(level, 0) >= SPEED_LEVEL ? STATE_FORMAT_FILES : STATE_FORMAT_LEVELS;
+  return level.length === 4 && readU32(level, 0) >= SINCE.valueFiles ? STATE_FORMAT_FILES : STATE_FORMAT_LEVELS;
 }
 
 /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED */

@@ -1,6 +1,5 @@
 /** A member whose messages to replicas and clients have fields at their boundaries, and are authentic. */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../protocol/base/levels.ts";
 import { decodeBatch, encodeBatch } from "../../protocol/ordering/batch.ts";
 import { MESSAGE_NUMBERS, type Message, type MessageType } from "../../protocol/ordering/messages.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
@@ -10,6 +9,7 @@ import type { Answer, Attacker, Outgoing } from "../simulation/contract.ts";
 import type { Machine } from "../simulation/machine.ts";
 import type { Random } from "../simulation/random.ts";
 import type { AttackerParts, World } from "../simulation/world.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../support/levels.ts";
 import { atBoundaries, encodable } from "./boundaries.ts";
 import type { ForgedImage } from "./forged-image.ts";
 import { changedFrame } from "./gateway-frames.ts";

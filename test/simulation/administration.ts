@@ -1,7 +1,6 @@
 /** What administrators order in a simulated world: changes of the view, signed and handed to every replica that runs. */
 
 import { type Digest, EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { changedView } from "../../protocol/membership/next-view.ts";
 import {
@@ -21,6 +20,7 @@ import {
 } from "../../protocol/ordering/administration.ts";
 import { decodeRequest, encodeRequest } from "../../protocol/ordering/request.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { HARDENING_LEVEL } from "../support/levels.ts";
 import { ENVELOPE } from "./core-replica.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { WALL_START_MS } from "./machine.ts";

@@ -4,8 +4,9 @@
  * and up to f stay dead or go on lying: every request of a correct client must be executed by every correct replica that
  * lives, and their heights meet. The same schedule gives the same digest.
  */
-import { HARDENING_LEVEL } from "../../protocol/base/levels.ts";
+
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
+import { HARDENING_LEVEL } from "../support/levels.ts";
 import { attackerOf, describe } from "./byzantine/attacker.ts";
 import { Guild } from "./byzantine/guild.ts";
 import { AgreementChecker } from "./checkers/agreement.ts";

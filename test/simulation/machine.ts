@@ -6,7 +6,7 @@
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { ENCRYPTION_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { encodeReply, type Reply } from "../../protocol/gateway/client-frames.ts";
@@ -26,6 +26,7 @@ import { RequestHooks, type RequestToVerify } from "../../server/requests/reques
 import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
 import type { Founding, Storage } from "../../storage/base/contract.ts";
+import { ENCRYPTION_LEVEL } from "../support/levels.ts";
 import type { Answer, Attacker, Outgoing } from "./contract.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";

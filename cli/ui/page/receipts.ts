@@ -1,6 +1,6 @@
 /** Gets the receipt of one version of a key, or says why there is none. */
 import { type ClusterFile, type Kv, QuorateError, type Receipt, verifyReceipt } from "../../../client/browser.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 
 const NAME_LENGTH_MAX = 80;
 
@@ -21,7 +21,7 @@ export interface WantedVersion {
 export async function whyNoReceipts({ kv, cluster }: Connection): Promise<string | null> {
   if (cluster.mode === "cft")
     return "A cluster in crash mode gives no receipts, because one lying replica could falsify them.";
-  if ((await kv.level()) >= HARDENING_LEVEL) return null;
+  if ((await kv.level()) >= SINCE.receipts) return null;
   return "Writers, times and receipts need level 6. An administrator raises the level with kv view upgrade.";
 }
 

@@ -5,7 +5,7 @@
  * turns, because others would blame it (leader-record.ts). Over distance it waits only for a closed loop (closed-loop.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, ISOLATION_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
 import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
@@ -113,7 +113,7 @@ export class Batching {
    * theirs. Followers of older releases would count that against the leader.
    */
   #debtorWaitUs(level: number): number {
-    if (!this.distance.far || level < ISOLATION_LEVEL) return 0;
+    if (!this.distance.far || level < SINCE.metering) return 0;
     return Math.min(this.#instanceUs, this.#options.requestTimeoutMs * 1_000 * DOUBT_SHARE);
   }
 
@@ -179,8 +179,8 @@ export class Batching {
     const batch = encodeBatch({
       requests: requests.map((request) => request.bytes),
       upgrades: requests.some((request) => upgradeIn(request) !== null),
-      attaches: level >= HARDENING_LEVEL && requests.some(attachesReady),
-      outlined: level >= SPEED_LEVEL && !requests.some(reconfigures),
+      attaches: level >= SINCE.joinByProposal && requests.some(attachesReady),
+      outlined: level >= SINCE.outlinedBatches && !requests.some(reconfigures),
       ...at,
     });
     return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };

@@ -11,7 +11,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, HARDENING_LEVEL, levelUnknown } from "../../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, levelUnknown, SINCE } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type BatchDigests, decodeBatch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
@@ -259,7 +259,7 @@ export class Chain {
    */
   #proposableSinceMs({ instance, ballot: { proposal } }: RunningInstance, timestampMs: number): number {
     const { nowUs, wallMs, view, level } = this.#context;
-    const early = allowsEarly(view) && level() >= HARDENING_LEVEL;
+    const early = allowsEarly(view) && level() >= SINCE.earlyProposals;
     if (instance <= this.#journaledAtStart + (early ? 1 : 0)) return timestampMs;
     return early && proposal ? wallMs - (nowUs - proposal.sinceUs) / 1_000 : wallMs;
   }
@@ -270,7 +270,7 @@ export class Chain {
    */
   #movesTime(leader: ReplicaId): boolean {
     const { self, clocks, level } = this.#context;
-    return leader === self || clocks.tells(leader) || level() > FOUNDING_LEVEL;
+    return leader === self || clocks.tells(leader) || level() >= SINCE.leaderMovesTime;
   }
 
   /**

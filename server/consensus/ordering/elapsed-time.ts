@@ -11,7 +11,7 @@
  *  4. A batch that reports 0 is always approved, so some leader always gets votes.
  */
 
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
 import type { CoreContext } from "../state/context.ts";
 
@@ -99,7 +99,7 @@ export class ElapsedTime {
   /** Only while batches follow each other closely. In a long quiet time, a pause of the leader alone would look like a lie. */
   get #counts(): boolean {
     const { level, wakeMs, executedMs } = this.#context;
-    return level() >= HARDENING_LEVEL && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;
+    return level() >= SINCE.elapsedTime && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;
   }
 
   /** One liar cannot keep a quorum from deciding for longer than this. A longer time without a decision is a standstill. */

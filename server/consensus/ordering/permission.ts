@@ -15,7 +15,7 @@
  *    forgotten messages therefore proposes nothing in the instance after them either.
  */
 
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Start } from "../state/restart.ts";
@@ -86,7 +86,7 @@ export class Permission {
   mayProposeEarly({ ballot: { proposal, ownAccept } }: RunningInstance): boolean {
     if (!proposal?.message || ownAccept?.digest !== proposal.candidate.digest || !this.#leadsEarly) return false;
     const { next, batch } = proposal.candidate;
-    return next === null && batch.upgrade === undefined && this.#context.level() >= HARDENING_LEVEL;
+    return next === null && batch.upgrade === undefined && this.#context.level() >= SINCE.earlyProposals;
   }
 
   get #leadsEarly(): boolean {

@@ -5,7 +5,7 @@
 
 import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { nextView } from "../../../protocol/membership/next-view.ts";
@@ -99,11 +99,11 @@ export function invalidity(
   if (batch.timestampMs < position.timestampMs) return reject("ignore", "PROPOSE_TIMESTAMP");
   if (batch.requests.some((request) => request.cluster !== context.cluster)) return reject("ignore", "PROPOSE_CLUSTER");
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
-  if (batch.outlined && context.level() < SPEED_LEVEL) return reject("ignore", "PROPOSE_LEVEL");
-  if (batch.elapsedMs !== undefined && context.level() < HARDENING_LEVEL) return reject("ignore", "PROPOSE_LEVEL");
+  if (batch.outlined && context.level() < SINCE.outlinedBatches) return reject("ignore", "PROPOSE_LEVEL");
+  if (batch.elapsedMs !== undefined && context.level() < SINCE.elapsedTime) return reject("ignore", "PROPOSE_LEVEL");
   // Without the mark the join would be refused, so a leader could prevent it and stay.
   const attaches =
-    context.level() >= HARDENING_LEVEL && batch.requests.length === 1 && batch.requests.some(attachesReady);
+    context.level() >= SINCE.joinByProposal && batch.requests.length === 1 && batch.requests.some(attachesReady);
   if ((batch.attaches ?? false) !== attaches) return reject("ignore", "PROPOSE_LEVEL");
   return null;
 }

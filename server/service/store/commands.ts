@@ -3,7 +3,7 @@
  * in protocol/store/store-commands.ts, because clients need them too.
  */
 import { EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
-import { ISOLATION_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { RAISED_REVISION_MAX, REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
 import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
@@ -145,7 +145,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     execute: ({ leases, meter, level }, command, context) =>
       answered(() => {
         if (context.replyFull) return REPLY_FULL;
-        if (level() >= ISOLATION_LEVEL) meter.inBatch(context.client).renew(command.ids.length);
+        if (level() >= SINCE.metering) meter.inBatch(context.client).renew(command.ids.length);
         return leases.keep(command, context);
       }),
   },

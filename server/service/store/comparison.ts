@@ -5,7 +5,7 @@
  * is no lease, and every comparison of the value is false.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { TXN_COMPARED_KEYS_MAX } from "../../../protocol/base/limits.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../../protocol/store/store-commands.ts";
 import type { Version } from "./contract.ts";
@@ -70,7 +70,7 @@ export class Comparisons {
       return (version) => version !== null && isRelated(relation, latin1(this.#work.read(version)), operand);
     }
     if (name === "lease") {
-      const ordered = this.#level >= ETCD_LEVEL ? signedOrder : (lease: string): string => lease;
+      const ordered = this.#level >= SINCE.etcdTransactions ? signedOrder : (lease: string): string => lease;
       const operand = ordered(latin1(bytes));
       return (version) => isRelated(relation, ordered((version ?? ABSENT).lease), operand);
     }

@@ -7,7 +7,7 @@
  * 2. A result depends only on the store, the command, its context and the earlier commands of the batch.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Resource } from "../contract.ts";
@@ -67,7 +67,7 @@ export class KeyCommands {
       const view = new Overlay(this.#store, this.#history);
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
       const result = this.#execute(sound, view, { work, level, leaseRefusal });
-      if (result.type === "txn" && level >= HARDENING_LEVEL && !fits(result, context)) return REPLY_FULL;
+      if (result.type === "txn" && level >= SINCE.largeValues && !fits(result, context)) return REPLY_FULL;
       view.commit();
       return result;
     });
@@ -122,7 +122,7 @@ export function unlessEarly(result: StoreResult | null): StoreResult | null {
 function soundOf(command: KeyCommand, level: number): Sound {
   if (command.type === "txn") {
     const transaction = decodeTransaction(command, level);
-    if (level >= ETCD_LEVEL) requireSingleWrites(transaction);
+    if (level >= SINCE.etcdTransactions) requireSingleWrites(transaction);
     else requireDistinctKeys(transaction);
     return transaction;
   }

@@ -17,7 +17,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
-import { ETCD_LEVEL, HARDENING_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/settings.ts";
 import { STAMP_BYTES } from "../../../protocol/store/stamp.ts";
 import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
@@ -218,7 +218,7 @@ export class KvStore implements Store, StoreHistory {
   commit(writes: readonly StoreWrite[]): number {
     if (writes.length === 0) return this.#revision;
     const revision = this.#revision + 1;
-    if (this.#level() < STORE_LEVEL) {
+    if (this.#level() < SINCE.store) {
       this.#state.set(REVISION_KEY, this.#revisionBytes.reset().u53(revision).view());
       for (const write of writes) this.#replace(revision, write);
     } else {
@@ -265,7 +265,7 @@ export class KvStore implements Store, StoreHistory {
     const oldest = log.revision(log.start);
     const keptMs = this.#keptMs(oldest);
     // Below level 6, only a compaction asks for batches.
-    if (this.#level() < HARDENING_LEVEL && oldest > this.#compacted) return wantedMs;
+    if (this.#level() < SINCE.idleCompaction && oldest > this.#compacted) return wantedMs;
     if (keptMs === null) return wantedMs;
     return keptMs === 0 ? 0 : Math.min(this.#ages.passedMs(oldest) + keptMs, wantedMs ?? Number.MAX_SAFE_INTEGER);
   }
@@ -294,7 +294,7 @@ export class KvStore implements Store, StoreHistory {
   };
 
   beginBatch(timeMs: number): void {
-    if (this.#stamps.since !== null || this.#level() < HARDENING_LEVEL) return;
+    if (this.#stamps.since !== null || this.#level() < SINCE.stamps) return;
     this.#found();
     this.#stamps.date({ revision: this.#revision, timeMs });
     this.#dirty = true;
@@ -312,7 +312,7 @@ export class KvStore implements Store, StoreHistory {
 
   /** Loads an entry from below level 2. @throws Malformed */
   load(key: string, value: Uint8Array): void {
-    if (this.#level() >= STORE_LEVEL) this.#entries.include(KEY_SPACE + key);
+    if (this.#level() >= SINCE.store) this.#entries.include(KEY_SPACE + key);
     if (key === REVISION_KEY) {
       const reader = new Reader(value);
       this.#revision = reader.u53();
@@ -356,7 +356,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   #requireStamps(): void {
-    if (this.#level() < HARDENING_LEVEL) throw new Malformed("STORED_STAMP");
+    if (this.#level() < SINCE.stamps) throw new Malformed("STORED_STAMP");
   }
 
   /** @throws Malformed */
@@ -382,7 +382,7 @@ export class KvStore implements Store, StoreHistory {
     if (this.#summary !== null) throw new Malformed("STORED_SUMMARY");
     this.#removeSinceSaved(removed);
     if (entries !== this.#entries.count || nameSum !== this.#entries.sum) throw new Malformed("STORED_ENTRIES");
-    if (this.#level() >= HARDENING_LEVEL) this.#revision = Math.max(this.#revision, compacted);
+    if (this.#level() >= SINCE.raisedRevisions) this.#revision = Math.max(this.#revision, compacted);
     const founded = this.#versions.founded ?? 0;
     const isOrdered = founded <= removed && removed <= compacted && compacted <= wanted && wanted <= this.#revision;
     if (!isOrdered || (this.#stamps.since?.revision ?? 0) > this.#revision) throw new Malformed("STORED_SUMMARY");
@@ -468,7 +468,7 @@ export class KvStore implements Store, StoreHistory {
     const slot = this.#keys.slot(key) ?? this.#keys.add(key);
     const version = this.#keys.versions.get(slot);
     const writer = this.#scratch.reset(key.length + (value?.length ?? 0) + CHANGE_HEADER_BYTES_MAX);
-    const stamp = this.#level() >= HARDENING_LEVEL ? this.#stamps.bytes : null;
+    const stamp = this.#level() >= SINCE.stamps ? this.#stamps.bytes : null;
     let header: ChangeHeader;
     if (value === null) {
       assert(version > 0, "a deletion names a key that exists");
@@ -522,11 +522,11 @@ export class KvStore implements Store, StoreHistory {
   #keptMs(oldest: number): number | null {
     const level = this.#level();
     const isNewest = oldest === this.#revision;
-    if (isNewest && level < HARDENING_LEVEL) return null;
+    if (isNewest && level < SINCE.idleCompaction) return null;
     if (oldest <= this.#compacted) return 0;
     if (isNewest) return this.#retainedMs;
     const { changes, bytes } = this.#retention;
-    const youngChanges = level >= ETCD_LEVEL ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;
+    const youngChanges = level >= SINCE.historyMinimum ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;
     if (this.#log.size > youngChanges || this.#log.bytes > bytes) return 0;
     return this.#log.size > changes ? REMOVED_AGE_MS_MIN : this.#retainedMs;
   }

@@ -15,7 +15,7 @@
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import {
   DELETED_KEY_BYTES_MAX,
   DELETED_KEYS_MAX,
@@ -176,8 +176,8 @@ export class Leases {
     if (chosen !== null && this.#table.get(chosen)) {
       return refused("LEASE_EXISTS", "there is a lease with this id; choose another id, or none");
     }
-    const hardened = this.#level() >= HARDENING_LEVEL;
-    if (chosen !== null && hardened && this.#table.isOfReplicas(chosen)) {
+    const protectsIds = this.#level() >= SINCE.protectedLeases;
+    if (chosen !== null && protectsIds && this.#table.isOfReplicas(chosen)) {
       return refused("LEASE_EXISTS", "only the replicas may choose this id; choose another id, or none");
     }
     const { leasesMax, leasesPerClientMax } = this.#limits;
@@ -185,7 +185,7 @@ export class Leases {
     if (this.#table.countOf(client) >= leasesPerClientMax) {
       return refused("REFUSED", `this client has ${leasesPerClientMax} leases, and may not have more`);
     }
-    const id = chosen ?? (hardened ? this.#table.newReservedId() : this.#table.newCountedId());
+    const id = chosen ?? (protectsIds ? this.#table.newReservedId() : this.#table.newCountedId());
     if (id === null) return refused("REFUSED", "the replicas have used up their ids of leases; choose an id");
     this.#table.add({ id, client, seconds, endMs: this.#endAfter(seconds) });
     return { type: "leaseGranted", id: bytesOf(id), seconds };
@@ -224,7 +224,7 @@ export class Leases {
     const refusal = this.refusal(latin1(id), context);
     if (refusal) return refusal;
     const lease = this.#table.get(latin1(id)) as Lease;
-    const readable = this.#level() >= HARDENING_LEVEL ? (context.readPrefixes ?? [""]) : null;
+    const readable = this.#level() >= SINCE.protectedLeases ? (context.readPrefixes ?? [""]) : null;
     const keys: Uint8Array[] = [];
     const page = (more: boolean): StoreResult => ({ type: "lease", lease: this.#stateOf(lease), keys, more });
     if (!wanted) return page(false);
@@ -258,7 +258,7 @@ export class Leases {
   }
 
   #isHidden({ id, owner }: Lease, { client }: Sender): boolean {
-    return owner.client !== client && this.#level() >= HARDENING_LEVEL && !this.#table.isOfReplicas(id);
+    return owner.client !== client && this.#level() >= SINCE.protectedLeases && !this.#table.isOfReplicas(id);
   }
 
   #mayUse({ owner }: Lease, { client, allRights }: Sender): boolean {

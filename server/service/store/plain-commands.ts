@@ -3,7 +3,7 @@
  * for the work of a batch (work.ts), only that for bytes read applies, to ranges from level 7 on.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
-import { ISOLATION_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
 import type { Result, WireEntry } from "../../../protocol/store/commands.ts";
 import { encodeStoreResult, type StoreCommandOf } from "../../../protocol/store/store-commands.ts";
@@ -69,7 +69,7 @@ export class PlainCommands {
     const limit = command.limit === 0 ? RANGE_ENTRIES_MAX : Math.min(command.limit, RANGE_ENTRIES_MAX);
     const entries: WireEntry[] = [];
     const page = (more: boolean): Result => ({ type: "page", revision: this.#store.revision, more, entries });
-    const limited = this.#level() >= ISOLATION_LEVEL;
+    const limited = this.#level() >= SINCE.metering;
     let bytes = 0;
     for (const [key, present] of this.#store.scan({ from, to, reverse: command.reverse })) {
       const { createRevision, modRevision, version } = present;

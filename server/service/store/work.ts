@@ -8,7 +8,7 @@
  * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import {
   BATCH_KEPT_BYTES_MAX,
   BATCH_KEYS_MAX,
@@ -97,7 +97,7 @@ export class Work {
   #cost = 0;
 
   constructor(level: number, left: Amounts, used: Amounts) {
-    this.#deletionKeys = level >= ETCD_LEVEL ? DELETION_KEYS : DELETION_KEYS_BELOW;
+    this.#deletionKeys = level >= SINCE.largeDeletions ? DELETION_KEYS : DELETION_KEYS_BELOW;
     this.#left = left;
     this.#used = used;
   }

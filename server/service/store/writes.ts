@@ -3,7 +3,7 @@
  * number and size are bounded.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import {
   DELETED_KEY_BYTES_MAX,
   DELETED_KEYS_MAX,
@@ -42,7 +42,7 @@ export class Writes {
   constructor(view: Overlay, options: WriteOptions) {
     this.#view = view;
     this.#options = options;
-    this.#deletedMax = options.level >= ETCD_LEVEL ? DELETED_MAX : DELETED_MAX_BELOW;
+    this.#deletedMax = options.level >= SINCE.largeDeletions ? DELETED_MAX : DELETED_MAX_BELOW;
   }
 
   /** A null value or lease keeps the old one. That is a conflict if the key does not exist. */

@@ -5,7 +5,7 @@
  *   npm run bench -- levels --seconds 5 --rounds 5
  */
 import { median } from "../../../cli/bench/report.ts";
-import { REPAIRS_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";
+import { REPAIRS_LEVEL, STORE_LEVEL } from "../../support/levels.ts";
 import { compiled } from "../../support/programs.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { LocalCluster } from "../harness/local-cluster.ts";

@@ -3,9 +3,9 @@
  * key got which value: writers, times, versions and the past are kept here, and nothing is ever compacted.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import type { NotedPut, NoteEntry } from "../../../protocol/proofs/note.ts";
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import { fastCrypto } from "../fast-crypto.ts";
 import type { ExecutedChange, ReplayedBatch, ReplayListener } from "./replay.ts";
 

@@ -1,8 +1,8 @@
 /** From level 6 on, nobody takes over a lease (docs/internals/store.md, "Ids of leases"). */
 import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store/store-commands.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedCommand, ReplayedBatch, ReplayListener } from "./replay.ts";
 import { leasesUsedBy } from "./rights.ts";

@@ -3,8 +3,8 @@
  * clock that goes on by the elapsed time of each batch. Its keys exist as long, and no command is needed to delete them.
  */
 import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store/store-commands.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { LeaseTimes } from "./lease-times.ts";
 import type { ExecutedChange, ExecutedCommand, ReplayedBatch, ReplayListener } from "./replay.ts";

@@ -5,7 +5,6 @@
  */
 
 import { type Digest, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { decodeStoreCommand, decodeStoreResult, type StoreResult } from "../../../protocol/store/store-commands.ts";
@@ -13,6 +12,7 @@ import type { ExecutionContext, Resource, Service, ServiceState } from "../../..
 import { Executor, type ExecutorOptions, type Founding, type OrderedReply } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { StoredChange, Version } from "../../../server/service/store/contract.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import { coreView } from "../core-replica.ts";
 

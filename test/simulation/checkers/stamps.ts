@@ -1,7 +1,7 @@
 /** From level 6 on, each change bears the time of its batch and the client of its command (protocol section 12, "Stamps"). */
 import { hex } from "../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedBatch, ExecutedChange, ReplayListener } from "./replay.ts";
 

@@ -3,7 +3,6 @@
  * (protocol section 11). Judged by a model of its own, which forgets nothing when the record is cut.
  */
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import {
@@ -17,6 +16,7 @@ import { decodeGrant } from "../../../protocol/ordering/grants.ts";
 import { decodeClientLimit } from "../../../protocol/ordering/settings.ts";
 import { statementOf } from "../../../server/service/administration.ts";
 import type { Executor } from "../../../server/service/executor.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedBatch, ReplayListener } from "./replay.ts";
 

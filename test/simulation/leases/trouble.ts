@@ -1,6 +1,6 @@
 /** Carries out the `LeasePlan` of a world. */
 import { QuorateError } from "../../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world.ts";
 import type { LeasePlan } from "./plan.ts";

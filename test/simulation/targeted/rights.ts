@@ -6,7 +6,7 @@
 
 import { EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
-import { FOUNDING_LEVEL, LEVEL_ENTRY, STORE_LEVEL } from "../../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY } from "../../../protocol/base/levels.ts";
 import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import {
   decodeAdministrationResult,
@@ -26,6 +26,7 @@ import {
 } from "../../../protocol/store/store-commands.ts";
 import { Executor } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
+import { STORE_LEVEL } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import { CLIENT, CLUSTER, coreView, GENESIS } from "../core-replica.ts";
 import { identityOf } from "../crypto.ts";

@@ -7,7 +7,7 @@ import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
-import { STORE_LEVEL } from "../../../protocol/base/levels.ts";
+import { STORE_LEVEL } from "../../support/levels.ts";
 import { Administrator } from "../administration.ts";
 import { identityOf } from "../crypto.ts";
 import { WALL_START_MS } from "../machine.ts";

@@ -5,7 +5,6 @@
 import type { Clock } from "../../../client/base/ports.ts";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, type ErrorCode, isRejection } from "../../../protocol/base/errors.ts";
-import { STORE_LEVEL } from "../../../protocol/base/levels.ts";
 import { encodeResult, NO_COMMAND } from "../../../protocol/store/commands.ts";
 import {
   type Comparison,
@@ -20,6 +19,7 @@ import {
 } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Service } from "../../../server/service/contract.ts";
 import type { StoreWrite, Version } from "../../../server/service/store/contract.ts";
+import { STORE_LEVEL } from "../../support/levels.ts";
 import { ModelStore } from "../service/store/model-store.ts";
 
 interface FakeLease {

@@ -1,8 +1,9 @@
 /** A connected client on fake replicas that run the real key-value service at level 2. */
-import { STORE_LEVEL } from "../../../protocol/base/levels.ts";
+
 import type { ServiceState } from "../../../server/service/contract.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { StoreHistory } from "../../../server/service/store/contract.ts";
+import { STORE_LEVEL } from "../../support/levels.ts";
 import { FakeClock, FakeCluster } from "./fake-replicas.ts";
 import { serveWatches } from "./fake-watches.ts";
 import { answerOf, opened } from "./fixture.ts";

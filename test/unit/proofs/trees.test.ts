@@ -1,7 +1,6 @@
 /** The trees of a replica on a real executor (protocol section 12, "Trees and heads"). The test decides when slices run. */
 import { describe, expect, it } from "vitest";
 import { bytesOf, utf8 } from "../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { checkProof } from "../../../protocol/proofs/proof-check.ts";
@@ -14,6 +13,7 @@ import { HEADS_KEPT } from "../../../server/proofs/prefix-tree.ts";
 import { Trees } from "../../../server/proofs/trees.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import { seeded } from "../../simulation/random.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import { entryWith } from "../protocol/proofs/tree-definition.ts";
 import { ALICE, Bench, BOB, request } from "../service/fixtures.ts";
 import { deleteRange, put, remove, set, txn } from "../service/store/fixture.ts";

@@ -1,9 +1,9 @@
 /** Administrators decide whether clients must encrypt (protocol section 2, "Encryption", and section 9). */
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
-import { ENCRYPTION_LEVEL } from "../../../protocol/base/levels.ts";
 import { type AdministrationResult, decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { encodeClientEncryption } from "../../../protocol/ordering/settings.ts";
+import { ENCRYPTION_LEVEL } from "../../support/levels.ts";
 import { type Bench, only, request } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 

@@ -1,7 +1,6 @@
 /** What execution does from level 7 on to isolate clients and members from each other (protocol section 8). */
 import { describe, expect, test } from "vitest";
 import { type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
-import { ISOLATION_LEVEL } from "../../../protocol/base/levels.ts";
 import { RESULTS_FREE_COST } from "../../../protocol/base/limits.ts";
 import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -12,6 +11,7 @@ import { encodeSpaceReport, LOW_DISK, LOW_MEMORY } from "../../../protocol/order
 import { viewOf } from "../../../protocol/ordering/view.ts";
 import { decodeResults } from "../../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreCommand as encoded } from "../../../protocol/store/store-commands.ts";
+import { ISOLATION_LEVEL } from "../../support/levels.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { ALICE, Bench, type BenchOptions, CLUSTER, get, put, request, resolve } from "./fixtures.ts";
 import { NOW, statement, VIEW } from "./upgrade-fixture.ts";

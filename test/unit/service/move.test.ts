@@ -1,10 +1,10 @@
 /** The execution of a MOVE (protocol section 5, "Moving the leader"). */
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { encodeMove } from "../../../protocol/ordering/move.ts";
 import { judgeMove } from "../../../server/service/move.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 import { type Bench, only } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 

@@ -1,10 +1,10 @@
 /** Administrators set how much history the store keeps (docs/internals/store.md, "History"). */
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../../protocol/base/limits.ts";
 import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { encodeRetention, type Retention } from "../../../protocol/ordering/settings.ts";
+import { ETCD_LEVEL, STORE_LEVEL } from "../../support/levels.ts";
 import { type Bench, only } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 

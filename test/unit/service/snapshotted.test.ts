@@ -1,8 +1,8 @@
 /** A service may return the same Buffer from every `snapshot()`, and change it in place. */
 import { expect, test } from "vitest";
-import { HARDENING_LEVEL } from "../../../protocol/base/levels.ts";
 import type { ExecutionContext, ServiceState } from "../../../server/service/contract.ts";
 import { snapshotted } from "../../../server/service/snapshotted.ts";
+import { HARDENING_LEVEL } from "../../support/levels.ts";
 
 function counter(level: () => number) {
   const entries = new Map<string, Uint8Array>();

@@ -1,5 +1,5 @@
 /** The page "Parties": who runs the replicas, how far apart they are, and who administers the cluster. */
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { SINCE } from "../../../../protocol/base/levels.ts";
 import { hostPort } from "../../../../protocol/config/host-name.ts";
 import { partyOf } from "../../../../protocol/governance/names.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../../cluster/measurements.ts";
@@ -50,8 +50,8 @@ function namesNote({ parties, answers }: Observed, command: CommandOf): Child[] 
   const propose = parties.threshold > 1 ? " --propose" : "";
   const unnamed = parties.members.find(({ name }) => name === null);
   if (!unnamed) return [quiet(own)];
-  if (levels.length > 0 && levels.every((level) => level < HARDENING_LEVEL)) {
-    const purpose = `Names need level ${HARDENING_LEVEL}. When all replicas run this release, raise the level:`;
+  if (levels.length > 0 && levels.every((level) => level < SINCE.names)) {
+    const purpose = `Names need level ${SINCE.names}. When all replicas run this release, raise the level:`;
     return [quiet(own), command(purpose, `view upgrade${propose}`)];
   }
   if (!parties.knowsNames) return [quiet(`${own} Names appear when a quorum of replicas confirms them.`)];

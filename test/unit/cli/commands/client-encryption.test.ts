@@ -3,9 +3,9 @@ import { writeFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../cli/terminal/io.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
-import { ENCRYPTION_LEVEL } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { ENCRYPTION_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { kv as run, temporaryFolder } from "../streams.ts";
 

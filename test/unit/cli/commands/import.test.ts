@@ -10,10 +10,10 @@ import { readerOf } from "../../../../cli/import/files.ts";
 import { copyEtcd, type EtcdSource } from "../../../../cli/import/from-etcd.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
+import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { kv as run, temporaryFolder, testIo } from "../streams.ts";
 

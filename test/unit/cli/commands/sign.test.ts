@@ -5,9 +5,10 @@ import { knownMembers } from "../../../../cli/cluster/session.ts";
 import type { Network } from "../../../../cli/terminal/io.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL, STORE_LEVEL } from "../../../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { STORE_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { kv as run, temporaryFolder } from "../streams.ts";
 

@@ -2,7 +2,7 @@
 import Long from "long";
 import { expect, test } from "vitest";
 import { LeaseService } from "../../../../cli/etcd/lease-service.ts";
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
 import { answerOf, opened } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { type ApiServer, base64, startApiServer } from "./fixture.ts";

@@ -1,6 +1,6 @@
 /** Every revision that an answer names can be used as etcd's clients use it (docs/reference/etcd.md, "Revisions"). */
 import { expect, test } from "vitest";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../../../protocol/base/levels.ts";
+import { ETCD_LEVEL, STORE_LEVEL } from "../../../support/levels.ts";
 import { answerOf } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";

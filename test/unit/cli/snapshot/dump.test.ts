@@ -2,13 +2,13 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { encodeClientEncryption, encodeClientLimit } from "../../../../protocol/ordering/settings.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
 import { kv, temporaryFolder } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";
 

@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { decode, encode } from "../../../../protocol/base/codec.ts";
 import { Writer } from "../../../../protocol/base/layout.ts";
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { clientIdOf, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -22,6 +21,7 @@ import {
   salvageStatement,
 } from "../../../../server/snapshot/file.ts";
 import type { InstanceRecord } from "../../../../storage/base/contract.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
 import { kv, temporaryFolder } from "../streams.ts";
 import { dumpedValues, History, Keys } from "./histories.ts";
 

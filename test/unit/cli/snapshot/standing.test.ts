@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
 import { kv, temporaryFolder } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";
 

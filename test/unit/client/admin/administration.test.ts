@@ -2,9 +2,9 @@
 import { describe, expect, test } from "vitest";
 import { Administration } from "../../../../client/admin/administration.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { DEFAULT_RETENTION } from "../../../../protocol/ordering/settings.ts";
+import { STORE_LEVEL } from "../../../support/levels.ts";
 import { behaviours, crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { answerOf, errorOf, opened } from "../fixture.ts";
 

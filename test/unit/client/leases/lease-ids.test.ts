@@ -1,9 +1,9 @@
 /** What the SDK does about the ids of leases, with the real service (docs/internals/store.md, "Ids of leases"). */
 import { expect, test } from "vitest";
 import { fromHex, latin1 } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
 import { isCounted } from "../../../../protocol/store/lease-ids.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
 import { answerOf, errorOf, opened } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
 

@@ -8,7 +8,6 @@ import type { ReceiptOptions } from "../../../../client/proofs/receipt-types.ts"
 import { takeReceipt } from "../../../../client/proofs/receipts.ts";
 import { verifyReceipt } from "../../../../client/proofs/verify-receipt-node.ts";
 import { bytesOf, EMPTY, latin1 } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { type Note, noteText, parseNote } from "../../../../protocol/proofs/note.ts";
 import {
   type Decline,
@@ -19,6 +18,7 @@ import {
 } from "../../../../protocol/proofs/sign.ts";
 import { decodeResults, encodeResults } from "../../../../protocol/store/commands.ts";
 import { Notary } from "../../../../server/proofs/notary.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
 import { type Answer, crypto, FakeClock, FakeCluster, type FakeReplica } from "../fake-replicas.ts";
 import { answerOf, opened } from "../fixture.ts";
 

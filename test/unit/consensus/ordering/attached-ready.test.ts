@@ -1,7 +1,6 @@
 /** The batch of a join by proposal (protocol section 11, "Joining by proposal"). */
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
 import { decodeSignedStatement, encodeSignedStatement } from "../../../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
@@ -9,6 +8,7 @@ import { decodeRequest, encodeRequest, type Request } from "../../../../protocol
 import { CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { CLIENT, CLUSTER } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
 import { request } from "../../service/fixtures.ts";
 import { benchAt, statement } from "../../service/upgrade-fixture.ts";
 

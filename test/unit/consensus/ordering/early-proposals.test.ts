@@ -1,7 +1,6 @@
 /** The leader proposes i+1 once it has accepted i (protocol section 4, "Early proposals"). */
 import { expect, test } from "vitest";
 import type { Digest } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   type Batch,
   batchDigestOf,
@@ -20,6 +19,7 @@ import {
   type SimulatedReplica,
 } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
 
 /** Instance 1 is decided, and the leader has proposed 2. The checker throws if a replica makes two proposals for one instance. */
 function running(options: Partial<ClusterOptions> = {}) {

@@ -1,6 +1,5 @@
 /** The time by which leases end (protocol section 4, "Elapsed time"). */
 import { describe, expect, it } from "vitest";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   type Batch,
   batchDigestOf,
@@ -11,6 +10,7 @@ import {
 import { ElapsedTime } from "../../../../server/consensus/ordering/elapsed-time.ts";
 import { type ClusterOptions, CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
 import { put, request } from "../../service/fixtures.ts";
 
 const HOUR_MS = 3_600_000;

@@ -2,7 +2,6 @@
 
 import { describe, expect, test } from "vitest";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeBatch, holdsUpgrade, isOutlined } from "../../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
@@ -12,6 +11,7 @@ import { RequestQueue } from "../../../../server/consensus/queue/request-queue.t
 import type { ConsensusOptions } from "../../../../server/consensus/state/contract.ts";
 import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { ADMINISTRATOR, upgradeTo } from "../../../simulation/upgrades.ts";
+import { SPEED_LEVEL } from "../../../support/levels.ts";
 import { Reconfigured } from "../../protocol/view-fixture.ts";
 
 const MODES = [

@@ -1,6 +1,5 @@
 /** A cluster that exists only as keys: it has a cluster file, changes its view, and signs any note, true or not. */
 import { type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { type Charter, charteredClusterFile } from "../../../../protocol/governance/charter.ts";
 import { signPartyFile } from "../../../../protocol/governance/party-file.ts";
@@ -13,6 +12,7 @@ import { noteKey, type ReceiptParts, receiptText, type SignedNote } from "../../
 import { isRefusal } from "../../../../protocol/proofs/refusal.ts";
 import type { Trust } from "../../../../protocol/proofs/verify.ts";
 import { rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
 import { addressOf, crypto, Reconfigured } from "../view-fixture.ts";
 
 export const WRITER: Digest = crypto.sha256(utf8("a writer"));

@@ -3,7 +3,6 @@
  * may not change the order or the number of its random choices: new commands belong to a new list for their level.
  */
 import { bytesOf, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   type Comparison,
   encodeStoreCommand,
@@ -11,6 +10,7 @@ import {
   type StoreCommand,
 } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
+import { STORE_LEVEL } from "../../../support/levels.ts";
 
 type Type = Exclude<StoreCommand["type"], "revokeLeaseOf" | "raiseRevision" | "now" | "stamped" | "name">;
 

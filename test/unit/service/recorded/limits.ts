@@ -1,7 +1,7 @@
 /** Requests that go beyond the limits of the store (docs/internals/store.md, "Transactions"), for the recordings (script.ts). */
 import { utf8 } from "../../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL } from "../../../../protocol/base/levels.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { ETCD_LEVEL } from "../../../support/levels.ts";
 import { compare, count, deleteRange, get, getAt, put, range, rangeAt, set, txn } from "../store/fixture.ts";
 
 const LARGE = ["b/1", "b/2", "b/3"];

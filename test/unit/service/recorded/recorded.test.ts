@@ -8,7 +8,7 @@ import {
   REPAIRS_LEVEL,
   SPEED_LEVEL,
   STORE_LEVEL,
-} from "../../../../protocol/base/levels.ts";
+} from "../../../support/levels.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
 import { Run } from "./script.ts";

@@ -8,13 +8,13 @@
  */
 
 import { type Digest, hex, latin1 } from "../../../../protocol/base/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import { encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { decodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreResult, type StoreResult } from "../../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../../server/service/executor.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
+import { STORE_LEVEL } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, get, request, resolve } from "../fixtures.ts";
 import { Commands, type Known } from "./commands.ts";
 import { crowd } from "./crowds.ts";

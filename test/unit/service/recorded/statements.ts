@@ -1,7 +1,6 @@
 /** Random statements of administrators for the recordings (script.ts), also changes of the view. The rule of commands.ts applies, too. */
 
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
-import { ENCRYPTION_LEVEL, HARDENING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
@@ -18,6 +17,7 @@ import { encodeGrant, encodeListing, encodeRevocation } from "../../../../protoc
 import { encodeClientEncryption, encodeClientLimit, encodeRetention } from "../../../../protocol/ordering/settings.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";
 import type { Random } from "../../../simulation/random.ts";
+import { ENCRYPTION_LEVEL, HARDENING_LEVEL } from "../../../support/levels.ts";
 import { CLUSTER, GENESIS } from "../fixtures.ts";
 import { ADMINISTRATOR, identityOf } from "./identities.ts";
 import { changesOf } from "./view-changes.ts";

@@ -1,6 +1,5 @@
 /** What the tests of the store's commands share: a store in memory, and results in a form that is easy to compare. */
 import { bytesOf, type Digest, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   type Comparison,
   decodeStoreResult,
@@ -15,6 +14,7 @@ import type { ExecutionContext } from "../../../../server/service/contract.ts";
 import type { Scan, Version } from "../../../../server/service/store/contract.ts";
 import { type KeyCommand, KeyCommands, type LeaseRights } from "../../../../server/service/store/key-commands.ts";
 import { WorkMeter } from "../../../../server/service/store/work.ts";
+import { STORE_LEVEL } from "../../../support/levels.ts";
 import { ModelStore } from "./model-store.ts";
 
 export type Plain = Readonly<Record<string, unknown>>;

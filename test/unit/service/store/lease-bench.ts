@@ -1,7 +1,6 @@
 /** Leases on a store in memory, with a Map for the replicated state. */
 
 import { bytesOf, type Digest, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   decodeStoreResult,
   encodeStoreResult,
@@ -15,6 +14,7 @@ import type { Scan, Store, StoreWrite, Version } from "../../../../server/servic
 import { LeasedStore } from "../../../../server/service/store/leased-store.ts";
 import { type LeaseLimits, Leases } from "../../../../server/service/store/leases.ts";
 import { WorkMeter } from "../../../../server/service/store/work.ts";
+import { STORE_LEVEL } from "../../../support/levels.ts";
 import { ALICE, byteOrder } from "../fixtures.ts";
 
 export type LeaseCommand = StoreCommandOf<

@@ -1,7 +1,7 @@
 /** Nobody takes over a lease (docs/internals/store.md, "Ids of leases"). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { HARDENING_LEVEL, LEVEL_ENTRY, SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
+import { LEVEL_ENTRY } from "../../../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { decodeResults, NO_COMMAND } from "../../../../protocol/store/commands.ts";
 import {
@@ -12,6 +12,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
 import { ALICE, Bench, BOB, byteOrder, CLUSTER, request, type StoredMap } from "../fixtures.ts";
 
 const CHOSEN = fromHex("00000000000000ff");

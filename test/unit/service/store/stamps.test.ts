@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { bytesOf, type Digest, EMPTY, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { Writer } from "../../../../protocol/base/layout.ts";
-import { HARDENING_LEVEL, LEVEL_ENTRY, SPEED_LEVEL } from "../../../../protocol/base/levels.ts";
+import { LEVEL_ENTRY } from "../../../../protocol/base/levels.ts";
 import { FRAME_BYTES_MAX, RANGE_DELETED_KEYS_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { decodeResults, NO_COMMAND } from "../../../../protocol/store/commands.ts";
@@ -22,6 +22,7 @@ import { SINCE_ENTRY } from "../../../../server/service/state.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
 import { readChange, readStamp, writeChange, writeStamp } from "../../../../server/service/store/entries.ts";
 import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
+import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
 import { clientNamed, Reader, WatchedStore, watchOf } from "../../requests/watches/watching.ts";
 import { ALICE, Bench, BOB, byteOrder, dump, request, type StoredMap } from "../fixtures.ts";
 import { Governed, naming } from "../record-fixture.ts";

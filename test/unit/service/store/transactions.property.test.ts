@@ -6,7 +6,6 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../../protocol/base/errors.ts";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../../../protocol/base/levels.ts";
 import {
   decodeStoreCommand,
   encodeStoreCommand,
@@ -15,6 +14,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import { accessOf } from "../../../../server/service/store/commands.ts";
 import type { KeyCommand } from "../../../../server/service/store/key-commands.ts";
+import { ETCD_LEVEL, STORE_LEVEL } from "../../../support/levels.ts";
 import { searched } from "../../../support/soak.ts";
 import { Bench, lease, type Plain, set, txn } from "./fixture.ts";
 import { Interpreter, type Leaf, type Tree } from "./interpreter.ts";

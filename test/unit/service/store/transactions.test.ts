@@ -1,8 +1,8 @@
 /** The rules for transactions (docs/internals/store.md, "Transactions"), one by one. */
 import { describe, expect, test } from "vitest";
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { ETCD_LEVEL } from "../../../../protocol/base/levels.ts";
 import { isOperation, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { ETCD_LEVEL } from "../../../support/levels.ts";
 import {
   Bench,
   compare,
