@@ -11,7 +11,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, levelUnknown, SINCE } from "../../../protocol/base/levels.ts";
+import { levelUnknown, SINCE } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type BatchDigests, decodeBatch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
